@@ -96,6 +96,7 @@ fn check_command(words: &[String]) -> Result<(), String> {
 
 #[test]
 fn commands_in_code_blocks_parse() {
+    // What may precede a command: an indent, a prompt or shell operator, a variable, a path, or one of some words.
     let before = "^ *|[$|&;] |=[^ ]+ |/|(?:sudo|script:|run:|Shrink|Repeat) ";
     let command = Regex::new(&format!("(?m)(?:{before})(harness [a-z-][^|&;\n]*)")).unwrap();
     let word = Regex::new(r#"(?:"[^"]*"|'[^']*'|[^ ])+"#).unwrap();

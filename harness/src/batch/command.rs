@@ -25,13 +25,14 @@ pub(crate) struct RunCommand {
 }
 
 impl RunCommand {
-    /// Returns what the command line of a series says about each of its runs.
+    /// Returns the command for each run of a series: the arguments that the user typed, without the flags that
+    /// control the series itself.
     pub(crate) fn of_series(words: impl IntoIterator<Item = OsString>) -> Result<Self, Failure> {
         let matches = Cli::command().try_get_matches_from(words).ok();
         let typed = matches.as_ref().and_then(|matches| matches.subcommand_matches("run"));
         let typed =
             typed.ok_or_else(|| Failure::usage("`--jobs` needs the command `harness run`"))?;
-        let text = |value: &OsStr| match value.to_str() {
+        let to_utf8 = |value: &OsStr| match value.to_str() {
             Some(text) => Ok(text.to_owned()),
             None => Err(Failure::usage(format!(
                 "`--jobs` needs arguments in UTF-8, not {}",
@@ -45,7 +46,7 @@ impl RunCommand {
                 continue;
             }
             let values: Vec<String> =
-                typed.get_raw(id).into_iter().flatten().map(text).collect::<Result<_, _>>()?;
+                typed.get_raw(id).into_iter().flatten().map(to_utf8).collect::<Result<_, _>>()?;
             command = match flag.get_long() {
                 Some("count" | "until-failure" | "jobs") => command,
                 Some(name) if flag.get_action().takes_values() => {

@@ -163,13 +163,18 @@ async fn execute(
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();
     let document = serde_json::from_slice::<VerdictDocument>(&output.stdout).ok();
     let document = document.filter(|document| !document.provisional).unwrap_or_else(|| {
-        let said: String = errors.lines().flat_map(|line| ["; ", line.trim()]).collect();
-        failed(format!("the run ended without a verdict ({}){}", output.status, label(&said, 600)))
+        let joined_errors: String = errors.lines().flat_map(|line| ["; ", line.trim()]).collect();
+        failed(format!(
+            "the run ended without a verdict ({}){}",
+            output.status,
+            label(&joined_errors, 600)
+        ))
     });
     let exit = Exit::ALL.into_iter().find(|exit| output.status.code() == Some(exit.code().into()));
     // A child that has only just started does not catch the signal yet.
-    let is_early = *is_stopping.borrow() && output.status.signal() == Some(Signal::SIGTERM as i32);
-    let exit = exit.unwrap_or(if is_early { Exit::Interrupted } else { Exit::Error });
+    let was_stopped_at_start =
+        *is_stopping.borrow() && output.status.signal() == Some(Signal::SIGTERM as i32);
+    let exit = exit.unwrap_or(if was_stopped_at_start { Exit::Interrupted } else { Exit::Error });
     Ok(RunEnd { document, exit, errors })
 }
 

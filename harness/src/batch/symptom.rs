@@ -185,19 +185,13 @@ fn source_file(message: &str) -> Option<String> {
 fn without_details(message: &str) -> String {
     // A node that has replaced another one is called `n2, life 2`.
     let message = &*message.replace(", life ", "-");
-    let mut depth = 0_usize;
-    let is_outside = |c: &char| {
-        depth += usize::from("([{".contains(*c));
-        let is_outside = depth == 0;
-        depth = depth.saturating_sub(usize::from(")]}".contains(*c)));
-        is_outside
-    };
-    let text: String = without_more(message).chars().filter(is_outside).collect();
+    let text = outside_brackets(without_more(message).chars());
     let mut words: Vec<&str> = Vec::new();
     for word in text.split_whitespace() {
         let is_detail = word.contains(|c: char| c.is_ascii_digit());
-        let continues = matches!(word.trim_end_matches([',', ':']), "" | "and" | "s" | "ms" | "µs");
-        let extends_ellipsis = words.last() == Some(&"…") && (is_detail || continues);
+        let is_unit_or_separator =
+            matches!(word.trim_end_matches([',', ':']), "" | "and" | "s" | "ms" | "µs");
+        let extends_ellipsis = words.last() == Some(&"…") && (is_detail || is_unit_or_separator);
         if !extends_ellipsis {
             words.push(if is_detail { "…" } else { word });
         }
@@ -211,16 +205,32 @@ fn without_details(message: &str) -> String {
     label(&words.join(" "), 200)
 }
 
-/// Returns the time by which a run had failed, or `None` if the failure only shows at the end of the run.
+/// Returns a text without its brackets and what they enclose.
+fn outside_brackets(text: impl Iterator<Item = char>) -> String {
+    let mut outside = String::new();
+    let mut depth = 0_usize;
+    for c in text {
+        match c {
+            '(' | '[' | '{' => depth += 1,
+            ')' | ']' | '}' if depth > 0 => depth -= 1,
+            _ if depth == 0 => outside.push(c),
+            _ => {}
+        }
+    }
+    outside
+}
+
+/// Returns the time by which a run had failed, or `None` if the failure only shows at the end of the run. It is the
+/// earliest of these: the last answer of a violation, an observed violation or crash, and a broken assertion.
 pub(crate) fn failure_time(
     document: &VerdictDocument,
     observations: &[Observation],
 ) -> Option<Nanos> {
-    let answers = document.violations().filter_map(|violation| {
+    let last_answers = document.violations().filter_map(|violation| {
         let answered = violation.operations.iter().filter(|row| row.outcome != OutcomeKind::Info);
         answered.filter_map(|row| row.completed).max()
     });
-    let seen = observations.iter().filter(|observation| {
+    let observed_failures = observations.iter().filter(|observation| {
         // Before the end of the run, replica states are recorded only if they differ.
         matches!(
             observation.what,
@@ -230,10 +240,10 @@ pub(crate) fn failure_time(
         )
     });
     // A check runs at the end, long after the failure that it shows.
-    let asserted = document.checks.iter().filter(|check| check.is(CheckName::Assertions));
-    answers
-        .chain(seen.map(|observation| observation.time))
-        .chain(asserted.filter_map(|check| check.moment(0)))
+    let assertion_checks = document.checks.iter().filter(|check| check.is(CheckName::Assertions));
+    last_answers
+        .chain(observed_failures.map(|observation| observation.time))
+        .chain(assertion_checks.filter_map(|check| check.moment(0)))
         .min()
 }
 

@@ -12,22 +12,23 @@ use runner::deployment::containers::{Docker, Leftover, leftovers};
 /// Removes everything of dead runs, and prints what was removed and what was kept.
 pub(super) fn execute(args: &CleanArgs) -> Result<Exit, Failure> {
     let docker = Docker::default();
-    if args.removal.project.is_some() {
+    let is_called_by_supervisor = args.removal.project.is_some();
+    if is_called_by_supervisor {
         return args.removal.execute(&docker).map(|_| Exit::Valid).map_err(Failure::environment);
     }
     let say = |line: String| terminal::to_stdout(&format!("{}\n", printable(&line)));
-    let images = exact::clear_cache()?;
-    if let Some(summary) = &images {
+    let removed_images = exact::clear_cache()?;
+    if let Some(summary) = &removed_images {
         say(summary.clone())?;
     }
-    if images.is_some() && exact::on_path("docker").is_none() {
+    if removed_images.is_some() && exact::on_path("docker").is_none() {
         return Ok(Exit::Valid);
     }
     let runs = leftovers(&docker).map_err(|why| {
         Failure::environment(why)
             .hint("`harness clean` needs the `docker` program and the right to use its engine")
     })?;
-    if runs.is_empty() && images.is_none() {
+    if runs.is_empty() && removed_images.is_none() {
         say("No run has left anything.".to_owned())?;
     }
     let mut errors = Vec::new();
@@ -35,9 +36,11 @@ pub(super) fn execute(args: &CleanArgs) -> Result<Exit, Failure> {
         match leftover {
             Leftover::Kept(why) => say(format!("Kept {project}: {why}"))?,
             Leftover::Dead(removal) => match removal.execute(&docker) {
-                Ok(removed) => removed
-                    .iter()
-                    .try_for_each(|(kind, name)| say(format!("Removed {} {name}", kind.noun())))?,
+                Ok(removed) => {
+                    for (kind, name) in &removed {
+                        say(format!("Removed {} {name}", kind.noun()))?;
+                    }
+                }
                 Err(why) => errors.push(format!("{project}: {why}")),
             },
         }

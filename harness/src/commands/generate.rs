@@ -39,13 +39,14 @@ fn man_page(mut command: Command, out: &mut Vec<u8>) -> io::Result<()> {
     page.render_title(out)?;
     page.render_name_section(out)?;
     page.render_synopsis_section(out)?;
-    for verb in command.get_subcommands().filter(|verb| !verb.is_hide_set()) {
-        let page = Man::new(verb.clone());
+    for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()) {
+        let page = Man::new(subcommand.clone());
         let mut sections = Vec::new();
         page.render_synopsis_section(&mut sections)?;
         page.render_description_section(&mut sections)?;
         page.render_options_section(&mut sections)?;
-        writeln!(out, ".SH HARNESS {}", verb.get_name().to_uppercase())?;
+        writeln!(out, ".SH HARNESS {}", subcommand.get_name().to_uppercase())?;
+        // The command's own headings (`.SH`) become paragraph breaks (`.PP`).
         for line in String::from_utf8_lossy(&sections).lines() {
             writeln!(out, "{}", if line.starts_with(".SH ") { ".PP" } else { line })?;
         }

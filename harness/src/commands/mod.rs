@@ -53,7 +53,7 @@ pub fn main_with_code() -> (Exit, u8) {
             is_retest = matches!(cli.command, Command::Retest(_));
             execute(cli)
         }
-        Err(text) => terminal::to_stdout(&text).map(|()| Exit::Valid),
+        Err(help_or_version) => terminal::to_stdout(&help_or_version).map(|()| Exit::Valid),
     }));
     let exit = outcome.unwrap_or_else(|failure| {
         #[cfg(feature = "reference")]

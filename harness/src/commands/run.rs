@@ -22,6 +22,7 @@ pub(crate) fn execute(args: &RunArgs) -> Result<Exit, Failure> {
             .hint("add `--count N` or `--until-failure`"));
     }
     let first = first_plan(args)?;
+    // The file is read here only to refuse a damaged one before any run starts.
     if let Some(path) = moments_file(args).filter(|path| path.exists()) {
         let hint = "remove the file, or name another with `--moments`";
         moments::read_shared(&path, "")
@@ -30,10 +31,9 @@ pub(crate) fn execute(args: &RunArgs) -> Result<Exit, Failure> {
     if args.capture {
         check_capture(&first)?;
     }
-    first
-        .host_notes()
-        .iter()
-        .for_each(|note| terminal::announce(args.output.quiet, "Connected", note));
+    for note in &first.host_notes() {
+        terminal::announce(args.output.quiet, "Connected", note);
+    }
     let signals = Signals::listen()?;
     if args.is_series() {
         run_series(args, &first, &signals)

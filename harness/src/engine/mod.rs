@@ -246,12 +246,12 @@ async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
     let folder = setup.folder;
     let sink = Arc::clone(&setup.sink);
     let clock = setup.clock.clone();
-    let early = setup.signals.reached(1);
+    let first_signal = setup.signals.reached(1);
     let secrets = setup.secrets.clone();
     let mask = |failure| secrets.mask_failure(failure);
     let mut run = tokio::select! {
         biased;
-        () = early => {
+        () = first_signal => {
             // The supervisor kills every process that was started.
             sink.emit(clock.elapsed(), Event::Stopping);
             return Ok(interrupted(folder));
@@ -266,8 +266,8 @@ async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
     };
     let ended = final_audit(&run, ended).await;
     run.enter(Phase::Stop);
-    let complete = matches!(ended, Ok(EndReason::Complete));
-    let grace = if complete { STOP_GRACE } else { EARLY_STOP_GRACE };
+    let is_complete = matches!(ended, Ok(EndReason::Complete));
+    let grace = if is_complete { STOP_GRACE } else { EARLY_STOP_GRACE };
     let stopped = stop::stop(&mut run, grace).await;
     let mut ended = ended.and_then(|ending| stopped.map(|()| ending));
     if let Some(loss) = run.deployment.host_loss().or_else(|| run.deployment.background_failure()) {
@@ -334,11 +334,14 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
     let nodes = Arc::new(run.deployment.clone());
     let view = Arc::clone(&run.view);
     let journal = Arc::clone(&run.journal);
+    // The replicas are compared in the background until this is dropped.
     let comparisons = replicas::compare(&run.nodes, nodes, view, journal, run.plan.rate_per_second);
     let drivers = programs.drive(run);
     let moments = RunMoments::load(run)?;
     let (ending, played) = work::work(run, &drivers, moments.as_ref()).await?;
-    moments.map_or(Ok(()), |moments| moments.save(run))?;
+    if let Some(moments) = moments {
+        moments.save(run)?;
+    }
     debug!(reason = ?ending, "the work has ended");
     drop(comparisons);
     if ending != EndReason::Stuck {
@@ -377,6 +380,15 @@ async fn conclude(
     run.load.final_reads(run).await?;
     programs.check(run).await;
     run.nemesis_hooks.groups.conclude(run.plan.recovery_limit).await;
+    record_final_digests(run).await;
+    if run.load.has_history() {
+        replicas::await_rejoin(&run.worker_context.recorder, run.plan.recovery_limit).await;
+    }
+    run.check_files()
+}
+
+/// Records the digests of the live nodes, for each kind of node that has at least two to compare.
+async fn record_final_digests(run: &RunContext<'_>) {
     for kind in &run.observer.kinds {
         let mut live = run.deployment.live();
         live.retain(|node| kind.nodes.contains(node));
@@ -384,31 +396,27 @@ async fn conclude(
             continue;
         }
         let nodes: Arc<dyn Nodes> = Arc::new(run.deployment.clone());
-        // A system file does not promise that followers catch up in the absence of writes.
+
         let is_late =
             |waited| run.worker_context.recorder.has_expired(waited, run.plan.recovery_limit);
         debug!("asking the nodes for digests");
-        let is_late = (!run.plan.has_client_program()).then_some(is_late);
+        // A system file does not promise that followers catch up in the absence of writes.
+        let is_late = if run.plan.has_client_program() { None } else { Some(is_late) };
         let observed = replicas::observe(&nodes, &live, is_late).await;
         observed.into_iter().for_each(|observation| run.journal.observe(observation));
     }
-    if run.load.has_history() {
-        replicas::await_rejoin(&run.worker_context.recorder, run.plan.recovery_limit).await;
-    }
-    run.check_files()
 }
 
 /// Warns of the faults that were not healed. `played` is `None` if healing did not end in time.
 fn report_heal(run: &RunContext<'_>, played: Option<PlayedSchedule>) {
-    if played.as_ref().is_none_or(|played| !played.unhealed.is_empty()) {
-        run.nemesis_hooks.note_unhealed();
-    }
     let Some(played) = played else {
+        run.nemesis_hooks.note_unhealed();
         run.warn("healing did not end in time; what was left was released".to_owned());
         return;
     };
     // The first fault that cannot be healed is mostly the cause of the others.
     let Some(((id, why), others)) = played.unhealed.split_first() else { return };
+    run.nemesis_hooks.note_unhealed();
     let mut text = format!("fault {id}: {why}");
     let nodes = played
         .receipts
@@ -417,7 +425,7 @@ fn report_heal(run: &RunContext<'_>, played: Option<PlayedSchedule>) {
         .flat_map(|receipt| &receipt.nodes);
     let live = run.deployment.live();
     let last_line = |node: &history::NodeId| Some((*node, run.deployment.log_tail(*node).pop()?));
-    // The verdict quotes the error of a crash.
+    // Quote the log of a target that is down. After a crash, the verdict quotes the error instead.
     let has_crashed =
         run.deployment.exits().iter().any(|exit| exit.cause == records::ExitCause::Unexplained);
     if !has_crashed

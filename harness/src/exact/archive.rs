@@ -49,7 +49,7 @@ pub(super) fn append_tree(
 
 /// Unpacks files and folders into `folder`. Links, devices and the files that the host has written are left out.
 pub(super) fn unpack(archive: impl Read, folder: &RunFolder) -> io::Result<()> {
-    let own = [folder.plan_json(), folder.exact_json(), folder.console()];
+    let host_files = [folder.plan_json(), folder.exact_json(), folder.console()];
     for entry in tar::Archive::new(archive).entries()? {
         let mut entry = entry?;
         let mut target = Confined::new(folder.root(), 0);
@@ -62,7 +62,8 @@ pub(super) fn unpack(archive: impl Read, folder: &RunFolder) -> io::Result<()> {
         }
         // The owner can always read and remove what arrives.
         let mode = entry.header().mode()? & 0o755 | 0o600;
-        let is_left_out = own.contains(&target.path()) || target == Confined::new(folder.root(), 0);
+        let is_root = target == Confined::new(folder.root(), 0);
+        let is_left_out = is_root || host_files.contains(&target.path());
         match entry.header().entry_type() {
             _ if is_left_out => {}
             EntryType::Directory => {

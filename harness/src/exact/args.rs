@@ -73,13 +73,18 @@ impl Args {
         request: &Request,
         is_series: bool,
     ) -> Result<(), Failure> {
-        self.new_timing |= self.is_on && is_series && replay.is_some();
-        // The caller reports a folder that cannot be opened.
-        let Ok(folder) = replay.as_deref().map(RunFolder::open).transpose() else {
-            return Ok(());
+        // A series of replays with the same timing would be one sample.
+        if self.is_on && is_series && replay.is_some() {
+            self.new_timing = true;
+        }
+        let original = match replay.as_deref().map(RunFolder::open) {
+            Some(Ok(folder)) => find_original(folder)?,
+            // The caller reports a folder that cannot be opened.
+            Some(Err(_)) => return Ok(()),
+            None => None,
         };
-        if let Some(original) = folder.map(find_original).transpose()?.flatten() {
-            // A series of equal runs would be one sample.
+        if let Some(original) = original {
+            // The replay of an exact run is exact even without the flag.
             self.new_timing |= is_series;
             *replay = Some(original.folder.root().to_owned());
             self.inherit(original)?;

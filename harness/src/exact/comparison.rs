@@ -57,7 +57,7 @@ pub(super) fn compare(original: &Original, folder: &RunFolder, record: &mut Reco
             replayed: new.to_string(),
         });
     }
-    // The first line of a history is its header. Without an event, a beginning proves nothing.
+    // A run that was cut short proves something only if both histories have an event: a whole line after the header.
     let has_event = |folder: &RunFolder| {
         read(folder, history_name(folder))
             .is_some_and(|text| text.split(|byte| *byte == b'\n').count() > 2)
@@ -69,7 +69,8 @@ pub(super) fn compare(original: &Original, folder: &RunFolder, record: &mut Reco
     replay.is_exact = replay.difference.is_none() && is_compared;
 }
 
-/// Returns the first difference between a replay with these `outputs` and its original.
+/// Returns the first difference between a replay with these `outputs` and its original. `is_complete` says whether
+/// the replay ran to its end. A file of a run that was cut short may be a prefix of the other.
 fn difference(
     original: &Original,
     replay: &RunFolder,
@@ -90,7 +91,8 @@ fn difference(
     let all = names.iter().chain(recorded.keys());
     all.filter(|name| recorded.get(*name) != outputs.get(*name)).find_map(|name| {
         let old = if recorded.contains_key(name) { read(&original.folder, name) } else { None };
-        if old.as_ref().map(digest).as_ref() != recorded.get(name) {
+        let is_original_intact = old.as_ref().map(digest).as_ref() == recorded.get(name);
+        if !is_original_intact {
             return by_digests(
                 format!("{name}, which was changed or removed in the original"),
                 name,

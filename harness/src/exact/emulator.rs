@@ -144,11 +144,13 @@ impl Emulator {
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors.try_clone()?);
         let parent = getpid();
         let prepare = move || {
+            // Clear close-on-exec, so that QEMU inherits the descriptors.
             for fd in inherited {
                 // SAFETY: a plain system call on a descriptor that is open until the spawn has returned.
                 nix::errno::Errno::result(unsafe { libc::fcntl(fd, libc::F_SETFD, 0) })?;
             }
             prctl::set_pdeathsig(Signal::SIGKILL)?;
+            // No signal comes if the parent has died before the call above.
             if getppid() == parent { Ok(()) } else { Err(io::ErrorKind::BrokenPipe.into()) }
         };
         // SAFETY: the closure only makes system calls, and allocates nothing.
@@ -216,16 +218,20 @@ fn watch(
     limits: Limits,
 ) -> io::Result<Ending> {
     let start = Instant::now();
-    let mut clock = Duration::ZERO;
-    let mut advanced = start;
+    let mut guest_clock = Duration::ZERO;
+    let mut clock_advanced_at = start;
+    // Why and when the machine was told to give up its run.
     let mut abandoned: Option<(Ending, Instant)> = None;
     loop {
         let exit = process.0.try_wait()?;
         let is_over = channel.is_done() || exit.is_some();
         console.relay(screen)?;
         // A machine that has not booted has no files.
-        let is_late = |since: &Instant| clock.is_zero() || since.elapsed() > limits.handover;
-        if let Some((ending, _)) = abandoned.take_if(|(_, since)| is_over || is_late(since)) {
+        let is_handover_hopeless =
+            |since: &Instant| guest_clock.is_zero() || since.elapsed() > limits.handover;
+        if let Some((ending, _)) =
+            abandoned.take_if(|(_, since)| is_over || is_handover_hopeless(since))
+        {
             return Ok(ending);
         } else if channel.is_done() {
             return Ok(Ending::Done);
@@ -237,23 +243,26 @@ fn watch(
             };
             return Ok(Ending::Broken(why));
         }
-        let now = Duration::from_nanos(channel.get(Word::Clock));
-        if now != clock {
-            clock = now;
-            advanced = Instant::now();
+        let guest_now = Duration::from_nanos(channel.get(Word::Clock));
+        if guest_now != guest_clock {
+            guest_clock = guest_now;
+            clock_advanced_at = Instant::now();
         }
-        screen.refresh(clock);
+        screen.refresh(guest_clock);
         let broken =
             |what: &str, limit| Some(Ending::Broken(format!("{what} {}", duration::text(limit))));
-        let ending = match () {
-            () if signals.any() => Some(Ending::Interrupted),
-            () if advanced.elapsed() > limits.silence => broken("has hung for", limits.silence),
-            () if clock > limits.inside => broken("has not ended its run within", limits.inside),
-            () if start.elapsed() > limits.outside => {
-                broken("has not ended within", limits.outside)
-            }
-            () if console.is_full() => Some(Ending::Broken("floods its console".to_owned())),
-            () => None,
+        let ending = if signals.any() {
+            Some(Ending::Interrupted)
+        } else if clock_advanced_at.elapsed() > limits.silence {
+            broken("has hung for", limits.silence)
+        } else if guest_clock > limits.inside {
+            broken("has not ended its run within", limits.inside)
+        } else if start.elapsed() > limits.outside {
+            broken("has not ended within", limits.outside)
+        } else if console.is_full() {
+            Some(Ending::Broken("floods its console".to_owned()))
+        } else {
+            None
         };
         if let Some(ending) = ending
             && abandoned.is_none()
@@ -297,7 +306,8 @@ impl Console {
         {
             let mut line = String::from_utf8_lossy(&self.partial).trim_end().to_owned();
             self.secrets.mask(&mut line);
-            if screen.relay(&line) {
+            let is_worth_keeping = screen.relay(&line);
+            if is_worth_keeping {
                 writeln!(self.log, "{line}")?;
                 // The stack trace after a panic would push its reason out.
                 if !self.last_lines.last().is_some_and(|last| last.contains("Kernel panic")) {

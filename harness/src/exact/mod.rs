@@ -76,7 +76,7 @@ pub(crate) fn execute(
         // The failure is reported anyway.
         let _ = write_json(&folder.verdict(), &judging::error_document(&folder.name(), failure));
     }
-    // The report from the machine has the name that the folder had there.
+    // The report is written again, because the one from the machine has the name that the folder had there.
     if folder.history().exists()
         && let Err(error) = report::write(folder)
     {
@@ -162,7 +162,10 @@ fn conclude(
         Outcome::Finished { code } => channel::exit(code),
         Outcome::Stopped(_) => Exit::Unknown,
         Outcome::Abandoned => Exit::Interrupted,
-        Outcome::Broken(failure) => return missing::note(folder, record, &[]).and(Err(failure)),
+        Outcome::Broken(failure) => {
+            missing::note(folder, record, &[])?;
+            return Err(failure);
+        }
         Outcome::Failed { code, message, details, mut hints } => {
             hints.extend(missing::note(folder, record, &[&message, &details.join("\n")])?);
             let on_host =

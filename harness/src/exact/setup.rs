@@ -33,16 +33,24 @@ pub(super) fn prepare(
     let named: BTreeSet<_> =
         absolute.chain(original.into_iter().flat_map(|record| record.named.clone())).collect();
     let base = Image::base(&kernel)?;
-    // Files that have appeared beside the recorded ones since then must not enter the machine.
-    let unchanged = original.filter(|original| original.named == named).and_then(|original| {
+    // A replay takes exactly the recorded files if they are unchanged. A new search might add files that have
+    // appeared beside them since.
+    let mut unchanged = None;
+    if let Some(original) = original
+        && original.named == named
+    {
         let image = base.clone().with_recorded(&original.files);
-        (image.digests() == original.files).then(|| (original.setup.clone(), image))
-    });
+        if image.digests() == original.files {
+            unchanged = Some((original.setup.clone(), image));
+        }
+    }
     let (setup, image) = match unchanged {
         Some(found) => found,
         None => {
-            let timing =
-                original.map_or_else(|| timing(args, plan), |record| Ok(record.setup.timing))?;
+            let timing = match original {
+                Some(record) => record.setup.timing,
+                None => timing(args, plan)?,
+            };
             let Needs { image, directory, environment, inherited, .. } = Needs::of(plan, &named)?;
             let setup = Setup { timing, options: args.options, directory, environment, inherited };
             (setup, image.over(base))

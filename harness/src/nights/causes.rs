@@ -101,7 +101,7 @@ pub(super) fn group<'a>(
     earlier: &[Causes<'a>],
     current: &BTreeSet<&'a Symptom>,
 ) -> Causes<'a> {
-    let mut by_hash: BTreeMap<String, (&Symptom, Vec<&RunRecord>)> = BTreeMap::new();
+    let mut by_symptom: BTreeMap<String, (&Symptom, Vec<&RunRecord>)> = BTreeMap::new();
     for run in &night.runs {
         // A run that is not invalid counts only under its first symptom.
         let limit = if run.verdict == Verdict::Invalid { usize::MAX } else { 1 };
@@ -111,21 +111,22 @@ pub(super) fn group<'a>(
                     current.iter().copied().find(|new| new.is_same(symptom)).unwrap_or(symptom);
             }
             let hash = hash(run, symptom, night.command(run));
-            let (_, runs) = by_hash.entry(hash).or_insert((symptom, Vec::new()));
+            let (_, runs) = by_symptom.entry(hash).or_insert((symptom, Vec::new()));
             runs.push(run);
         }
     }
     let mut causes = Causes::new();
-    for (hash, (symptom, mut left)) in by_hash {
+    for (hash, (symptom, mut ungrouped)) in by_symptom {
         let id = |fault: Option<&str>| format!("{hash}-{}", fault.unwrap_or("none"));
         let familiarity = |fault: &str| match id(Some(fault)) {
             id if night.header.plan.known.contains_key(&id) => Familiarity::Listed,
             id if earlier.iter().any(|causes| causes.contains_key(&id)) => Familiarity::Earlier,
             _ => Familiarity::New,
         };
-        while !left.is_empty() {
-            let fault = next_fault(&left, familiarity);
-            let runs = left.extract_if(.., |run| distance(run, fault).is_some()).collect();
+        while !ungrouped.is_empty() {
+            let fault = next_fault(&ungrouped, familiarity);
+            // The cause takes all runs that had this fault, or all that are left if it has no fault.
+            let runs = ungrouped.extract_if(.., |run| distance(run, fault).is_some()).collect();
             causes.insert(id(fault), Cause::new(id(fault), symptom, fault, runs));
         }
     }

@@ -63,6 +63,7 @@ pub(crate) fn run(
     )?;
     let done: BTreeSet<RunId> = writer.journal.runs.iter().map(|run| run.id).collect();
     waiting.retain(|run| !done.contains(run));
+    // Runs that are impossible here are skipped, and the journal gets their reasons as gaps.
     let gaps: BTreeSet<&String> =
         waiting.iter().filter_map(|run| impossible.get(&run.combination)).collect();
     waiting.retain(|run| !impossible.contains_key(&run.combination));
@@ -114,8 +115,8 @@ fn programs(plan: &NightPlan) -> Vec<(u64, i64)> {
     files.map(|file| (file.len(), file.mtime())).collect()
 }
 
-/// Resumes the latest night with the same runs, if it is recent, has the same programs and commit, and is unfinished or a
-/// shard. Otherwise starts a new night.
+/// Resumes the latest night with the same runs, if it is recent and has the same programs and commit. A finished
+/// night is resumed only if it is one of several shards. Otherwise starts a new night.
 fn open(header: NightHeader, args: &NightArgs) -> Result<JournalWriter, Failure> {
     let newest = NightJournal::similar(&args.results, &header)
         .find(|night| night.header.has_same_runs(&header));
@@ -164,38 +165,40 @@ fn execute(
     args: &NightArgs,
     signals: &Signals,
 ) -> Result<(), Failure> {
-    let runs = writer.journal.folder.join(RUNS);
+    let runs_folder = writer.journal.folder.join(RUNS);
     let start = Instant::now();
     let spent_before = writer.journal.spent;
     let total = writer.journal.runs.len() + waiting.len();
-    let time = |run: RunId| plan.combinations[run.combination].time;
+    let duration_of = |run: RunId| plan.combinations[run.combination].time;
     let command = |run: RunId| {
         let mut command = plan.combinations[run.combination].command.clone();
         if !plan.known.is_empty() {
+            // A known failure must not end a run early.
             command = command.with_switch("fail-fast", false);
         }
         command.with("seed", args.seed.nth(run.repetition))
     };
-    let fits = |run: &RunId| {
-        plan.budget.is_none_or(|budget| spent_before + start.elapsed() + time(*run) <= budget)
+    let fits_budget = |run: &RunId| {
+        plan.budget
+            .is_none_or(|budget| spent_before + start.elapsed() + duration_of(*run) <= budget)
     };
-    let mut waiting = waiting.into_iter().filter(fits);
-    let mut pool = RunPool::new(&runs, args.jobs, signals)?;
+    let mut waiting = waiting.into_iter().filter(fits_budget);
+    let mut pool = RunPool::new(&runs_folder, args.jobs, signals)?;
     loop {
         while pool.has_room()
             && let Some(run) = waiting.next()
         {
             let mut command = command(run);
-            // The runs of a seeded bug measure how fast a single run finds it.
+            // Runs share the moments that they learn, except with a seeded bug: those measure how fast one run finds it.
             if command.value("moments").is_none() && command.value("bug").is_none() {
                 command =
                     command.with("moments", moments::usual_shared_file(&args.results).display());
             }
-            pool.add(run, command, time(run));
+            pool.add(run, command, duration_of(run));
         }
         let Some((run, document)) = pool.wait() else { return Ok(()) };
         let shown = command(run).without_secrets();
-        let record = RunRecord::new(run, &shown, &document, &runs);
+        let record = RunRecord::new(run, &shown, &document, &runs_folder);
         let mut line =
             format!("{:<7} {}", record.verdict.to_string(), shown.words()[1..].join(" "));
         if record.verdict != Verdict::Valid {

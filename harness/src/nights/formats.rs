@@ -66,6 +66,7 @@ pub(super) fn markdown(summary: &NightSummary<'_>) -> String {
         let title = format!("{badge} {} · {}", row.cause.id, row.cause.title());
         blocks.push(format!("#### {}", escape_markdown(&title)));
         let items = details(row).into_iter().map(|(label, text)| match label {
+            // A detail without a label belongs to the one before it.
             "" => format!("  - {}", escape_markdown(&text)),
             _ => format!("- {label}: {}", escape_markdown(&text)),
         });

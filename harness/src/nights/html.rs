@@ -129,6 +129,7 @@ fn moments(summary: &NightSummary<'_>) -> Markup {
                     td { code { (escaped(&combination.command)) } }
                     td { (seen) } td { (struck) } td { (seen.saturating_sub(*struck)) }
                     td {
+                        // Evenly spaced runs, counted from the end so that the last one is shown.
                         @for ([seen, struck], number) in counts.iter().rev().step_by(counts.len().div_ceil(STEPS)).rev() {
                             div { "run " (number) ": " (struck) " of " (seen) }
                         }

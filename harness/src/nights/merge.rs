@@ -45,7 +45,6 @@ pub(crate) fn merge(
         .hint("name all shards, or another folder with `--results`"));
     }
     let mut writer = JournalWriter::create(results, header)?;
-    let runs = writer.journal.folder.join(RUNS);
     // Mark the merged night as ended up front, so that `harness nightly` never resumes it.
     writer.append(JournalLine::End)?;
     for number in 1..=count {
@@ -59,22 +58,34 @@ pub(crate) fn merge(
         for gap in shard.gaps.iter().cloned().chain(unfinished) {
             writer.append(JournalLine::Gap(gap))?;
         }
-        for mut record in shard.runs.iter().cloned() {
-            let source = shard.folder.join(RUNS).join(&record.folder);
-            if record.folder.is_empty() || !source.is_dir() {
-                record.folder.clear();
-            } else {
-                // Runs of two shards may have started in the same second with the same seed.
-                record.folder += &format!("-shard-{number}");
-                link_tree(&source, &runs.join(&record.folder)).map_err(unwritable(&runs))?;
-            }
-            writer.append(JournalLine::Run(Box::new(record)))?;
-        }
+        append_runs(&mut writer, shard, number)?;
     }
     Ok(writer.journal)
 }
 
-/// Reads the shards in and below `paths`, keyed by shard number.
+/// Appends the runs of shard `number` to the merged journal, and links their folders. A run whose folder is gone names none.
+fn append_runs(
+    writer: &mut JournalWriter,
+    shard: &NightJournal,
+    number: usize,
+) -> Result<(), Failure> {
+    let runs = writer.journal.folder.join(RUNS);
+    for mut record in shard.runs.iter().cloned() {
+        let source = shard.folder.join(RUNS).join(&record.folder);
+        if record.folder.is_empty() || !source.is_dir() {
+            record.folder.clear();
+        } else {
+            // Runs of two shards may have started in the same second with the same seed.
+            record.folder += &format!("-shard-{number}");
+            link_tree(&source, &runs.join(&record.folder)).map_err(unwritable(&runs))?;
+        }
+        writer.append(JournalLine::Run(Box::new(record)))?;
+    }
+    Ok(())
+}
+
+/// Reads the shards in and below `paths`, keyed by shard number. Skips damaged shards, copies, and whole nights in
+/// `results`. Fails on any other whole night, and on shards that do not belong together.
 fn read_shards(
     paths: &[PathBuf],
     results: &Path,

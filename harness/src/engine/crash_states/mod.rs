@@ -71,17 +71,19 @@ pub(super) async fn try_during(
     let failure_limit = if run.options.fail_fast { 1 } else { FAILURE_LIMIT };
     let search = run.deployment.spawn_blocking(move |live| {
         let root = std::path::absolute(folder.root())?;
-        let sandbox =
-            |failures| Sandbox::new(live.clone(), StateFolder::new(&root, failures), is_embedded);
-        let search = Search::new(&settings, sandbox(0)?, links, &folder)?;
-        let further = (1..failure_limit).map(sandbox);
-        live.tested_system().own_classes().sync_scope(|| search.run(&nodes, further))
+        let new_sandbox = |earlier_failures| {
+            Sandbox::new(live.clone(), StateFolder::new(&root, earlier_failures), is_embedded)
+        };
+        let search = Search::new(&settings, new_sandbox(0)?, links, &folder)?;
+        let spare_sandboxes = (1..failure_limit).map(new_sandbox);
+        live.tested_system().own_classes().sync_scope(|| search.run(&nodes, spare_sandboxes))
     });
     let failed = async { stages.wait_for(|stage| *stage == SearchStage::Failed).await.is_ok() };
     let ending = tokio::select! {
         ending = work => ending,
         true = failed, if run.options.fail_fast => Ok(EndReason::Violated),
     };
+    // A failure that is being confirmed gets some more time, unless a signal arrives.
     if ending == Ok(EndReason::Complete) {
         let decided = stages.wait_for(|stage| *stage != SearchStage::Confirming);
         tokio::select! {
@@ -89,12 +91,15 @@ pub(super) async fn try_during(
             () = run.signals.reached(1) => {}
         }
     }
+    // This ends the search.
     drop(cancellation);
     if let Err(error) = search.await.unwrap_or_else(|panic| Err(panic.into())) {
         records.append(&StateRecord::GivenUp { why: error.to_string() });
     }
-    let unwritten = |why| Failure::environment(format!("the run folder cannot be written: {why}"));
-    records.failure().map(unwritten).map_or(ending, Err)
+    match records.failure() {
+        Some(why) => Err(Failure::environment(format!("the run folder cannot be written: {why}"))),
+        None => ending,
+    }
 }
 
 /// Returns the nodes whose power the run may cut, so that the system claims to survive that.

@@ -84,15 +84,17 @@ impl Past {
     fn add_fault(&mut self, event: &Event) {
         let Some(class) = faults::registry::by_name(&event.f) else { return };
         let nodes = Vec::<NodeId>::deserialize(&event.value["nodes"]).unwrap_or_default();
+        let is_start = event.value["phase"] == "start";
         if class.damages_files() {
             self.damaged.extend(nodes);
         } else if class.power() == Capability::Membership && !class.is_own() {
+            // The harness replaces members. Both a start and an end close their open replacements.
             for Replacement { node, period } in &mut self.replacements {
                 if nodes.contains(node) {
                     period.end = period.end.min(event.time);
                 }
             }
-            if event.value["phase"] == "start" {
+            if is_start {
                 for node in nodes {
                     self.replacements.push(Replacement { node, period: event.time..NEVER });
                 }
@@ -101,7 +103,8 @@ impl Past {
             || class.power() == Capability::Membership
             || class.name() == faults::Upgrade.name()
         {
-            let since = if event.value["phase"] == "start" { NEVER } else { event.time };
+            // Until the fault ends, no state of these nodes counts as undisturbed.
+            let since = if is_start { NEVER } else { event.time };
             self.undisturbed_since.extend(nodes.into_iter().map(|node| (node, since)));
         }
     }
@@ -151,8 +154,9 @@ impl Past {
             .count()
     }
 
-    /// Chooses among the final `reads` of the workload. An operation that was open at `time` has no completion, so its
-    /// outcome is unknown. Returns `None` if nothing can be judged.
+    /// Returns the reads for a trial of the state at `time`, chosen among the workload's final `reads`, with the
+    /// earlier events of their keys. An operation that was open at `time` has no completion, so its outcome is
+    /// unknown. Returns `None` if nothing can be judged.
     pub(super) fn expectation(
         &self,
         time: Nanos,
@@ -160,32 +164,35 @@ impl Past {
         random: &mut Random,
     ) -> Option<Expectation> {
         let properties = self.properties.as_ref()?;
+        // The key `None` holds all events of a workload whose keys depend on each other.
         if self.forgotten.contains(&None) {
             return None;
         }
-        let before = |key: &Option<String>| {
+        let earlier_events = |key: &Option<String>| {
             let events = self.keys.get(key).map_or(&[][..], |history| &history.events);
             &events[..events.partition_point(|event| event.time <= time)]
         };
         let mut keys = BTreeSet::from_iter(self.keys.keys().cloned());
         let needs_all_keys = keys.contains(&None) || reads.iter().any(|read| read.key.is_none());
         if needs_all_keys {
-            let kept = if self.forgotten.is_empty() { READ_LIMIT } else { 0 };
-            reads.drain(..reads.len().saturating_sub(kept));
+            if !self.forgotten.is_empty() {
+                return None;
+            }
+            reads.drain(..reads.len().saturating_sub(READ_LIMIT));
         } else {
             // Reads the keys that were changed last, and a few others at random.
             let is_change = |event: &&Event| {
                 event.kind == Kind::Ok && !properties.reads.contains(&event.f.as_str())
             };
-            reads.retain(|read| !before(&read.key).is_empty());
+            reads.retain(|read| !earlier_events(&read.key).is_empty());
             reads.sort_by_cached_key(|read| {
-                Reverse(before(&read.key).iter().rfind(is_change).map(|event| event.time))
+                Reverse(earlier_events(&read.key).iter().rfind(is_change).map(|event| event.time))
             });
             random.shuffle(reads.get_mut(RECENT_KEYS..).unwrap_or_default());
             reads.truncate(RECENT_KEYS + OTHER_KEYS);
             keys = reads.iter().map(|read| read.key.clone()).collect();
         }
-        let mut events = Vec::from_iter(keys.iter().flat_map(before));
+        let mut events = Vec::from_iter(keys.iter().flat_map(earlier_events));
         events.sort_by_key(|event| event.index);
         let events = events.into_iter().cloned().collect();
         (!reads.is_empty()).then_some(Expectation { reads, events })

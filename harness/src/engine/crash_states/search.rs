@@ -102,7 +102,8 @@ impl<'a> Search<'a> {
         let mut history = BufReader::new(File::open(folder.history())?);
         // The first line is the header.
         history.skip_until(b'\n')?;
-        // The least difference is right to far less than the time that a request takes.
+        // The start of the run on the disks' clock is the difference of two clocks. A delay between the two readings
+        // makes it too large, so the least of many samples counts.
         let origins =
             (0..64).map(|_| settings.recorder.now()).map(|now| ring::machine_time() - now.0);
         Ok(Self {
@@ -164,35 +165,38 @@ impl<'a> Search<'a> {
         self.tell_all(nodes, &StateCommand::Start(seed))?;
         // No moment is repeated until all nodes in a row have had nothing new.
         let mut empty_turns = 0;
-        let mut syncing = BTreeSet::new();
-        let mut torn = BTreeSet::new();
+        let mut nodes_that_sync = BTreeSet::new();
+        let mut tried_syncs = BTreeSet::new();
         while let Some(&node) = nodes.first()
             && !self.is_over()
         {
             nodes.rotate_left(1);
             let began = Instant::now();
-            let is_new = empty_turns < nodes.len();
-            let (command, mut rest) = match is_new {
-                true => (StateCommand::NextNew, Duration::ZERO),
-                false => (StateCommand::Next, PAUSE),
-            };
+            let wants_new_moment = empty_turns < nodes.len();
+            let command = if wants_new_moment { StateCommand::NextNew } else { StateCommand::Next };
+            let mut rest = if wants_new_moment { Duration::ZERO } else { PAUSE };
             empty_turns += 1;
             if let Some(case) = self.next_case(node, command)? {
                 empty_turns = 0;
                 self.tell_all(nodes, &StateCommand::Tried(case.state.moment.clone()))?;
                 *self.vain_snapshots.entry(node).or_default() += 1;
-                let is_single = self.settings.plan.nodes == 1;
+                let is_single_node = self.settings.plan.nodes == 1;
                 let precedes_sync = case.state.moment.precedes_sync();
                 if precedes_sync {
-                    syncing.insert(node);
+                    nodes_that_sync.insert(node);
                 }
                 // Beside a cluster there is time for few trials. A power loss before a file's sync can leave most of
                 // the torn states of other moments too, so these can wait until they are repeated.
-                let is_first_sync = matches!(&case.state.moment,
-                    Moment::Between(_, sync) if precedes_sync && torn.insert((node, sync.clone())));
-                let is_brief = is_new && !is_single && !is_first_sync && syncing.contains(&node);
+                let is_first_sync = match &case.state.moment {
+                    Moment::Between(_, sync) if precedes_sync => {
+                        tried_syncs.insert((node, sync.clone()))
+                    }
+                    _ => false,
+                };
+                let can_torn_states_wait = nodes_that_sync.contains(&node) && !is_first_sync;
+                let is_brief = wants_new_moment && !is_single_node && can_torn_states_wait;
                 self.try_snapshot(case, is_brief)?;
-                rest = if is_single { Duration::ZERO } else { began.elapsed() / REST_PARTS };
+                rest = if is_single_node { Duration::ZERO } else { began.elapsed() / REST_PARTS };
             }
             if self.vain_snapshots.get(&node) >= Some(&VAIN_LIMIT) {
                 let why =
@@ -202,15 +206,21 @@ impl<'a> Search<'a> {
                 // The rotation has put this node last.
                 nodes.pop();
             }
-            let rested = Instant::now() + rest;
-            while !self.is_over() && Instant::now() < rested {
-                std::thread::sleep(PAUSE.min(rested - Instant::now()));
-            }
+            self.rest(rest);
         }
         Ok(())
     }
 
-    /// Takes the next snapshot of a node, and returns its first state.
+    /// Sleeps for `duration`, or until the search is over.
+    fn rest(&self, duration: Duration) {
+        let end = Instant::now() + duration;
+        while !self.is_over() && Instant::now() < end {
+            std::thread::sleep(PAUSE.min(end - Instant::now()));
+        }
+    }
+
+    /// Takes the next snapshot of a node, and returns its first state. Returns `None` if there is no snapshot, if a
+    /// fault has damaged or replaced the node's files, or if the node's incarnation at that time is unknown.
     fn next_case(&mut self, node: NodeId, command: StateCommand) -> Result<Option<Case>> {
         let StateReply::Current(moment, time) = self.sandbox.tell(node, command)? else {
             return Ok(None);
@@ -219,12 +229,15 @@ impl<'a> Search<'a> {
         // The history is read afterwards, so it has the start of every fault that has changed the command.
         let mut spec = self.sandbox.spec(node)?;
         self.past.follow(&mut self.history)?;
-        let [then, now] =
-            [time, self.settings.recorder.now()].map(|at| self.past.replacements(node, at));
-        if then == now && self.past.is_undisturbed(node, time) {
-            self.incarnations.insert((node, now), spec.incarnation);
+        // The member may have been replaced since the snapshot, and the server must start as the one that it was then.
+        let replacements_then = self.past.replacements(node, time);
+        let replacements_now = self.past.replacements(node, self.settings.recorder.now());
+        if replacements_then == replacements_now && self.past.is_undisturbed(node, time) {
+            self.incarnations.insert((node, replacements_now), spec.incarnation);
         }
-        let Some(&incarnation) = self.incarnations.get(&(node, then)) else { return Ok(None) };
+        let Some(&incarnation) = self.incarnations.get(&(node, replacements_then)) else {
+            return Ok(None);
+        };
         spec.incarnation = incarnation;
         self.baselines.retain(|node, case| self.past.is_undisturbed(*node, case.state.time));
         let reads = self.final_reads();
@@ -249,7 +262,9 @@ impl<'a> Search<'a> {
         if is_timeless { reads } else { Vec::new() }
     }
 
-    /// Tries the states of a snapshot. A brief look begins with the whole state, and ends at the first that passes.
+    /// Tries the states of a snapshot, which are numbered by `form`, until one has passed and one has failed or none
+    /// is left. Then decides what the first new failure proves. A brief look begins with the state in which all
+    /// unsynced data survives, and ends at the first state that passes.
     fn try_snapshot(&mut self, mut case: Case, is_brief: bool) -> Result<()> {
         let node = case.state.node;
         let mut passed = None;
@@ -288,7 +303,19 @@ impl<'a> Search<'a> {
                 }
             }
         }
-        let Some((mut case, failure, took)) = failed else { return Ok(()) };
+        let Some((case, failure, took)) = failed else { return Ok(()) };
+        self.decide(case, failure, took, passed)
+    }
+
+    /// Tries to confirm a failed trial, and records the result. A confirmed state stays in the sandbox's folder.
+    /// The parameters are those of [`Self::confirm`].
+    fn decide(
+        &mut self,
+        mut case: Case,
+        failure: StateFailure,
+        took: Duration,
+        passed: Option<Case>,
+    ) -> Result<()> {
         let result = self.confirm(&mut case, &failure, took, passed)?;
         let is_confirmed = matches!(result, TrialResult::Invalid(_));
         match &result {
@@ -304,7 +331,8 @@ impl<'a> Search<'a> {
         });
         if is_confirmed {
             // The server has changed the files.
-            self.sandbox.write_state(&case.spec, false, case.state.form)?;
+            let is_baseline = false;
+            self.sandbox.write_state(&case.spec, is_baseline, case.state.form)?;
             self.sandbox.copy_surroundings(&case.spec, SystemTime::now())?;
             self.sandbox.write_command(&case.spec)?;
         }
@@ -324,7 +352,9 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    /// Runs the controls and repeats a failed trial, with all the time that the system claims.
+    /// Runs the controls and repeats a failed trial, with all the time that the system claims. `took` is how long the
+    /// failed trial ran, and `passed` is a state of the same snapshot that passed. The result is invalid only if both
+    /// controls pass, the failure comes again, and the harness cannot have caused it.
     fn confirm(
         &self,
         case: &mut Case,
@@ -344,7 +374,7 @@ impl<'a> Search<'a> {
         };
         let patience = Patience { limit: self.full_limit(), rest };
         let first_doubt = case.doubt.take();
-        let doubt = |why: &str| {
+        let unconfirmed = |why: &str| {
             let why = if self.is_over() { RUN_ENDED } else { why };
             Ok(failure.doubted(first_doubt.as_deref().unwrap_or(why)))
         };
@@ -352,9 +382,10 @@ impl<'a> Search<'a> {
             (passed, "no other state of that moment passed"),
             (self.baselines.get(&case.state.node).cloned(), "a state that had passed fails too"),
         ] {
-            let result = control.map_or(Ok(None), |mut case| self.attempt(&mut case, patience))?;
+            let Some(mut control) = control else { return unconfirmed(why) };
+            let result = self.attempt(&mut control, patience)?;
             if !matches!(result, Some(TrialResult::Started | TrialResult::Valid)) {
-                return doubt(why);
+                return unconfirmed(why);
             }
         }
         match self.attempt(case, patience)? {
@@ -372,7 +403,7 @@ impl<'a> Search<'a> {
             {
                 Ok(TrialResult::Valid)
             }
-            _ => doubt("that did not happen again"),
+            _ => unconfirmed("that did not happen again"),
         }
     }
 
@@ -381,7 +412,8 @@ impl<'a> Search<'a> {
         self.settings.plan.recovery_limit.max(READY_LIMIT)
     }
 
-    /// Runs one trial. Returns `None` if the snapshot has no such state.
+    /// Runs one trial. Returns `None` if the snapshot has no such state. Notes in `case` what has survived and, after
+    /// a failure, how the harness may have caused it.
     fn attempt(&self, case: &mut Case, patience: Patience) -> Result<Option<TrialResult>> {
         let Case { state, spec, expectation, is_baseline, doubt } = case;
         let Some(survived) = self.sandbox.write_state(spec, *is_baseline, state.form)? else {

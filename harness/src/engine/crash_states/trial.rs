@@ -141,6 +141,7 @@ impl<'a> Trial<'a> {
                 return Ok(TrialResult::Started);
             }
             if listened.is_none() && called.is_none() && self.is_late(began) {
+                // The time is up, so this fails the trial.
                 self.retry(began, "listen or call a peer")?;
             }
         }
@@ -154,26 +155,13 @@ impl<'a> Trial<'a> {
             self.retry(began, "open its port")?;
         }
         let mut client = self.client();
-        let functions = plan.functions(*workload);
         self.events = expectation.map(|expectation| expectation.events.clone()).unwrap_or_default();
         for event in &self.events {
             if let Process::Client(number) = event.process {
                 self.last_process = number.max(self.last_process);
             }
         }
-        let steps = |attempt| {
-            let all = workload.recovery(ABSENT_NODE, attempt).into_iter();
-            Vec::from_iter(all.filter(|step| functions.contains(&step.f)))
-        };
-        let mut shows_write = false;
-        for step in 0..steps(1).len() {
-            let answer = self.insist(&mut client, |attempt| steps(attempt).swap_remove(step))?;
-            shows_write = !answer.is_null();
-            let rested = Instant::now();
-            while step == 0 && rested.elapsed() < self.patience.rest {
-                self.pause(rested)?;
-            }
-        }
+        let shows_write = self.recover(&mut client)?;
         self.pause(Instant::now())?;
         let Some(Expectation { reads, .. }) = expectation else { return Ok(TrialResult::Started) };
         // A built-in client always uses the network, through a proxy whose packets are not counted.
@@ -182,7 +170,7 @@ impl<'a> Trial<'a> {
         if plan.has_client_program() && !is_built_in && !self.server.has_traffic() {
             return Err(unknown("the client did not use the network to reach the server"));
         }
-        let from = self.settings.recorder.now();
+        let reads_began = self.settings.recorder.now();
         for mut read in reads.iter().cloned() {
             if self.settings.has_weak_registers() && shows_write {
                 read.value = "final".into();
@@ -193,10 +181,32 @@ impl<'a> Trial<'a> {
         let header = self.settings.header.clone();
         let events = std::mem::take(&mut self.events);
         let mut history = History::from_events(header, events, Order::Time).map_err(unknown)?;
-        workload.mark_final_reads(&mut history, from, 1);
+        workload.mark_final_reads(&mut history, reads_began, 1);
         let file = &self.sandbox.folder.history;
         let cancelled = &self.settings.cancelled;
         Ok(judge_answers(plan, *workload, history, file, cancelled))
+    }
+
+    /// Performs the workload's recovery operations, and rests after the first. Returns whether the last answer has a value.
+    fn recover(&mut self, client: &mut Box<dyn KvClient>) -> Progress<bool> {
+        let TrialSettings { plan, workload, .. } = self.settings;
+        let functions = plan.functions(*workload);
+        let steps = |attempt| {
+            let all = workload.recovery(ABSENT_NODE, attempt).into_iter();
+            Vec::from_iter(all.filter(|step| functions.contains(&step.f)))
+        };
+        let mut has_value = false;
+        for step in 0..steps(1).len() {
+            let answer = self.insist(client, |attempt| steps(attempt).swap_remove(step))?;
+            has_value = !answer.is_null();
+            if step == 0 {
+                let rest_began = Instant::now();
+                while rest_began.elapsed() < self.patience.rest {
+                    self.pause(rest_began)?;
+                }
+            }
+        }
+        Ok(has_value)
     }
 
     fn client(&self) -> Box<dyn KvClient> {
@@ -221,7 +231,9 @@ impl<'a> Trial<'a> {
         }
     }
 
-    /// Repeats an operation until it succeeds, and returns its answer. A read that may wait for another state gets one attempt.
+    /// Repeats an operation until it succeeds, and returns its answer. `invocation` gets the number of the attempt,
+    /// and each attempt is recorded as a new process. The trial fails when its time is up. A read that may wait for
+    /// another state gets one attempt, and yields null if that fails.
     fn insist(
         &mut self,
         client: &mut Box<dyn KvClient>,
@@ -308,21 +320,23 @@ impl<'a> Trial<'a> {
         Err(TrialResult::Invalid(StateFailure { kind, what, details }))
     }
 
-    /// Waits a little, and ends the trial if the server has ended or panicked, or the run has ended.
+    /// Waits a little, and ends the trial if the server has ended or panicked, or the run has ended. The pause grows
+    /// with the time since the caller `began` to wait.
     fn pause(&self, began: Instant) -> Progress {
         if self.settings.cancelled.load(Ordering::Relaxed) {
             return Err(unknown("the run ended"));
         }
         let pause = (began.elapsed() / 8).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
-        let has_ended = self.server.exit(pause).map_err(unknown)?;
+        let exit_status = self.server.exit(pause).map_err(unknown)?;
         let panic = self.server.panic();
         let has_panicked = panic.is_some();
-        let status = match has_ended {
+        let status = match exit_status {
             None if has_panicked => self.server.exit(PANIC_TIME).map_err(unknown)?,
             status => status,
         };
         let (how, details) = match (status, panic) {
             (Some(status), _) => (format!("ended by itself ({status})"), self.sandbox.log_lines()),
+            // More lines of the panic may have been written meanwhile.
             (None, Some(lines)) => ("crashed".to_owned(), self.server.panic().unwrap_or(lines)),
             (None, None) => return Ok(()),
         };

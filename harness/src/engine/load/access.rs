@@ -32,9 +32,10 @@ pub(super) async fn denied(
                 .hint(format!("its answers are in {}", log.display()));
         }
         // A server that understands the client gets no unexpected handshake, which might crash it.
-        let is_suspect = NOT_UNDERSTOOD.contains(&&*error)
-            || connector.has_tls() && !error.starts_with("status-");
-        if is_suspect && let Err(failure) = check(run, connector).await {
+        let has_http_status = error.starts_with("status-");
+        let may_be_tls_problem =
+            NOT_UNDERSTOOD.contains(&&*error) || (connector.has_tls() && !has_http_status);
+        if may_be_tls_problem && let Err(failure) = check(run, connector).await {
             return failure;
         }
     }

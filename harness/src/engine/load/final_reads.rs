@@ -166,7 +166,8 @@ struct NodeReads {
     has_insisted: AtomicBool,
 }
 
-/// Reads all `keys` through one node. Further processes join the first if it takes longer than [`JOIN_AFTER`].
+/// Reads all `keys` through one node, or as many as it reaches within `limit`. Further processes join the first if it
+/// takes longer than [`JOIN_AFTER`]. `patience` is how long to keep asking for a key that is not served.
 async fn read_through(
     context: WorkerContext,
     node: NodeId,
@@ -192,10 +193,11 @@ async fn read_through(
     }
     join_all(tasks).await?;
     let Some(patience) = patience else { return Ok(()) };
-    // While one process insisted on a key, the others may have passed over keys that were just as late.
-    if reads.has_insisted.load(Ordering::Relaxed) {
+    let has_insisted_in_vain = reads.has_insisted.load(Ordering::Relaxed);
+    if has_insisted_in_vain {
         return Ok(());
     }
+    // While one process insisted on a key, the others may have passed over keys that were just as late.
     let end = end.min(Instant::now() + patience);
     for read in reads.keys.iter() {
         let answers = read.ok.load(Ordering::Relaxed) + read.redirected.load(Ordering::Relaxed);
@@ -226,18 +228,12 @@ async fn read_all(mut session: Session, reads: Arc<NodeReads>) -> Result<(), Rec
                 return Ok(());
             }
             let completion = session.perform(&read.invocation).await?;
-            if let Completion::Ok(mut answer) = completion {
-                // The elements of a set may come in any order.
-                if let Value::Array(elements) = &mut answer {
-                    elements.sort_by_key(Value::as_i64);
-                }
-                let differs = *read.first_answer.get_or_init(|| answer.clone()) != answer;
-                read.is_disputed.fetch_or(differs, Ordering::Relaxed);
-                read.ok.fetch_add(1, Ordering::Relaxed);
+            if let Completion::Ok(answer) = completion {
+                count_answer(read, answer);
                 break;
             }
-            let is_last = attempt == ATTEMPTS || read.ok.load(Ordering::Relaxed) > 0;
-            if is_last && session.was_redirected(&completion) {
+            let accepts_redirect = attempt == ATTEMPTS || read.ok.load(Ordering::Relaxed) > 0;
+            if accepts_redirect && session.was_redirected(&completion) {
                 read.redirected.fetch_add(1, Ordering::Relaxed);
                 break;
             }
@@ -254,11 +250,23 @@ async fn read_all(mut session: Session, reads: Arc<NodeReads>) -> Result<(), Rec
                 while !is_served && !reads.recorder.has_expired(start.elapsed(), patience) {
                     is_served = insist(&mut session, read, Instant::now() + PAUSE * 4).await?;
                 }
+                // After a wait in vain the flag stays set, so that no process waits for another key.
                 reads.has_insisted.store(!is_served, Ordering::Relaxed);
             }
         }
     }
     Ok(())
+}
+
+/// Counts an answer, and marks the read as disputed if its first answer was different.
+fn count_answer(read: &FinalRead, mut answer: Value) {
+    // The elements of a set may come in any order.
+    if let Value::Array(elements) = &mut answer {
+        elements.sort_by_key(Value::as_i64);
+    }
+    let differs = *read.first_answer.get_or_init(|| answer.clone()) != answer;
+    read.is_disputed.fetch_or(differs, Ordering::Relaxed);
+    read.ok.fetch_add(1, Ordering::Relaxed);
 }
 
 /// Repeats a read until some node has served it, or until `end`. Returns whether a node has served it.

@@ -28,17 +28,18 @@ const MALFORMED: &str = "client-answer";
 /// After this many malformed answers in a row, waiting for the system will not help.
 const MAX_MALFORMED: u64 = 20;
 
-/// Repeats the set-up of a built-in client until it succeeds.
+/// Repeats the set-up of a built-in client until it succeeds. A final error is a usage error, and reaching `limit` is
+/// an error of the environment.
 async fn set_up_clients(
     run: &RunContext<'_>,
     step: &SetUp,
     limit: Duration,
 ) -> Result<(), Failure> {
-    let last = Mutex::new("no node has answered".to_owned());
-    let last = || last.lock();
+    let last_error = Mutex::new("no node has answered".to_owned());
+    let last_error = || last_error.lock();
     let attempts = async {
         while let Err(error) = step(run.deployment.client_addresses()).await {
-            *last() = error.why;
+            *last_error() = error.why;
             if error.is_final {
                 return false;
             }
@@ -46,10 +47,10 @@ async fn set_up_clients(
         }
         true
     };
-    let what = || format!("to set up the clients: {}", last());
-    let ended = wait(run, limit, what, attempts).await?;
-    let message = format!("cannot set up the clients: {}", last());
-    match ended {
+    let waiting_for = || format!("to set up the clients: {}", last_error());
+    let has_succeeded = wait(run, limit, waiting_for, attempts).await?;
+    let message = format!("cannot set up the clients: {}", last_error());
+    match has_succeeded {
         Some(true) => Ok(()),
         Some(false) => Err(Failure::usage(message)),
         None => Err(Failure::environment(message).details(log_lines(run))),
@@ -109,13 +110,13 @@ pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> R
         }
     }
     let refusals = Mutex::new(Refusals::default());
-    let so_far = || {
+    let function_and_error = || {
         let refusals = refusals.lock();
         let log = run.notes.written_log().map(|log| format!("; see {}", log.display()));
         (refusals.function, refusals.most_frequent() + &log.unwrap_or_default())
     };
-    let what = || {
-        let (function, error) = so_far();
+    let waiting_for = || {
+        let (function, error) = function_and_error();
         format!("for a first {function}{error}")
     };
     let last_error = || refusals.lock().last.clone().map(|(error, since)| (error, since.elapsed()));
@@ -126,8 +127,8 @@ pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> R
             failure = access::denied(run, last_error) => Err(failure),
         }
     };
-    let Some(served) = wait(run, limit, what, step).await? else {
-        let (function, error) = so_far();
+    let Some(served) = wait(run, limit, waiting_for, step).await? else {
+        let (function, error) = function_and_error();
         let limit = limit.as_secs();
         let failure = Failure::environment(format!(
             "no {function} succeeded within {limit} s{error}"
@@ -141,39 +142,44 @@ pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> R
     access::check_certificates(run).await
 }
 
-/// Performs each of the first operations until it succeeds. A node may rightly refuse, so after a client that chooses
-/// its node, each node is asked in turn.
+/// Performs each of the first operations until it succeeds. At first the client chooses its node. A node may rightly
+/// refuse, so after every [`ATTEMPTS_PER_NODE`] failures the next node is asked.
 async fn repeat_operations(
     run: &RunContext<'_>,
     refusals: &Mutex<Refusals>,
 ) -> Result<(), Failure> {
     let refusals = || refusals.lock();
     let functions = run.plan.functions(run.workload);
+    // `None` lets the client choose.
     let mut routes =
         run.deployment.serving(run.nodes.clone()).into_iter().map(Some).chain([None]).cycle();
     let mut session = Session::open(run.worker_context.clone(), None);
-    let mut done = 0;
-    let mut failed = 0;
+    let mut steps_done = 0;
+    let mut failures = 0;
     for attempt in 1.. {
         let steps = run.workload.recovery(NodeId(0), attempt);
         let mut steps = steps.iter().filter(|step: &&Invocation| functions.contains(&step.f));
-        let Some(step) = steps.nth(done) else { break };
+        let Some(step) = steps.nth(steps_done) else { break };
         refusals().function = step.f;
         match session.perform(step).await? {
             Completion::Ok(_) => {
-                done += 1;
+                steps_done += 1;
                 *refusals() = Refusals::default();
             }
             Completion::Fail { error } | Completion::Info { error } => {
                 refusals().add(error);
                 let checked = refusals().check_answers(run.notes.last_error());
                 checked.map_err(|failure| run.notes.never_answered().unwrap_or(failure))?;
-                failed += 1;
-                if failed % ATTEMPTS_PER_NODE == 0 {
+                failures += 1;
+                if failures % ATTEMPTS_PER_NODE == 0 {
                     session = Session::open(run.worker_context.clone(), routes.next().flatten());
                 }
-                tokio::time::sleep(if failed < QUICK_ATTEMPTS { QUICK_PAUSE } else { SLOW_PAUSE })
-                    .await;
+                tokio::time::sleep(if failures < QUICK_ATTEMPTS {
+                    QUICK_PAUSE
+                } else {
+                    SLOW_PAUSE
+                })
+                .await;
             }
         }
     }

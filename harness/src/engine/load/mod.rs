@@ -162,7 +162,7 @@ impl Load for ClientLoad {
         })
     }
 
-    /// Also waits until the nodes must agree.
+    /// Waits until every live node serves, retries the functions that still fail, and gives the nodes time to agree.
     fn settle<'a>(&'a self, run: &'a RunContext<'_>) -> Step<'a, Duration> {
         Box::pin(async move {
             let live = run.deployment.serving(run.deployment.live());
@@ -172,16 +172,11 @@ impl Load for ClientLoad {
             if !run.nemesis_hooks.has_unhealed() {
                 run.emit(Event::AllHealed { first_ok: settled.first_ok });
             }
-            if let Some(node) = settled.late.first() {
-                let asked = run.workload.recovery(*node, 1);
-                let mut asked = Vec::from_iter(asked.iter().map(|step| step.f));
-                asked.dedup();
-                let asked = asked.join(" and a ");
-                let late = Vec::from_iter(settled.late.iter().map(ToString::to_string)).join(", ");
+            if !settled.late.is_empty() {
                 self.has_late_nodes.set(true);
-                run.warn(format!("{late} did not serve a {asked} within {} s", limit.as_secs()));
+                warn_of_late_nodes(run, &settled.late);
             }
-            // The final reads of weak registers take the writes of the recovery for the last ones.
+            // Weak registers get no retries, because their final reads assume that the recovery's writes were the last.
             let weak_model =
                 workloads::register_model(run.workload, run.plan.consistency.as_deref());
             if settled.late.is_empty()
@@ -222,7 +217,7 @@ impl Load for ClientLoad {
                     run.plan.recovery_limit,
                 )
                 .await?;
-                // A node that is down may hold the only copy of a write.
+                // The reads are marked as final only if all nodes are up: one that is down may hold the only copy of a write.
                 if live.len() >= usize::from(run.plan.serving_count()) {
                     reads.iter_mut().for_each(|read| read.value = "final".into());
                 }
@@ -279,4 +274,17 @@ fn generator(run: &RunContext<'_>) -> Result<SharedGenerator, Failure> {
         generator.preserve_writes();
     }
     Ok(Arc::new(Mutex::new(generator)))
+}
+
+/// Warns that `nodes` did not serve the recovery operations within the recovery limit.
+fn warn_of_late_nodes(run: &RunContext<'_>, nodes: &[history::NodeId]) {
+    let Some(node) = nodes.first() else { return };
+    let limit = run.plan.recovery_limit;
+    let asked = run.workload.recovery(*node, 1);
+    let mut asked = Vec::from_iter(asked.iter().map(|step| step.f));
+    asked.dedup();
+    let asked = asked.join(" and a ");
+    let late = Vec::from_iter(nodes.iter().map(ToString::to_string)).join(", ");
+
+    run.warn(format!("{late} did not serve a {asked} within {} s", limit.as_secs()));
 }

@@ -43,8 +43,9 @@ fn suspects(context: &WorkerContext, node: NodeId) -> Vec<String> {
     own.map(|function| function.name).collect()
 }
 
-/// Performs operations through `node` until no function is suspect and each one that was asked for has had an answer.
-/// Gives up after `patience`, a missed limit, or [`MAX_FRUITLESS`] operations without evidence.
+/// Performs operations through `node` until no function is suspected of failing, and each one that was invoked has
+/// had an answer. Gives up after `patience`, after a missed recovery limit, or after [`MAX_FRUITLESS`] operations in
+/// a row in which no suspect function failed.
 async fn retry_through(
     context: WorkerContext,
     generator: SharedGenerator,
@@ -77,8 +78,8 @@ async fn retry_through(
             Completion::Info { .. } => false,
         };
         *answered.entry(invocation.f).or_default() |= is_answered;
-        let is_evidence = !is_answered && suspects.iter().any(|f| f == invocation.f);
-        fruitless = if is_evidence { 0 } else { fruitless + 1 };
+        let has_suspect_failed = !is_answered && suspects.iter().any(|f| f == invocation.f);
+        fruitless = if has_suspect_failed { 0 } else { fruitless + 1 };
         sleep(PAUSE).await;
     }
     Ok(())

@@ -81,14 +81,14 @@ async fn recover_node(
     let mut session = Session::open(context.clone(), Some(node));
     // The limit is the node's, so it does not count the start of the client.
     session.ready().await;
-    let mut asked = Instant::now();
+    let mut step_began = Instant::now();
     let mut served = NodeRecovery { first_ok: None, complete: false };
-    let mut done = 0;
+    let mut steps_done = 0;
     let mut attempt = 0;
     while !served.complete {
         attempt += 1;
         let steps = workload.recovery(node, attempt);
-        let Some(step) = steps.get(done) else { break };
+        let Some(step) = steps.get(steps_done) else { break };
         let is_new_client = session.is_renewed();
         let completion = match session.perform(step).await? {
             Completion::Ok(answer) if workload.is_declined(step, &answer) => {
@@ -96,23 +96,26 @@ async fn recover_node(
             }
             completion => completion,
         };
-        if matches!(completion, Completion::Ok(_)) {
+        let is_step_done = if matches!(completion, Completion::Ok(_)) {
             served.first_ok.get_or_insert_with(Instant::now);
-            served_steps.fetch_max(done + 1, Ordering::Relaxed);
-        } else if !session.was_redirected(&completion)
-            || served_steps.load(Ordering::Relaxed) <= done
-        {
-            // The step is repeated, because only a redirect of a step that another node has served counts as done.
+            served_steps.fetch_max(steps_done + 1, Ordering::Relaxed);
+            true
+        } else {
+            // A redirect counts if another node has served this step.
+            session.was_redirected(&completion) && served_steps.load(Ordering::Relaxed) > steps_done
+        };
+        if !is_step_done {
+            // If an old client has just been replaced, the new one gets an attempt even after the limit.
             let must_ask_again = session.is_renewed() && !is_new_client;
-            if !must_ask_again && context.recorder.has_expired(asked.elapsed(), limit) {
+            if !must_ask_again && context.recorder.has_expired(step_began.elapsed(), limit) {
                 break;
             }
             tokio::time::sleep(PAUSE).await;
             continue;
         }
-        done += 1;
-        asked = Instant::now();
-        served.complete = done == steps.len();
+        steps_done += 1;
+        step_began = Instant::now();
+        served.complete = steps_done == steps.len();
     }
     Ok(served)
 }

@@ -105,27 +105,22 @@ impl Auditor {
     /// Runs one audit, and records its result. If it `may_be_impossible`, only a bypass is an error.
     async fn audit(&self, may_be_impossible: bool) -> Result<(), Failure> {
         let auditing = self.deployment.spawn_blocking(Deployment::audit);
-        let (failure, is_leak) = match tokio::time::timeout(LIMIT, auditing).await {
-            Ok(Ok(Ok(sockets))) => {
+        let finished = match tokio::time::timeout(LIMIT, auditing).await {
+            Ok(joined) => joined.map_err(|error| format!("the bypass audit failed: {error}")),
+            Err(_) => Err(format!("the bypass audit took longer than {} s", LIMIT.as_secs())),
+        };
+        let is_bypass = matches!(finished, Ok(Err(DeployError::Bypassed(_))));
+        let failure = match finished {
+            Ok(Ok(sockets)) => {
                 let callers = self.deployment.callers();
                 self.journal.observe(Observed::Audit { sockets, callers });
                 return Ok(());
             }
-            Ok(Ok(Err(error))) => {
-                let is_leak = matches!(error, DeployError::Bypassed(_));
-                (Failure::from(error), is_leak)
-            }
-            Ok(Err(error)) => {
-                (Failure::environment(format!("the bypass audit failed: {error}")), false)
-            }
-            Err(_) => {
-                let limit = LIMIT.as_secs();
-                let why = format!("the bypass audit took longer than {limit} s");
-                (Failure::environment(why), false)
-            }
+            Ok(Err(audit_error)) => Failure::from(audit_error),
+            Err(why_unfinished) => Failure::environment(why_unfinished),
         };
         let failure = self.deployment.host_loss().unwrap_or(failure);
-        if may_be_impossible && !is_leak {
+        if may_be_impossible && !is_bypass {
             return Ok(());
         }
         self.record(&failure);

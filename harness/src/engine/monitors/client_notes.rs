@@ -133,10 +133,12 @@ impl RunNotes {
 }
 
 impl ClientNotes for RunNotes {
+    /// Counts a finding, and ends the run if the program has proved not to be a client. A late answer then goes to
+    /// the log, and the first [`MAX_FINDINGS`] other findings go to the journal.
     fn finding(&self, finding: Finding) {
         let Finding { node, text, is_late, .. } = finding.clone();
         let count = if is_late { &self.late } else { &self.findings };
-        let before = count.fetch_add(1, Ordering::Relaxed);
+        let earlier_count = count.fetch_add(1, Ordering::Relaxed);
         self.first.lock().get_or_insert(finding);
         if self.are_conclusive()
             && let Some(failure) = self.never_answered()
@@ -147,7 +149,7 @@ impl ClientNotes for RunNotes {
             return self.log_output(format!("(a client was late: {text})\n").as_bytes());
         }
         *self.last_error.lock() = Some(text.clone());
-        let text = match before.cmp(&MAX_FINDINGS) {
+        let text = match earlier_count.cmp(&MAX_FINDINGS) {
             std::cmp::Ordering::Less => text,
             std::cmp::Ordering::Equal => "further problems were not recorded".to_owned(),
             std::cmp::Ordering::Greater => return,

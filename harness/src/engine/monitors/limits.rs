@@ -87,7 +87,8 @@ impl LimitLog {
                 self.add(note)?;
             }
             for note in deployment.disk_notes(node) {
-                if self.add(note.into())? {
+                let is_new = self.add(note.into())?;
+                if is_new {
                     self.disks.push(note);
                     disks::write(&self.folder, self.disks.clone()).map_err(io::Error::other)?;
                 }

@@ -99,23 +99,26 @@ impl SamplerState {
 
     /// Records the stalls and the lost time since the last sample, taking the worse of this machine and the hosts.
     fn sample(&mut self) {
-        let own = self.monitor.sample();
+        let own_stalls = self.monitor.sample();
         let launcher = self.deployment.as_ref().map(Deployment::launcher);
         let waits = self.meter.sample(
             &launcher.map(|launcher| launcher.foreign_processes()).unwrap_or_default(),
-            &own,
+            &own_stalls,
         );
-        let (of_hosts, lost_on_hosts) =
+        let (host_stalls, lost_on_hosts) =
             launcher.map(|launcher| launcher.take_stalls()).unwrap_or_default();
-        let stalls = own.worst(of_hosts);
+        let stalls = own_stalls.worst(host_stalls);
         let to = self.journal.now();
         // A long wait is counted when it ends, so it may have begun before the last sample.
-        let began = Wait::until(to, waits.longest.max(stalls.longest())).from;
-        let from = std::mem::replace(&mut self.sampled, to).min(began);
+        let longest_wait_began = Wait::until(to, waits.longest.max(stalls.longest())).from;
+        let from = self.sampled.min(longest_wait_began);
+        self.sampled = to;
         let lost = Nanos(waits.lost.max(lost_on_hosts).as_nanos() as u64);
         self.lost.0 += lost.0;
         self.journal.note_wait(WaitRecord::Machine(Loss { from, to, lost }));
-        self.due = self.due.map(|_| Instant::now() + INTERVAL);
+        if let Some(due) = &mut self.due {
+            *due = Instant::now() + INTERVAL;
+        }
         self.journal.observe(Observed::Harness {
             stall_p99_ms: stalls.stall_p99_ms,
             stall_max_ms: stalls.stall_max_ms,

@@ -210,18 +210,20 @@ impl NemesisHooks {
         }
     }
 
-    /// Waits until the state machine calls the cluster healthy.
+    /// Waits until the next round may begin: for a fixed rest if the run has one, and else until the recovery monitor
+    /// calls the cluster healthy. Before the first round, it then learns the baseline of a system that reports no
+    /// commit indexes.
     async fn await_recovery(&self) {
-        let (rest, is_first) = {
+        let (rest, is_first_round) = {
             let state = self.state.lock();
             (state.rest, state.rounds == 0)
         };
         if let Some(rest) = rest {
-            let pause = if is_first { self.first_look() * 2 } else { rest };
+            let pause = if is_first_round { self.first_look() * 2 } else { rest };
             tokio::time::sleep(pause).await;
             return;
         }
-        if is_first {
+        if is_first_round {
             self.await_first_writes(self.work / 2).await;
         }
         self.state.lock().waiting_since = Some(self.recorder.now());
@@ -230,9 +232,9 @@ impl NemesisHooks {
         while tokio::time::timeout(SLOW_POLL, self.recorder.recovery().healthy()).await.is_err() {
             self.await_transactions().await;
         }
-        let has_index =
+        let reports_commit_index =
             |node: &NodeId| self.view.status(*node).is_some_and(|status| status.commit > 0);
-        if is_first && !self.kinds[0].nodes.iter().any(has_index) {
+        if is_first_round && !self.kinds[0].nodes.iter().any(reports_commit_index) {
             self.learn_baseline().await;
         }
     }
@@ -270,8 +272,9 @@ impl NemesisHooks {
         }
     }
 
-    /// Learns how the healthy cluster looks. A node must serve in two periods, so that two leaders in a row are not
-    /// taken for two nodes that always serve.
+    /// Tells the recovery monitor how the healthy cluster looks: which nodes serve, how many leaders each kind of
+    /// node has, and to which nodes clients are pinned. A node must serve in two periods, so that two leaders in a
+    /// row are not taken for two nodes that always serve.
     async fn learn_baseline(&self) {
         let since = self.waiting_since().unwrap_or_default();
         tokio::time::sleep(self.first_look()).await;

@@ -52,8 +52,9 @@ impl TakeoverWatch {
         Self { node, since, leaders }
     }
 
-    /// Returns the outcome, or `None` while it is open. If a probe named the node as a leader, only a new leader
-    /// counts, because the other leaders of a sharded system accept writes all along.
+    /// Returns whether and when other nodes took over from the node that a fault hit, or `None` while that is open.
+    /// The usual sign is a write without that node. If a probe had named the node as a leader, only a new one among
+    /// the current `leaders` counts, because the other leaders of a sharded system accept writes all along.
     pub(super) fn outcome(
         &self,
         now: Nanos,

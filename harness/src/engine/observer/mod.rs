@@ -247,11 +247,11 @@ impl ClusterView {
 
     /// Takes the answer of a node, or `None` for its silence, and determines the leader anew.
     fn update(&self, node: NodeId, status: Option<&NodeStatus>) {
-        let mut last = self.last.lock();
+        let mut statuses = self.last.lock();
         let mut changes = self.changes.lock();
         let mut is_new_claim = false;
         if let Some(status) = status {
-            last.insert(node, status.clone());
+            statuses.insert(node, status.clone());
             is_new_claim = status.role == Role::Leader && !changes.claims.contains(&node);
             if is_new_claim {
                 changes.claims.push(node);
@@ -259,16 +259,17 @@ impl ClusterView {
                 changes.claims.retain(|other| *other != node);
             }
         } else {
-            last.remove(&node);
+            statuses.remove(&node);
         }
-        let claim = |node: &NodeId| Some(Leader { node: *node, term: last.get(node)?.term });
+        let claim = |node: &NodeId| Some(Leader { node: *node, term: statuses.get(node)?.term });
+        // The claims are in the order of their arrival, and `max_by_key` takes the last of equal terms.
         let leader = changes.claims.iter().filter_map(claim).max_by_key(|leader| leader.term);
         if let Some(leader) = leader {
             changes.note_leader(leader, is_new_claim);
         }
-        let is_new =
+        let has_leader_changed =
             self.leader.send_if_modified(|current| std::mem::replace(current, leader) != leader);
-        if is_new && leader.is_none() {
+        if has_leader_changed && leader.is_none() {
             self.hurried.notify_waiters();
         }
     }
@@ -403,7 +404,8 @@ impl NodePoller {
         status
     }
 
-    /// Returns the node's status, or `None` if it is down or does not answer in time.
+    /// Returns the node's status, or `None` if it is down or does not answer in time. Also checks the answer against
+    /// Raft's invariants, and records the first violation of the run.
     async fn ask(&mut self) -> Option<NodeStatus> {
         let Some(address) = self.nodes.address(self.node) else {
             self.changed = Instant::now();
@@ -417,14 +419,15 @@ impl NodePoller {
             limit = (self.changed.elapsed() / 4).clamp(LIMIT, PATIENCE);
         }
         let (_, probe) = self.probe.as_mut()?;
-        let asked = self.view.safety.lock().answers();
+        let answers_before = self.view.safety.lock().answers();
         let limit = limit + self.nodes.travel_time();
         let answer = tokio::time::timeout(2 * limit, probe.status(limit)).await;
         match answer.unwrap_or_else(|_| Err(format!("no answer in {:?}", 2 * limit))) {
             Ok(status) => {
-                let found =
-                    probe.raft_state().and_then(|state| self.view.safety.lock().add(state, asked));
-                if let Some(text) = found
+                let violation = probe
+                    .raft_state()
+                    .and_then(|state| self.view.safety.lock().add(state, answers_before));
+                if let Some(text) = violation
                     && self.view.record_violation()
                 {
                     self.journal.observe(Observed::Unsafe { text });

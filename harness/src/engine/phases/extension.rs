@@ -61,25 +61,26 @@ async fn extend_work(run: &RunContext<'_>) {
     let mut turns = BTreeMap::<Remedy, u32>::new();
     let mut is_announced = false;
     let mut activity = hooks.activity.subscribe();
+    // Whether the latest remedy is a round without which the run is valid too.
     let mut is_optional = false;
     while !hooks.is_late(run.plan.recovery_limit) && hooks.recorder.len() <= MAX_EVENTS {
         let rests =
             activity.wait_for(|activity| matches!(activity, Activity::Idle | Activity::Ended));
-        let is_resting = timeout(ROUND_WAIT, rests).await.is_ok();
-        let has_ended = *activity.borrow() == Activity::Ended;
-        if is_optional && !is_resting {
+        let is_nemesis_resting = timeout(ROUND_WAIT, rests).await.is_ok();
+        let has_nemesis_ended = *activity.borrow() == Activity::Ended;
+        if is_optional && !is_nemesis_resting {
             continue;
         }
-        let lacks = shortfalls(run, is_resting).await.into_iter();
-        let left = Plan::LONGEST_EXTENSION.saturating_sub(start.elapsed());
+        let lacks = shortfalls(run, is_nemesis_resting).await.into_iter();
+        let time_left = Plan::LONGEST_EXTENSION.saturating_sub(start.elapsed());
         let turns_of = |remedy: &Remedy| turns.get(remedy).copied().unwrap_or(0);
         let curable = lacks.filter(|lack| match &lack.remedy {
-            Remedy::Patience => !is_resting,
-            Remedy::Round(_) if has_ended => false,
+            Remedy::Patience => !is_nemesis_resting,
+            Remedy::Round(_) if has_nemesis_ended => false,
             Remedy::OptionalRound(_) => {
-                !has_ended && left > RESERVE && turns_of(&lack.remedy) < OPTIONAL_TURNS
+                !has_nemesis_ended && time_left > RESERVE && turns_of(&lack.remedy) < OPTIONAL_TURNS
             }
-            remedy => !is_resting || turns_of(remedy) < TURNS,
+            remedy => !is_nemesis_resting || turns_of(remedy) < TURNS,
         });
         // What a pass needs comes first, and then the optional class with the fewest turns.
         let next = curable.min_by_key(|lack| match lack.remedy {
@@ -90,28 +91,21 @@ async fn extend_work(run: &RunContext<'_>) {
         is_optional = matches!(remedy, Remedy::OptionalRound(_));
         if !is_announced {
             is_announced = true;
-            let why = if is_optional || hooks.active().is_empty() {
-                why.as_str()
-            } else {
-                "a fault has not ended"
-            };
-            let most = text(Plan::LONGEST_EXTENSION);
-            run.emit(Event::Warning(format!(
-                "{why} so far, so the run goes on for at most {most}"
-            )));
+            announce_extension(run, &why, is_optional);
         }
-        if !is_resting {
+        if !is_nemesis_resting {
             continue;
         }
         let earlier_turns = turns_of(&remedy);
         turns.insert(remedy.clone(), earlier_turns + 1);
         let drawn = run.plan.rounds.iter().flat_map(|round| round.schedule.classes());
+        // If any class will do, the classes of the plan take turns.
         let next_class = || drawn.cycle().nth(earlier_turns as usize).map(str::to_owned);
         let request = match remedy {
             Remedy::Round(class) => {
-                Activity::Asked(class.or_else(next_class).unwrap_or_default(), left)
+                Activity::Asked(class.or_else(next_class).unwrap_or_default(), time_left)
             }
-            Remedy::OptionalRound(class) => Activity::Asked(class, left - RESERVE),
+            Remedy::OptionalRound(class) => Activity::Asked(class, time_left - RESERVE),
             Remedy::Patience | Remedy::Operations => {
                 sleep(SLOW_POLL * (1 << earlier_turns)).await;
                 continue;
@@ -119,6 +113,17 @@ async fn extend_work(run: &RunContext<'_>) {
         };
         hooks.activity.send_replace(request);
     }
+}
+
+/// Warns that the run goes on, because of the shortfall `why` or because a fault is still in effect.
+fn announce_extension(run: &RunContext<'_>, why: &str, is_optional: bool) {
+    let why = if is_optional || run.nemesis_hooks.active().is_empty() {
+        why
+    } else {
+        "a fault has not ended"
+    };
+    let most = text(Plan::LONGEST_EXTENSION);
+    run.emit(Event::Warning(format!("{why} so far, so the run goes on for at most {most}")));
 }
 
 async fn shortfalls(run: &RunContext<'_>, is_resting: bool) -> Vec<Shortfall> {

@@ -46,8 +46,8 @@ async fn judge_if_possible(
         // Write this first, because the check reads the state of the run from the folder.
         write_error(run.folder, failure);
         let has_crashed = run.deployment.has_crashed(&mut PanicSearch::default());
-        let is_empty = run.worker_context.recorder.is_empty() && !has_crashed;
-        if is_empty || run.audits.found().is_some() {
+        let has_nothing_to_judge = run.worker_context.recorder.is_empty() && !has_crashed;
+        if has_nothing_to_judge || run.audits.found().is_some() {
             return Err(failure.clone());
         }
     }
@@ -124,33 +124,35 @@ async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failur
 /// Runs the search on a blocking thread. After a signal the search gets only a few more seconds.
 async fn run_check(
     run: &RunContext<'_>,
-    with: &str,
+    progress_text: &str,
 ) -> Result<(CheckInput, VerdictDocument), Failure> {
     let cancelled = Arc::new(AtomicBool::new(false));
     // The limit counts the whole process, but the memory of other tests must not count.
-    let others = run.host.is_test().then(judging::resident_bytes).flatten().unwrap_or(0);
+    let bytes_of_other_tests =
+        if run.host.is_test() { judging::resident_bytes().unwrap_or(0) } else { 0 };
     let options = CheckOptions {
         prove: run.options.prove,
         budget: run.options.budget,
-        memory_bytes: run.options.memory_bytes.saturating_add(others),
+        memory_bytes: run.options.memory_bytes.saturating_add(bytes_of_other_tests),
         cancelled: Arc::clone(&cancelled),
         ..CheckOptions::default()
     };
     let folder = run.folder.clone();
-    let own = run.plan.own_workload;
-    let mut checking =
-        tokio::task::spawn_blocking(move || judging::judge_folder_of(&folder, own, &options));
+    let own_workload = run.plan.own_workload;
+    let mut checking = tokio::task::spawn_blocking(move || {
+        judging::judge_folder_of(&folder, own_workload, &options)
+    });
     let started = Instant::now();
     let mut progress = tokio::time::interval(PROGRESS_INTERVAL);
-    let late = interrupt_deadline(run);
-    tokio::pin!(late);
+    let cancel_deadline = interrupt_deadline(run);
+    tokio::pin!(cancel_deadline);
     let checked = loop {
         tokio::select! {
             checked = &mut checking => break checked,
-            () = &mut late, if !cancelled.load(Ordering::Relaxed) => cancelled.store(true, Ordering::Relaxed),
+            () = &mut cancel_deadline, if !cancelled.load(Ordering::Relaxed) => cancelled.store(true, Ordering::Relaxed),
             _ = progress.tick() => {
                 let elapsed = started.elapsed();
-                run.emit(Event::Busy { word: "Checking", with: with.to_owned(), elapsed });
+                run.emit(Event::Busy { word: "Checking", with: progress_text.to_owned(), elapsed });
             }
         }
     };

@@ -97,11 +97,15 @@ async fn set_up(
         Some(why) => format!("for `setup`, which {why}"),
         None => "for `setup`".to_owned(),
     };
-    let message = match (wait(run, limit, what, result).await?, last_failure()) {
-        (Some(Ok(true)), _) => return Ok(()),
-        (Some(_), why) => format!("`setup` {}", why.unwrap_or_default()),
-        (None, None) => format!("`setup` did not end within {} s", limit.as_secs()),
-        (None, Some(why)) => {
+    let has_succeeded = wait(run, limit, what, result).await?;
+    if matches!(has_succeeded, Some(Ok(true))) {
+        return Ok(());
+    }
+    let has_given_up = has_succeeded.is_some();
+    let message = match last_failure() {
+        why if has_given_up => format!("`setup` {}", why.unwrap_or_default()),
+        None => format!("`setup` did not end within {} s", limit.as_secs()),
+        Some(why) => {
             format!("`setup` did not succeed within {} s; it last {why}", limit.as_secs())
         }
     };
@@ -110,7 +114,8 @@ async fn set_up(
         .hint("it is repeated until it exits with 0, for as long as `start_limit` allows"))
 }
 
-/// Runs the set-up command until it succeeds, and returns whether it did. Keeps its last failure in `failure`.
+/// Runs the set-up command until it succeeds, and returns whether it did. Keeps its last failure in `failure`. The
+/// output goes to the file `log` until that is full. The output of a successful attempt is written even then.
 fn repeat_setup(
     command: &RetriedCommand,
     log: &Path,
@@ -129,7 +134,7 @@ fn repeat_setup(
         }
     };
     let is_full = || written.get() >= SETUP_LOG_LIMIT_BYTES;
-    let log = |bytes: &[u8]| {
+    let write_unless_full = |bytes: &[u8]| {
         if !is_full() {
             write(bytes);
             if is_full() {
@@ -141,8 +146,8 @@ fn repeat_setup(
     while !is_over() {
         attempt += 1;
         let heading = format!("--- attempt {attempt}\n");
-        log(heading.as_bytes());
-        let output = command.attempt_logged(is_over, &log);
+        write_unless_full(heading.as_bytes());
+        let output = command.attempt_logged(is_over, &write_unless_full);
         if is_full() && output.is_success() {
             write((heading + &output.text()).as_bytes());
         }

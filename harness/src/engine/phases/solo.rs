@@ -32,8 +32,11 @@ pub(super) async fn compare(run: &RunContext<'_>) -> Result<(), Failure> {
     for _ in (0..OPERATIONS).take_while(|_| began.elapsed() < TIME_LIMIT) {
         let drawn = generator.next(&caller);
         let mut invocation = drawn.clone();
-        invocation.key.iter_mut().for_each(|key| key.insert_str(0, ExternalModel::SOLO_PREFIX));
-        generator.complete(&caller, &drawn, &session.perform(&invocation).await?);
+        if let Some(key) = &mut invocation.key {
+            key.insert_str(0, ExternalModel::SOLO_PREFIX);
+        }
+        let completion = session.perform(&invocation).await?;
+        generator.complete(&caller, &drawn, &completion);
     }
     let folder = run.folder.clone();
     let judged = tokio::task::spawn_blocking(move || judging::try_model(model, &folder));

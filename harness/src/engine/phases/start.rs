@@ -298,6 +298,7 @@ fn companion(system: &dyn System, plan: &Plan) -> Result<Option<Companion>, Fail
     })
 }
 
+/// Returns what all workers share. Their clients come from the `host` if it brings its own, and else from the system.
 fn worker_context(
     host: &Host,
     plan: &Plan,

@@ -8,7 +8,7 @@ use faults::disk::Confined;
 use history::NodeId;
 use parking_lot::Mutex;
 use records::values::text::label;
-use records::{AssertionKind, Stated, Statement};
+use records::{Assertion, AssertionKind, Stated, Statement};
 use runner::deployment::assertions::{LINE_LIMIT_BYTES, LibraryWatch, Tail};
 use runner::recording::logs::{FileWatch, WatchThread};
 use runner::recording::recorder::{JsonLines, Recorder};
@@ -85,12 +85,13 @@ impl AssertionCollector {
         let state = Arc::new(Mutex::new(CollectorState { files: BTreeMap::new(), output }));
         let followed = Arc::clone(&state);
         let follow = move |mut watch: FileWatch| {
-            while watch.wait(false, || followed.lock().files.keys().cloned().collect()) {
+            let has_work_left = false;
+            while watch.wait(has_work_left, || followed.lock().files.keys().cloned().collect()) {
                 followed.lock().read();
             }
         };
         let reader =
-            is_real.then(|| FileWatch::new(PAUSE).spawn("assertions", follow)).transpose()?;
+            if is_real { Some(FileWatch::new(PAUSE).spawn("assertions", follow)?) } else { None };
         Ok(Arc::new(Self { state, quiet, library: LibraryWatch::start(), reader }))
     }
 
@@ -205,6 +206,12 @@ impl Output {
                 return self.add_gap(source, format!("it wrote `{line}`, but {why}"));
             }
         };
+        self.add_assertion(source, assertion);
+    }
+
+    /// Records the first evaluation of an assertion with each result, or the first few that break it. The first violation
+    /// of the run is recorded even if there are too many different assertions.
+    fn add_assertion(&mut self, source: &Source, assertion: Assertion) {
         if assertion.holds.is_some() && !self.evaluators.contains(&source.name) {
             self.evaluators.insert(source.name.clone());
         }

@@ -54,11 +54,12 @@ impl Drivers {
         let (anytime, drivers): (Vec<_>, Vec<_>) =
             working.partition(|program| program.role == ProgramRole::Anytime);
         let is_parallel = drivers.iter().any(|driver| driver.role == ProgramRole::ParallelDriver);
-        let choices =
-            std::iter::repeat_n(drivers, if is_parallel { at_once } else { 1 }).chain([anytime]);
+        // A lane runs one program at a time, which it picks from its list.
+        let driver_lanes = if is_parallel { at_once } else { 1 };
+        let lists = std::iter::repeat_n(drivers, driver_lanes).chain([anytime]);
         let stage = watch::Sender::new(Stage::Working);
         let turn = Arc::default();
-        let lanes = choices.enumerate().map(|(number, programs)| {
+        let lanes = lists.enumerate().map(|(number, programs)| {
             let runner = Arc::clone(runner);
             let turn = Arc::clone(&turn);
             let rng = seed.stream(&format!("programs {number}"));
@@ -98,6 +99,7 @@ impl Lane {
                 tokio::time::sleep(PAUSE).await;
                 continue;
             }
+            // A serial driver excludes all other drivers, while parallel ones share the lock. The pair holds either guard.
             let _turn = match program.role {
                 ProgramRole::SerialDriver => (Some(self.turn.write().await), None),
                 ProgramRole::ParallelDriver => (None, Some(self.turn.read().await)),

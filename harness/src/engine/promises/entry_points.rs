@@ -51,24 +51,25 @@ impl EntryPoints {
         // When each container was first seen to run. `None` once its end has been recorded.
         let mut began: BTreeMap<String, Option<Nanos>> = BTreeMap::new();
         let mut is_over = std::pin::pin!(is_over);
-        let mut is_last = false;
+        let mut is_last_poll = false;
         loop {
             for entry_point in self.all() {
                 let now = self.recorder.now();
                 let since = began.entry(entry_point.name.clone()).or_insert(Some(now));
                 if entry_point.exit.is_none() {
+                    // A container that runs again after its recorded end has been restarted.
                     since.get_or_insert(now);
                 }
-                if (is_last || entry_point.exit.is_some())
+                if (is_last_poll || entry_point.exit.is_some())
                     && let Some(began) = since.take()
                 {
                     self.record(entry_point, began);
                 }
             }
-            if is_last {
+            if is_last_poll {
                 return;
             }
-            is_last = tokio::time::timeout(POLL_INTERVAL, &mut is_over).await.is_ok();
+            is_last_poll = tokio::time::timeout(POLL_INTERVAL, &mut is_over).await.is_ok();
         }
     }
 

@@ -55,6 +55,7 @@ impl Runner {
         program: &Program,
         is_over: impl Future<Output = ()>,
     ) -> Ending {
+        // Nothing is sent: dropping `stop` tells the thread to end the program.
         let (stop, stopped) = std::sync::mpsc::channel::<()>();
         let runner = Arc::clone(self);
         let program = program.clone();
@@ -120,7 +121,8 @@ impl Runner {
         let is_whole = !is_cut_short(&ending, program.service.is_some());
         files.iter().for_each(|file| self.collector.finish_program(file, is_whole));
         location.remove_folder(number);
-        if self.collector.quiet.take_asker(number) {
+        let has_asked_for_quiet = self.collector.quiet.take_asker(number);
+        if has_asked_for_quiet {
             self.askers.lock().insert(program.name.clone());
         }
         Ok((ending, has_started))

@@ -111,20 +111,13 @@ impl Programs {
         if !run.plan.has_only_programs() {
             warn_of_unused_templates(run).await;
         }
-        if all.iter().chain(&check).any(|program| program.service.is_none()) {
+        let uses_clients_host = all.iter().chain(&check).any(|program| program.service.is_none());
+        if uses_clients_host {
             let path = run.folder.stop_faults();
             runner.machine.open().map_err(ResultsError::io("write", &path))?;
         }
         for first in all.iter().filter(|program| program.role == ProgramRole::First) {
-            let name = &first.name;
-            let ran = runner.run(first, std::future::pending());
-            let ending = wait(run, limit, || format!("for {name}"), ran).await?;
-            if ending != Some(Ending::Passed) {
-                let message = format!("`{name}` {}", ending.unwrap_or(Ending::Stopped));
-                let log = run.folder.clients_log();
-                return Err(Failure::environment(message)
-                    .hint(format!("its output is in {}", log.display())));
-            }
+            run_first(run, &runner, first, limit).await?;
         }
         Ok(Self { runner, all, check, entry_points })
     }
@@ -208,7 +201,7 @@ pub(super) async fn workload(
 ) -> Result<Vec<Program>, Failure> {
     let own = own_programs(run);
     let path = run.plan.anchored_programs().workload.or_else(|| own.template.clone());
-    let is_searched = path.is_none();
+    let searches_containers = path.is_none();
     let (place, files) = match (path, &own.workload) {
         (Some(path), _) if path.is_dir() => {
             (path.display().to_string(), template::files_on_machine(&path))
@@ -220,12 +213,13 @@ pub(super) async fn workload(
         (None, None) => (format!("{TEMPLATES}/* of any container"), files_in_services(run).await),
     };
     let is_in_containers = files.iter().any(|file| file.service.is_some());
-    let others = entry_points(run);
-    let is_candidate =
+    let containers = entry_points(run);
+    let may_be_workload =
         |entry_point: &EntryPoint| entry_point.is_driver || entry_point.exit.is_none();
-    let has_no_template = files.is_empty() && is_searched;
-    if has_no_template && others.all().iter().any(is_candidate) {
-        return await_setup(run, limit, others.at_work()).await.map(|()| Vec::new());
+    let has_no_template = files.is_empty() && searches_containers;
+    if has_no_template && containers.all().iter().any(may_be_workload) {
+        await_setup(run, limit, containers.at_work()).await?;
+        return Ok(Vec::new());
     }
     let programs = template::choose(files, &mut run.plan.seed.stream("template")).map_err(|why| {
         Failure::usage(format!("workload `{PROGRAMS}` finds no test template to run in {place}: {why}"))
@@ -237,11 +231,11 @@ pub(super) async fn workload(
     Ok(programs)
 }
 
-/// Waits until a container says `setup_complete`, or else until `is_useless` completes.
+/// Waits until a container says `setup_complete`. Only warns if `give_up` completes or `limit` passes first.
 async fn await_setup(
     run: &RunContext<'_>,
     limit: Duration,
-    is_useless: impl Future<Output = ()>,
+    give_up: impl Future<Output = ()>,
 ) -> Result<(), Failure> {
     let began = Instant::now();
     let what = || "for a container to say `setup_complete`".to_owned();
@@ -249,12 +243,32 @@ async fn await_setup(
         tokio::select! {
             biased;
             () = run.collector.setup_complete() => true,
-            () = is_useless => false,
+            () = give_up => false,
         }
     };
     if wait(run, limit, what, is_said).await? != Some(true) {
         let seconds = began.elapsed().min(limit).as_secs();
         run.warn(format!("no container said `setup_complete` within {seconds} s"));
+    }
+    Ok(())
+}
+
+/// Runs a `first_` program, and fails unless it passes within `limit`.
+async fn run_first(
+    run: &RunContext<'_>,
+    runner: &Arc<Runner>,
+    first: &Program,
+    limit: Duration,
+) -> Result<(), Failure> {
+    let name = &first.name;
+    let ran = runner.run(first, std::future::pending());
+    let ending = wait(run, limit, || format!("for {name}"), ran).await?;
+    if ending != Some(Ending::Passed) {
+        let message = format!("`{name}` {}", ending.unwrap_or(Ending::Stopped));
+        let log = run.folder.clients_log();
+        return Err(
+            Failure::environment(message).hint(format!("its output is in {}", log.display()))
+        );
     }
     Ok(())
 }

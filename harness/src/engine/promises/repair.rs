@@ -39,7 +39,8 @@ pub(super) fn repaired(line: &[u8]) -> String {
     text
 }
 
-/// Repairs the JSON string with which `text` begins. Also returns how many bytes of `text` it takes up.
+/// Repairs the JSON string with which `text` begins. Also returns how many bytes of `text` it takes up. Unpaired
+/// surrogates become U+FFFD. Stray backslashes and control characters are escaped.
 fn string(text: &str) -> (String, usize) {
     let mut string = "\"".to_owned();
     let mut at = 1;

@@ -81,6 +81,7 @@ pub(super) fn parse(line: &[u8], secrets: &Secrets) -> Result<Line, String> {
         ("reachability", false) => (AssertionKind::Unreachable, Some(false)),
         _ => return Err("`assert_type` is not always, sometimes or reachability".to_owned()),
     };
+    // A line with `hit: false` only declares the assertion, and has no result.
     let holds = match fields.hit {
         Some(false) => None,
         _ => Some(holds.ok_or("missing field `condition`")?),

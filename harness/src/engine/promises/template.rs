@@ -124,11 +124,12 @@ pub(super) fn choose(
     let drivers = pick(driver_sets, rng).unwrap_or_default();
     let checks = take(&[ProgramRole::Eventually, ProgramRole::Finally]);
     let check = pick(checks.clone(), rng);
-    let spares = checks.into_iter().filter(|check| check.role == ProgramRole::Eventually);
-    let needs_spare = check.as_ref().is_some_and(|check| check.role == ProgramRole::Finally);
-    let spares = if needs_spare { spares.collect() } else { Vec::new() };
-    let spare = pick(spares, rng);
-    programs.extend(first.into_iter().chain(drivers).chain(check).chain(spare));
+    let fallbacks = checks.into_iter().filter(|check| check.role == ProgramRole::Eventually);
+    let needs_fallback = check.as_ref().is_some_and(|check| check.role == ProgramRole::Finally);
+    let fallbacks = if needs_fallback { fallbacks.collect() } else { Vec::new() };
+    let fallback_check = pick(fallbacks, rng);
+    // Only the `anytime_` programs have not been taken out.
+    programs.extend(first.into_iter().chain(drivers).chain(check).chain(fallback_check));
     Ok(programs)
 }
 

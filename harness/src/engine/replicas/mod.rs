@@ -110,12 +110,12 @@ impl Comparer {
         let differ =
             observed.iter().any(|observation| matches!(observation, Observed::Replica { .. }));
         // Write the first difference of the run. At other indexes, write when two nodes agree, and when all do.
-        let is_new = if differ {
+        let should_write = if differ {
             self.view.record_violation()
         } else {
-            [2, self.node_count].contains(&answers.len())
+            answers.len() == 2 || answers.len() == self.node_count
         };
-        if is_new {
+        if should_write {
             observed.into_iter().for_each(|observation| self.journal.observe(observation));
         }
         if recent.len() > RECENT {
@@ -137,9 +137,9 @@ fn compared(answers: &BTreeMap<NodeId, Answer>) -> Vec<Observed> {
     if nodes > 1 { vec![Observed::EqualReplicas { index, nodes }] } else { Vec::new() }
 }
 
-/// Asks each of `ids` for its state, until all have reached the same index or [`LIMIT`] has passed.
-/// A node that is behind is awaited until `is_late` holds for the time waited, if that is given. Returns nothing if
-/// the system does not provide digests.
+/// Asks each of `ids` for its state, until all have reached the same index or [`LIMIT`] has passed. With `is_late`,
+/// nodes must reach the highest index of the first answers: they are awaited until `is_late` holds for the time
+/// waited, and are then reported as behind. Returns nothing if the system does not provide digests.
 pub(super) async fn observe(
     nodes: &Arc<dyn Nodes>,
     ids: &[NodeId],
@@ -153,11 +153,13 @@ pub(super) async fn observe(
         if !has_digests && answers.values().any(|answer| *answer == Ok(None)) {
             return Vec::new();
         }
-        let behind =
-            states(&answers).filter(|(_, state)| is_late.is_some() && state.index < target);
-        let behind: Vec<Observed> = behind
-            .map(|(node, state)| Observed::Behind { node, index: state.index, target })
-            .collect();
+        let must_catch_up = is_late.is_some();
+        let mut behind = Vec::new();
+        for (node, state) in states(&answers) {
+            if must_catch_up && state.index < target {
+                behind.push(Observed::Behind { node, index: state.index, target });
+            }
+        }
         if are_comparable(&answers) {
             return observations(answers);
         }

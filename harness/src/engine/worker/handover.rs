@@ -13,7 +13,8 @@ use serde_json::Value;
 use tokio::sync::watch;
 use workloads::{Completion, Invocation};
 
-/// Probes each change of `leader` until `end` becomes true. Requires a key-value workload.
+/// Probes each change of `leader` until `end` becomes true. Requires a key-value workload. `repeats_values` says
+/// whether the same value may be written twice.
 pub(crate) async fn follow(
     context: WorkerContext,
     repeats_values: bool,
@@ -31,7 +32,9 @@ pub(crate) async fn follow(
             new = leader.wait_for(is_newer) => new.ok().and_then(|new| *new),
         };
         let Some(new) = new else { return Ok(()) };
-        if let Some(old) = last.replace(new).filter(|old| old.node != new.node) {
+        if let Some(old) = last.replace(new)
+            && old.node != new.node
+        {
             if !repeats_values {
                 writer = None;
             }

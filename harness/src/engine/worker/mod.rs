@@ -71,6 +71,8 @@ impl Worker {
         if self.single_attempts { session.with_single_attempts() } else { session }
     }
 
+    /// Performs operations at the pace of the run until `end` becomes true. Backs off exponentially while they are
+    /// refused.
     async fn run_in(
         self,
         mut session: Session,

@@ -42,6 +42,7 @@ pub(crate) async fn race_expiries(
                     pause += step;
                 }
                 Completion::Ok(_) => {
+                    // The renewal came too late. Go back past the last step, and approach the expiry in smaller ones.
                     pause = (pause - step - STEP).max(shortest_pause);
                     step = (step / 4).max(STEP);
                 }

@@ -70,6 +70,8 @@ impl Session {
         Self::start(context, role.node(), role.reads_only())
     }
 
+    /// Opens a session as a new process, pinned to `node` if one is given. Otherwise, if processes must stay with a
+    /// node, the session picks one itself and may move later. A `reader` only reads.
     fn start(context: WorkerContext, node: Option<NodeId>, reader: bool) -> Self {
         let process = context.recorder.new_process();
         let first = first_node(context.clients.session_nodes(), process);
@@ -138,6 +140,7 @@ impl Session {
             workloads::perform(self.context.workload, self.client.as_mut(), invocation, deadline);
         let answer = self.context.recorder.follow(&operation, answer);
         let completion = match tokio::time::timeout(deadline + GRACE, answer).await {
+            // If a fault has duplicated a refused write, the other copy may have taken effect.
             Ok(Completion::Fail { error })
                 if invocation.f != "read"
                     && is_refusal(&error)
@@ -150,7 +153,14 @@ impl Session {
         };
         let node = self.client.node().or(asked);
         let is_retired = self.context.recorder.complete(operation, &completion, node)?.retired;
-        let is_refused = matches!(&completion, Completion::Fail { error } if is_refusal(error));
+        self.restart_if_needed(&completion, is_retired);
+        Ok(completion)
+    }
+
+    /// Restarts the session if its process `is_retired`, if its failing client is due to be replaced, or if so many
+    /// operations in a row were refused that it should move to another node.
+    fn restart_if_needed(&mut self, completion: &Completion, is_retired: bool) {
+        let is_refused = matches!(completion, Completion::Fail { error } if is_refusal(error));
         self.refusals = if is_refused { self.refusals.saturating_add(1) } else { 0 };
         self.is_renewed = (is_retired || is_refused)
             && self.context.recorder.recovery().needs_client_after(self.renewed);
@@ -161,7 +171,6 @@ impl Session {
         if is_retired || self.is_renewed || should_move {
             self.restart();
         }
-        Ok(completion)
     }
 
     /// Returns the process under which `invocation` is recorded.

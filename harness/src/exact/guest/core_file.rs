@@ -30,7 +30,8 @@ struct Mapping {
     saved_bytes: u64,
 }
 
-/// Returns the core file. The threads stay stopped and traced until the calling thread ends.
+/// Returns the core file. The threads stay stopped and traced until the calling thread ends. The file has a header, a
+/// table of segments, the notes, and from the next page on the saved memory.
 pub(super) fn of_process(pid: i32) -> io::Result<Vec<u8>> {
     let names = fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
     let mut threads: Vec<i32> =
@@ -46,15 +47,15 @@ pub(super) fn of_process(pid: i32) -> io::Result<Vec<u8>> {
     let mappings = mappings(&fs::read_to_string(format!("/proc/{pid}/smaps"))?);
     let memory = File::open(format!("/proc/{pid}/mem"))?;
     // One more segment holds the notes.
-    let count = mappings.len() as u64 + 1;
-    let mut core = file_header(count);
-    let notes_at = HEADER_BYTES + count * SEGMENT_BYTES;
-    add_segment(&mut core, libc::PT_NOTE, 0, [notes_at, 0, 0, notes.len() as u64, 0, 4]);
-    let first = (notes_at + notes.len() as u64).next_multiple_of(PAGE);
-    let mut offset = first;
+    let segments = mappings.len() as u64 + 1;
+    let mut headers = file_header(segments);
+    let notes_at = HEADER_BYTES + segments * SEGMENT_BYTES;
+    add_segment(&mut headers, libc::PT_NOTE, 0, [notes_at, 0, 0, notes.len() as u64, 0, 4]);
+    let memory_at = (notes_at + notes.len() as u64).next_multiple_of(PAGE);
+    let mut offset = memory_at;
     for &Mapping { start, end, flags, saved_bytes } in &mappings {
         add_segment(
-            &mut core,
+            &mut headers,
             libc::PT_LOAD,
             flags,
             [offset, start, 0, saved_bytes, end - start, PAGE],
@@ -62,17 +63,17 @@ pub(super) fn of_process(pid: i32) -> io::Result<Vec<u8>> {
         offset += saved_bytes;
     }
     // Memory that is allocated as zeros costs nothing until it is written.
-    let mut whole = vec![0; offset as usize];
-    let mut at = first as usize;
-    core.extend(notes);
-    whole[..core.len()].copy_from_slice(&core);
+    let mut core = vec![0; offset as usize];
+    let mut at = memory_at as usize;
+    headers.extend(notes);
+    core[..headers.len()].copy_from_slice(&headers);
     for mapping in mappings {
         let end = at + mapping.saved_bytes as usize;
         // What cannot be read stays zero.
-        let _ = memory.read_exact_at(&mut whole[at..end], mapping.start);
+        let _ = memory.read_exact_at(&mut core[at..end], mapping.start);
         at = end;
     }
-    Ok(whole)
+    Ok(core)
 }
 
 /// Stops a thread by `ptrace`, and returns its `elf_prstatus` with its id and its registers.
@@ -105,7 +106,8 @@ fn thread_status(thread: i32) -> nix::Result<[u8; STATUS_BYTES]> {
     Ok(status)
 }
 
-/// Parses `/proc/PID/smaps`.
+/// Parses `/proc/PID/smaps`. A mapping is saved in full if no file has its content: if it has anonymous pages, is
+/// shared memory, or is the vDSO.
 fn mappings(smaps: &str) -> Vec<Mapping> {
     let mut all: Vec<Mapping> = Vec::new();
     for line in smaps.lines() {
@@ -116,21 +118,20 @@ fn mappings(smaps: &str) -> Vec<Mapping> {
                 last.saved_bytes = last.end - last.start
             }
             ([range, rights, offset, _, inode, name @ ..], _) => {
-                let Some((Some(start), Some(end))) =
-                    range.split_once('-').map(|(a, b)| (number(a), number(b)))
-                else {
-                    continue;
-                };
+                let Some((start, end)) = range.split_once('-') else { continue };
+                let (Some(start), Some(end)) = (number(start), number(end)) else { continue };
                 let flags = [('x', 1), ('w', 2), ('r', 4)]
                     .map(|(right, flag)| if rights.contains(right) { flag } else { 0 });
                 let is_shared_memory = rights.ends_with('s') && name.ends_with(&["(deleted)"]);
                 // The first page of a program identifies its build.
                 let is_first_page =
                     *inode != "0" && number(offset) == Some(0) && rights.ends_with('p');
-                let saved_bytes = match () {
-                    () if is_shared_memory || name == ["[vdso]"] => end - start,
-                    () if is_first_page => PAGE,
-                    () => 0,
+                let saved_bytes = if is_shared_memory || name == ["[vdso]"] {
+                    end - start
+                } else if is_first_page {
+                    PAGE
+                } else {
+                    0
                 };
                 all.push(Mapping { start, end, flags: flags.iter().sum(), saved_bytes });
             }

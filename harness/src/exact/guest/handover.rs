@@ -21,7 +21,9 @@ use std::{fs, thread};
 /// How long the data folder of one node may take.
 const DATA_LIMIT: Duration = Duration::from_secs(10);
 
-/// Stops all other processes, and sends the run folder and the outcome to the host.
+/// Stops all other processes, and sends the run folder and the outcome to the host. If the run has not ended, the
+/// folder is sent without the nodes' data and rings. After `--stop-at`, their data and core files are appended
+/// separately.
 pub(super) fn execute(channel: &Channel, mut outcome: Outcome, nodes: u16) -> io::Result<()> {
     // This fails if no other process is left.
     let _ = kill(Pid::from_raw(-1), Signal::SIGSTOP);
@@ -55,10 +57,10 @@ fn append_nodes(
     let relative =
         |path: PathBuf| path.strip_prefix(folder.root()).map(Path::to_owned).unwrap_or_default();
     let processes = processes();
-    let is_disk = |pid: &i32| read(*pid, "cmdline").split('\0').nth(1) == Some("disk");
-    let disks = processes.iter().copied().find(is_disk);
+    let is_disk_server = |pid: &i32| read(*pid, "cmdline").split('\0').nth(1) == Some("disk");
+    let disk_server = processes.iter().copied().find(is_disk_server);
     // A thread that waits for its disk stops only after the answer.
-    if let Some(pid) = disks {
+    if let Some(pid) = disk_server {
         kill(Pid::from_raw(pid), Signal::SIGCONT)?;
     }
     for (pid, node) in owners(&processes, folder, nodes) {
@@ -76,7 +78,7 @@ fn append_nodes(
     }
     stop.cores.sort_by_key(|core| core.node);
     // Without simulated disks, the data is read through process 1, which is this process.
-    let root = PathBuf::from(format!("/proc/{}/root{}", disks.unwrap_or(1), channel::RUN));
+    let root = PathBuf::from(format!("/proc/{}/root{}", disk_server.unwrap_or(1), channel::RUN));
     for node in nodes {
         if stop.cores.iter().all(|core| core.node != *node) {
             stop.notes.push(format!("{node} has no core file, and was probably down"));

@@ -113,7 +113,8 @@ fn draw(random: &mut ChaCha8Rng, range: Range<u64>) -> u64 {
     range.start + random.next_u64() % (range.end - range.start)
 }
 
-/// Ticks until the run has ended, or must be stopped.
+/// Ticks until the run has ended, or must be stopped. Each tick reaps ended processes, gives a random thread a random
+/// priority, and publishes the clock. `run` is the process of the run.
 fn tick(channel: &Channel, run: Pid, mut random: ChaCha8Rng) -> io::Result<Outcome> {
     let start = wall_clock_ns();
     let first_pid = run.as_raw() as u64;
@@ -135,8 +136,9 @@ fn tick(channel: &Channel, run: Pid, mut random: ChaCha8Rng) -> io::Result<Outco
             }
         }
         if ticks.is_multiple_of(PID_TICKS) {
-            let newest = fs::read_to_string("/proc/loadavg")?;
-            let newest = newest.split_whitespace().last().and_then(|pid| pid.parse().ok());
+            // The last field is the id of the newest process or thread.
+            let loadavg = fs::read_to_string("/proc/loadavg")?;
+            let newest = loadavg.split_whitespace().last().and_then(|pid| pid.parse().ok());
             last_pid = last_pid.max(newest.unwrap_or(0));
         }
         ticks += 1;
@@ -151,6 +153,7 @@ fn tick(channel: &Channel, run: Pid, mut random: ChaCha8Rng) -> io::Result<Outco
         if channel.get(Word::Abandon) != 0 {
             return Ok(Outcome::Abandoned);
         } else if now + pause + WAKE_NANOS >= origin + channel.get(Word::Stop) {
+            // The next tick might come after the time of the stop.
             let time_ns = now.saturating_sub(origin);
             return Ok(Outcome::Stopped(Stop { time_ns, ..Stop::default() }));
         }

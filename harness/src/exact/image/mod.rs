@@ -147,29 +147,30 @@ impl Image {
     /// Adds an absolute path with the folders and links that lead to it, and returns the real path.
     fn add(&mut self, path: &Path) -> io::Result<PathBuf> {
         let mut real = PathBuf::from("/");
-        let mut rest = path.to_owned();
+        let mut unresolved = path.to_owned();
         let mut links = 0;
         loop {
-            let mut parts = rest.components();
+            let mut parts = unresolved.components();
             let Some(part) = parts.next() else { return Ok(real) };
-            let mut next = parts.as_path().to_owned();
+            let mut remainder = parts.as_path().to_owned();
             match part {
                 Component::RootDir => real = "/".into(),
                 Component::ParentDir => drop(real.pop()),
                 Component::Normal(name) => {
                     real.push(name);
-                    if let Some(target) = self.insert(&real)? {
+                    if let Some(link_target) = self.insert(&real)? {
                         links += 1;
                         if links > MAX_LINKS {
                             return Err(io::Error::other("it has too many links"));
                         }
-                        next = target.join(next);
+                        // Go on with the link's target, from the folder that holds the link.
+                        remainder = link_target.join(remainder);
                         real.pop();
                     }
                 }
                 _ => {}
             }
-            rest = next;
+            unresolved = remainder;
         }
     }
 
@@ -226,13 +227,14 @@ impl Image {
     /// Writes the archive in the format `newc` of cpio. `progress` gets the written and the total number of bytes.
     fn write(&self, out: &mut impl Write, progress: impl Fn(u64, u64)) -> io::Result<()> {
         let total = self.entries.values().map(|entry| entry.content.len() as u64).sum();
-        let last = Entry::file(0o644, Vec::new());
-        let end = Entry::folder(0);
-        let mut done = 0;
+        let last_file = Entry::file(0o644, Vec::new());
+        let trailer = Entry::folder(0);
+        let mut written = 0;
         // Names in the archive have no leading slash.
         let names =
             self.entries.iter().map(|(path, entry)| (&path.as_os_str().as_bytes()[1..], entry));
-        let closing = [(&LAST_FILE.as_bytes()[1..], &last), (&b"TRAILER!!!"[..], &end)];
+        // The guest checks for the last file to see that the image is complete. The trailer ends a cpio archive.
+        let closing = [(&LAST_FILE.as_bytes()[1..], &last_file), (&b"TRAILER!!!"[..], &trailer)];
         for (inode, (name, entry)) in (1..).zip(names.chain(closing)) {
             let size = entry.content.len();
             let name_size = name.len() + 1;
@@ -264,8 +266,8 @@ impl Image {
             ] {
                 out.write_all(part)?;
             }
-            done += size as u64;
-            progress(done, total);
+            written += size as u64;
+            progress(written, total);
         }
         out.flush()
     }

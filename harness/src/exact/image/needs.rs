@@ -106,7 +106,10 @@ impl Needs {
         for path in [programs.workload, programs.check, programs.model].into_iter().flatten() {
             let _ = self.image.add_tree(&path, &|_| true);
         }
-        plan.arguments.iter().for_each(|argument| self.add_text(argument, false));
+        let is_script = false;
+        for argument in &plan.arguments {
+            self.add_text(argument, is_script);
+        }
         let secret_names = plan.typed_secrets().into_iter().map(|secret| secret.name);
         self.inherited.extend(secret_names.filter(|name| env::var_os(name).is_some()));
         let upgrade = serde_json::to_value(&plan.upgrade).unwrap_or_default();
@@ -128,7 +131,8 @@ impl Needs {
             self.add_program(program);
         }
         if file.get("user").is_some() {
-            self.add_text("/etc/passwd /etc/group", false);
+            let is_script = false;
+            self.add_text("/etc/passwd /etc/group", is_script);
         }
         let values = file.as_object().into_iter().flatten();
         for (_, value) in
@@ -213,9 +217,19 @@ impl Needs {
             return self.pythons.push(python);
         }
         let Ok(real) = self.image.add(&path) else { return };
+
+        for folder in Self::installation(&real) {
+            let _ = self
+                .image
+                .add_tree(&folder, &|path| !UNUSED.iter().any(|name| path.ends_with(name)));
+        }
+    }
+
+    /// Returns the further files and folders that Java or PostgreSQL needs, given the real path of its program.
+    fn installation(program: &Path) -> Vec<PathBuf> {
         // An installed program is at `PREFIX/bin/NAME`.
-        let prefix = real.ancestors().nth(2).unwrap_or(&real);
-        let folders = match real.file_name().and_then(|name| name.to_str()) {
+        let prefix = program.ancestors().nth(2).unwrap_or(program);
+        match program.file_name().and_then(|name| name.to_str()) {
             Some("java") => vec![prefix.to_owned()],
             Some("postgres")
                 if SHARED_PREFIXES.iter().any(|shared| prefix == Path::new(shared)) =>
@@ -230,11 +244,6 @@ impl Needs {
                 vec![prefix.to_owned(), shared, "/usr/share/zoneinfo/UTC".into()]
             }
             _ => Vec::new(),
-        };
-        for folder in folders {
-            let _ = self
-                .image
-                .add_tree(&folder, &|path| !UNUSED.iter().any(|name| path.ends_with(name)));
         }
     }
 
@@ -256,7 +265,9 @@ impl Needs {
                     programs.push(path);
                 } else if self.pythons.iter().all(|python| !python.is_standard(&path)) {
                     let is_python = self.add_script_needs(&path, &entry.content);
-                    python_scripts.extend(is_python.then_some((path, entry.content)));
+                    if is_python {
+                        python_scripts.push((path, entry.content));
+                    }
                 }
             }
             self.add_libraries(&programs)?;
@@ -324,12 +335,12 @@ impl Needs {
             {
                 self.extend_variable("LD_LIBRARY_PATH", folder);
             }
-            // The list has the indirect libraries too.
-            let searched = self.image.unsearched.len();
+            // `ldd` lists indirect libraries too, so this one is taken off the queue of files to search.
+            let queue_length = self.image.unsearched.len();
             if library.is_absolute() {
                 let _ = self.image.add(library);
             }
-            self.image.unsearched.truncate(searched);
+            self.image.unsearched.truncate(queue_length);
         }
         Ok(())
     }

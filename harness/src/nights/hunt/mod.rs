@@ -52,6 +52,7 @@ pub(crate) fn publish(journal: &NightJournal, output: OutputArgs, signals: &Sign
             journal.runs.iter().filter(|run| bugs[run.id.combination] == bug).collect(),
         )
     };
+    // All commands without a bug share the last row.
     let rows: Vec<HuntRow<'_>> =
         bugs.iter().copied().filter(Option::is_some).chain([None]).map(row).collect();
     let text = if output.json {
@@ -69,7 +70,9 @@ pub(crate) fn publish(journal: &NightJournal, output: OutputArgs, signals: &Sign
     };
     let missed: Vec<&str> =
         rows.iter().filter(|row| row.invalid == 0).filter_map(|row| row.bug).collect();
-    terminal::announce(output.quiet || missed.is_empty(), "Missed", &missed.join(", "));
+    if !missed.is_empty() {
+        terminal::announce(output.quiet, "Missed", &missed.join(", "));
+    }
     let first = if signals.any() { Exit::Interrupted } else { Exit::Valid };
     terminal::print(&text, rows.iter().map(HuntRow::exit).fold(first, Exit::worse))
 }

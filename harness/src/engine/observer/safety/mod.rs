@@ -122,7 +122,8 @@ impl Claim {
         }
     }
 
-    /// Compares the claim with a later answer.
+    /// Compares a leader's claim with a later answer. Returns a violation if a later leader lacks a committed entry,
+    /// or if so many voters lack the vote or the entry that it cannot have had a quorum.
     fn compare(&mut self, state: &RaftState) -> Option<String> {
         self.count(state);
         let RaftState { member, term, commit, ref voters, .. } = self.leader;
@@ -198,8 +199,10 @@ fn inconsistency(state: &RaftState) -> Option<String> {
             "the log of {member} has entry {last} of term {last_term} after entry {commit} of term {commit_term}"
         ));
     }
-    let vote =
-        state.stored_vote.filter(|vote| state.stored_term == term && state.vote != Some(*vote))?;
+    let vote = state.stored_vote?;
+    if state.stored_term != term || state.vote == Some(vote) {
+        return None;
+    }
     Some(format!("{member} has a vote for {vote} in term {term} on disk, but does not honour it"))
 }
 
@@ -245,7 +248,7 @@ fn disagreement(a: &RaftState, b: &RaftState) -> Option<String> {
     let mut pair = [a, b];
     pair.sort_by_key(|state| (state.commit, std::cmp::Reverse(state.commit_term)));
     let [low, high] = pair;
-    // Terms never decrease along a log.
+    // Terms never decrease along a log. At equal indexes the greater term sorts first, so any difference shows.
     if high.commit_term > 0 && low.commit_term > high.commit_term {
         let [low, high] = pair.map(|state| {
             format!("{} has entry {} of term {}", state.member, state.commit, state.commit_term)

@@ -24,14 +24,15 @@ impl ShardObserver {
     ) -> Result<u64, EnvironmentError> {
         let members = nodes.iter().map(|node| self.deployment.member(*node)).collect();
         let mut request = HandoverRequest { is_split, key, members };
-        let end = Instant::now() + START_LIMIT;
-        let before = self.map();
+        let deadline = Instant::now() + START_LIMIT;
+        let map_before = self.map();
         // The error of the last request whose outcome is unknown.
-        let mut doubt = None;
+        let mut unknown_outcome = None;
         loop {
             // A leader that was deposed cannot say whether its request took effect, but the map shows it.
-            let started = doubt.as_ref().and_then(|_| new_group(&before, &self.map(), &request));
-            if let Some(group) = started {
+            if unknown_outcome.is_some()
+                && let Some(group) = new_group(&map_before, &self.map(), &request)
+            {
                 return Ok(group);
             }
             let answer = match self.map_leader().and_then(|node| self.deployment.address(node)) {
@@ -51,12 +52,14 @@ impl ShardObserver {
                 Err(HandoverError::Refused(_)) if !request.members.is_empty() => {
                     request.members.clear();
                 }
-                Err(HandoverError::Busy(_)) if Instant::now() < end => sleep(PERIOD / 3).await,
-                Err(HandoverError::Unknown(why)) if Instant::now() < end => {
-                    doubt = Some(why);
+                Err(HandoverError::Busy(_)) if Instant::now() < deadline => sleep(PERIOD / 3).await,
+                Err(HandoverError::Unknown(why)) if Instant::now() < deadline => {
+                    unknown_outcome = Some(why);
                     sleep(PERIOD).await;
                 }
-                Err(HandoverError::Busy(why) | HandoverError::Refused(why)) if doubt.is_none() => {
+                Err(HandoverError::Busy(why) | HandoverError::Refused(why))
+                    if unknown_outcome.is_none() =>
+                {
                     return Err(EnvironmentError(format!("the handover was refused: {why}")));
                 }
                 Err(
@@ -64,7 +67,7 @@ impl ShardObserver {
                     | HandoverError::Refused(why)
                     | HandoverError::Unknown(why),
                 ) => {
-                    let why = doubt.unwrap_or(why);
+                    let why = unknown_outcome.unwrap_or(why);
                     return Err(EnvironmentError(format!("the handover may have started: {why}")));
                 }
             }

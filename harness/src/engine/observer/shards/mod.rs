@@ -94,6 +94,7 @@ impl ShardObserver {
     }
 
     /// Asks a node about its shards once, and records what has changed. Returns whether the node has answered.
+    /// `connection` keeps the reader between calls. The recovery monitor is told whether the shards have settled.
     async fn poll(
         &self,
         node: NodeId,
@@ -102,8 +103,10 @@ impl ShardObserver {
     ) -> bool {
         let mut answer = None;
         if let Some(address) = self.deployment.address(node) {
-            let open = connection.take().filter(|(known, _)| *known == address);
-            let reader = open.map_or_else(|| (self.calls.reader)(address), |(_, reader)| reader);
+            let reader = match connection.take().filter(|(known, _)| *known == address) {
+                Some((_, reader)) => reader,
+                None => (self.calls.reader)(address),
+            };
             let limit = if with_digests { DIGEST_LIMIT } else { LIMIT };
             answer = reader(with_digests, limit + self.deployment.travel_time()).await.ok();
             // A connection that fell silent may stay silent after the node has recovered.
@@ -169,21 +172,26 @@ impl Groups for ShardObserver {
         Some(self)
     }
 
+    /// Stops the background polls, and polls all nodes until nothing is unfinished or `limit` has passed. Records
+    /// what is left.
     fn conclude(&self, limit: Duration) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.stop();
             let start = Instant::now();
-            let mut first = None;
+            let mut first_unfinished = None;
             // The shards are stuck if every node answers every poll, and the same thing stays unfinished.
             let mut is_stuck = true;
             let unfinished = loop {
                 let live = self.deployment.live();
                 for node in self.deployment.nodes() {
-                    is_stuck &= self.poll(node, &mut None, true).await;
+                    let mut connection = None;
+                    let with_digests = true;
+                    let has_answered = self.poll(node, &mut connection, with_digests).await;
+                    is_stuck &= has_answered;
                 }
                 let unfinished = self.view.lock().unfinished(&live);
                 is_stuck &= unfinished.is_some()
-                    && *first.get_or_insert_with(|| unfinished.clone()) == unfinished;
+                    && *first_unfinished.get_or_insert_with(|| unfinished.clone()) == unfinished;
                 if unfinished.is_none() || self.recorder.has_expired(start.elapsed(), limit) {
                     break unfinished;
                 }

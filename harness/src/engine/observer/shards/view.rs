@@ -96,7 +96,8 @@ impl ShardView {
         self.leader_changes
     }
 
-    /// Takes the answer of a node, or `None` if it gave none. Returns what is worth a line in the file.
+    /// Takes the answer of a node, or `None` if it gave none. Returns the events for `shards.jsonl`: a new map,
+    /// and each replica whose state or digest has changed.
     pub(super) fn update(&mut self, node: NodeId, answer: Option<NodeShards>) -> Vec<ShardEvent> {
         let NodeShards { map, replicas } = answer.unwrap_or_default();
         let mut events = Vec::new();
@@ -110,6 +111,7 @@ impl ShardView {
             self.transit = None;
             events.push(ShardEvent::Map { node, map });
         }
+        // Take out all earlier reports of this node, so that a replica that it no longer reports disappears.
         let mut earlier = BTreeMap::new();
         self.replicas.retain(|group, of_group| {
             earlier.extend(of_group.remove(&node).map(|replica| (*group, replica)));
@@ -134,7 +136,8 @@ impl ShardView {
         events
     }
 
-    /// Follows an [`update`](Self::update) with an answer of `node`. Returns the lines about what has lasted long.
+    /// Returns periodic events about what has lasted long: keys in transit, and unfinished transactions in the shards
+    /// that `node` leads. Call it after an [`update`](Self::update) with an answer of `node`.
     pub(super) fn lasting(&mut self, node: NodeId, now: Nanos) -> Vec<ShardEvent> {
         let mut events = Vec::new();
         if self.map.in_transit.is_some()
