@@ -51,22 +51,18 @@ pub(super) fn parse(name: &str, text: &str) -> Result<NightPlan, Failure> {
             .map_err(|e| Failure::usage(format!("`budget`: {e}")))
     });
     let known = defaults.remove("known").map(known_causes).transpose()?.unwrap_or_default();
-    let tables = defaults.remove("runs").and_then(|runs| runs.try_into::<Vec<Table>>().ok());
-    let tables = tables.filter(|tables| !tables.is_empty());
-    let tables = tables.ok_or_else(|| {
-        Failure::usage(
+    let tables: Vec<Table> = match defaults.remove("runs") {
+        Some(runs) => runs.try_into().unwrap_or_default(),
+        None => Vec::new(),
+    };
+    if tables.is_empty() {
+        return Err(Failure::usage(
             "it has no `[[runs]]` table; write that heading, with both pairs of brackets",
-        )
-    })?;
+        ));
+    }
     let mut combinations: Vec<Combination> = Vec::new();
     for (number, table) in (1..).zip(tables) {
-        // The two flags conflict, so either replaces both defaults.
-        let is_time = |key: &String| matches!(key.as_str(), "time" | "min-time" | "min_time");
-        let has_time = table.keys().any(is_time);
-        let is_replaced = |key: &String| has_time && is_time(key);
-        let inherited = defaults.clone().into_iter().filter(|(key, _)| !is_replaced(key));
-        let keys = inherited.chain(table);
-        let table = keys.map(|(key, value)| (key.replace('_', "-"), value)).collect();
+        let table = with_defaults(table, &defaults);
         combinations.extend(expand(table).map_err(|e| e.within(&format!("`[[runs]]` {number}")))?);
         let runs: u64 = combinations.iter().map(|combination| combination.seeds).sum();
         if combinations.len() > MAX_COMBINATIONS || runs > MAX_RUNS {
@@ -100,7 +96,19 @@ fn too_large() -> Failure {
     ))
 }
 
-/// Expands a table into the Cartesian product of its values.
+/// Adds the `defaults` that `table` does not override, and spells all keys with hyphens.
+fn with_defaults(table: Table, defaults: &Table) -> Table {
+    let is_time = |key: &String| matches!(key.as_str(), "time" | "min-time" | "min_time");
+    let mut inherited = Vec::from_iter(defaults.clone());
+    // `--time` and `--min-time` conflict, so a table that sets either inherits neither.
+    if table.keys().any(is_time) {
+        inherited.retain(|(key, _)| !is_time(key));
+    }
+    inherited.into_iter().chain(table).map(|(key, value)| (key.replace('_', "-"), value)).collect()
+}
+
+/// Expands a table into the Cartesian product of its values. The keys `seeds` and `arguments` are not flags, and apply
+/// to every combination.
 fn expand(mut table: Table) -> Result<Vec<Combination>, Failure> {
     let seeds = table.remove("seeds").map_or(Ok(1), Value::try_into).ok();
     let seeds = seeds.filter(|seeds| (1..=MAX_RUNS).contains(seeds)).ok_or_else(|| {

@@ -67,12 +67,13 @@ impl RunRecord {
         runs: &Path,
     ) -> Self {
         let folder = RunFolder::open(&runs.join(&document.run)).ok();
-        let invalid = if document.verdict == Verdict::Invalid { folder } else { None };
-        let plan = invalid.as_ref().and_then(|folder| read_plan(folder).ok());
+        // The plan and the suspects are needed only to describe a violation.
+        let failed_folder = if document.verdict == Verdict::Invalid { folder } else { None };
+        let plan = failed_folder.as_ref().and_then(|folder| read_plan(folder).ok());
         let recovery = document.checks.iter().find(|check| check.is(CheckName::Recovery));
         let effective = document.coverage.faults.iter().filter(|(_, class)| class.effective > 0);
         let failures = failures(document, plan.as_ref().map_or("", |plan| &plan.workload));
-        let (symptoms, checks): (Vec<_>, Vec<_>) = failures.into_iter().unzip();
+        let (symptoms, failed_checks): (Vec<_>, Vec<_>) = failures.into_iter().unzip();
         let is_undecided =
             |check: &&Check| matches!(check.verdict, Verdict::Unknown | Verdict::Error);
         let undecided = document.checks.iter().filter(is_undecided);
@@ -84,10 +85,10 @@ impl RunRecord {
             verdict: document.verdict,
             headline: explanation::headline(document),
             symptoms,
-            proofs: checks.into_iter().map(short_proof).collect(),
+            proofs: failed_checks.into_iter().map(short_proof).collect(),
             undecided: undecided.clone().next().map(|check| label(&check.message, LINE_LIMIT)),
             undecided_checks: undecided.map(|check| (check.name.clone(), check.verdict)).collect(),
-            suspects: invalid.map(|folder| suspects(&folder, document)).unwrap_or_default(),
+            suspects: failed_folder.map(|folder| suspects(&folder, document)).unwrap_or_default(),
             seconds: document.seconds.run,
             recovery_seconds: recovery.and_then(|check| check.facts.get("seconds")?.as_f64()),
             operations: document.totals().total(),

@@ -140,12 +140,14 @@ impl<'a> CauseRow<'a> {
     fn new(cause: &Cause<'a>, journals: &[&'a NightJournal], causes: &[Causes<'a>]) -> Self {
         let nights = count_runs(cause, journals, causes);
         let tonight = nights.len() - 1;
+        // The nights from the appearance or return of the cause to its last occurrence.
         let episode = Episode::latest(&nights);
-        let reason = |night: usize| journals[night].header.plan.known.get(&cause.id);
-        let known = if cause.verdict == Verdict::Invalid { reason(tonight) } else { None };
+        // The reason with which the plan of a night accepts this cause under `[[known]]`.
+        let listed_reason = |night: usize| journals[night].header.plan.known.get(&cause.id);
+        let known = if cause.verdict == Verdict::Invalid { listed_reason(tonight) } else { None };
         let is_back = episode.gone_before.is_some();
-        // An entry that was left in the plan after the fix must not accept the regression.
-        let is_left_over = is_back && known == reason(episode.first - 1);
+        // An entry that is unchanged since before the cause came back must not accept the regression.
+        let is_left_over = is_back && known == listed_reason(episode.first - 1);
         let status = match episode.gone {
             Some(_) => CauseStatus::Gone,
             None if episode.last < tonight => CauseStatus::Absent,
@@ -224,11 +226,12 @@ impl<'a> CauseRow<'a> {
                 format!("{runs} failed after another fault, and may have another cause"),
             ));
         }
-        let mut undecided = self.cause.runs.iter().filter_map(|run| run.undecided.as_ref());
+        let undecided_reasons =
+            Vec::from_iter(self.cause.runs.iter().filter_map(|run| run.undecided.as_ref()));
         if self.status == CauseStatus::Known
-            && let Some(why) = undecided.next()
+            && let Some(why) = undecided_reasons.first()
         {
-            let runs = count(1 + undecided.count() as u64, "run");
+            let runs = count(undecided_reasons.len() as u64, "run");
             notes.push(("Warning", format!("{runs} may have missed another failure: {why}")));
         }
         notes
@@ -290,8 +293,8 @@ fn count_runs<'a>(
 
 /// Returns the nights to compare `journal` with. Like `earlier`, they are sorted newest first.
 ///
-/// These are the last [`EARLIER_NIGHTS`], or all nights if only the older ones show that a listed cause is back. An
-/// entry that was left in the plan would otherwise accept the regression after a while.
+/// Usually these are the last [`EARLIER_NIGHTS`]. A cause that the plan lists as known may have gone and come back before
+/// those nights. In that case all nights are returned, so that the outdated entry does not accept the regression.
 pub(super) fn compared_nights(
     journal: &NightJournal,
     mut earlier: impl Iterator<Item = NightJournal>,
@@ -306,7 +309,8 @@ pub(super) fn compared_nights(
         return nights;
     }
     nights.extend(earlier);
-    if accepted.is_disjoint(&ids_with(CauseStatus::Back, &nights)) {
+    let regressions = ids_with(CauseStatus::Back, &nights);
+    if accepted.is_disjoint(&regressions) {
         nights.truncate(EARLIER_NIGHTS);
     }
     nights

@@ -105,11 +105,7 @@ impl<'a> NightSummary<'a> {
         let shard = journal.header.shard;
         let totals = NightTotals::new(journal);
         let planned = plan.runs(shard);
-        let commands = plan.combinations.iter().map(|combination| combination.command.to_string());
-        let mut combinations: Vec<_> =
-            commands.map(|command| CombinationRuns { command, runs: Vec::new() }).collect();
-        journal.runs.iter().for_each(|run| combinations[run.id.combination].runs.push(run));
-        combinations.iter_mut().for_each(|combination| combination.runs.sort_by_key(|run| run.id));
+        let mut combinations = runs_by_combination(journal);
         let mut gaps: Vec<String> = journal.gaps.iter().cloned().collect();
         if !journal.has_ended {
             gaps.push(format!(
@@ -117,16 +113,17 @@ impl<'a> NightSummary<'a> {
                 journal.header.seed
             ));
         }
-        let firsts = planned.iter().filter(|run| run.repetition == 0);
-        let untested = firsts.filter(|run| combinations[run.combination].runs.is_empty()).count();
+        let first_runs = planned.iter().filter(|run| run.repetition == 0);
+        let untested =
+            first_runs.filter(|run| combinations[run.combination].runs.is_empty()).count();
         if untested > 0 {
             gaps.push(format!("{} of the plan had no run", count(untested as u64, "combination")));
         }
         combinations.retain(|combination| !combination.runs.is_empty());
         let rows = rows(journal, earlier);
-        let is_unseen =
-            |id: &&String| !rows.iter().any(|row| row.known.is_some() && row.cause.id == **id);
-        let unseen_known = plan.known.keys().filter(is_unseen).collect();
+        let has_row =
+            |id: &String| rows.iter().any(|row| row.known.is_some() && row.cause.id == *id);
+        let unseen_known = plan.known.keys().filter(|id| !has_row(id)).collect();
         let (causes, others): (Vec<_>, Vec<_>) = rows.into_iter().partition(CauseRow::occurs);
         let (gone, absent) = others.into_iter().partition(|row| {
             let mut judged = journal.runs.iter().filter(|run| run.verdict != Verdict::Error);
@@ -135,7 +132,7 @@ impl<'a> NightSummary<'a> {
                 matches!(row.nights[..], [.., previous, _] if previous.failed > 0);
             is_tested && failed_last_night
         });
-        // The worst cause comes first.
+        // The worst cause comes first, so if that one is known, every violation is.
         let are_all_known = causes.first().is_some_and(|row| row.status == CauseStatus::Known);
         if are_all_known {
             gaps.extend(hidden_gaps(&causes, &combinations));
@@ -280,7 +277,24 @@ impl<'a> NightSummary<'a> {
     }
 }
 
-/// Returns what the known failures of a night would otherwise turn into a pass.
+/// Returns each combination of the plan with its runs, which are sorted by ID.
+fn runs_by_combination(journal: &NightJournal) -> Vec<CombinationRuns<'_>> {
+    let mut combinations = Vec::new();
+    for planned in &journal.header.plan.combinations {
+        combinations
+            .push(CombinationRuns { command: planned.command.to_string(), runs: Vec::new() });
+    }
+    for run in &journal.runs {
+        combinations[run.id.combination].runs.push(run);
+    }
+    for combination in &mut combinations {
+        combination.runs.sort_by_key(|run| run.id);
+    }
+    combinations
+}
+
+/// Returns the reasons why a night must not pass although all its failures are known: a known cause follows different
+/// faults than before, or the failed runs hide that another check reached no verdict.
 fn hidden_gaps(causes: &[CauseRow<'_>], combinations: &[CombinationRuns<'_>]) -> BTreeSet<String> {
     let mut gaps = BTreeSet::new();
     for row in causes.iter().filter(|row| row.has_changed_fault) {

@@ -47,8 +47,10 @@ pub(crate) fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
     Plan::resolve_for(&args.request, seed, subject)
 }
 
-/// Reads the plan of the run at `path`, and says which files it runs. If the current checkout has none of them, they
-/// are those of the original run, unless the caller `needs_checkout`.
+/// Reads the plan of the run at `path`, adapts it to `args`, checks it, and announces which files it tests.
+///
+/// The plan uses the system's files in the current checkout. If the checkout lacks them, that is an error with
+/// `needs_checkout`, and otherwise the plan uses the files of the original run.
 pub(super) fn replay_plan(
     args: &RunArgs,
     path: &Path,
@@ -63,21 +65,23 @@ pub(super) fn replay_plan(
     if args.exact.is_on {
         exact::check_system(&plan.system, !plan.hosts.is_empty())?;
     }
+    // Strikes, the faults aimed at moments, are recorded in the log of moments.
     if plan.pacing.strikes_moments && !args.exact.is_repetition() {
         let log = moments::read(&folder)?.unwrap_or_default();
         plan.strikes = log.strikes;
         plan.strike_sources = log.sources;
     }
-    let time = plan.time;
-    plan.strikes
-        .iter_mut()
-        .flat_map(|round| &mut round.entries)
-        .for_each(|entry| entry.limit_wait(time));
+    let run_time = plan.time;
+    for round in &mut plan.strikes {
+        for entry in &mut round.entries {
+            entry.limit_wait(run_time);
+        }
+    }
     let deployment = read_json::<DeploymentRecord>(&folder.deployment_json(), "deployment", 1);
     if let Some(original) = deployment.present().and_then(|record| record.directory) {
         let here = std::env::current_dir().unwrap_or_default();
         match plan.in_checkout(&original, &here) {
-            // Other paths would change an exact run.
+            // An exact repetition keeps the original paths, because other paths would change the run.
             Some(moved) if !args.exact.is_repetition() => plan = moved,
             None if needs_checkout => {
                 let text = format!("{} lacks the files of `{}`", here.display(), plan.system);

@@ -163,7 +163,8 @@ impl Series<'_> {
         let mut pool = RunPool::new(&args.results, args.jobs, self.signals)?;
         let mut throttle = Throttle::new(args.jobs.into(), judging::threads());
         let mut meter = WaitMeter::start();
-        let mut measured = Instant::now();
+        let mut last_sample = Instant::now();
+        // The numbers of the runs that have not started yet.
         let mut waiting = 0..args.count.unwrap_or(u64::MAX);
         // The name of the run that has ended the series.
         let mut decisive = None::<String>;
@@ -171,7 +172,7 @@ impl Series<'_> {
         loop {
             if !is_stopping && (decisive.is_some() || self.signals.any()) {
                 is_stopping = true;
-                waiting.end = 0;
+                waiting = 0..0;
                 pool.stop();
                 if pool.running() > 0 {
                     terminal::announce(
@@ -190,21 +191,21 @@ impl Series<'_> {
                     "Starting",
                     &format!("run {} with seed {seed}", self.label(number)),
                 );
-                let own = if args.replay.is_some() {
+                let run_command = if args.replay.is_some() {
                     command.clone()
                 } else {
                     command.clone().with("seed", seed)
                 };
-                pool.add(number, own, self.first.time);
+                pool.add(number, run_command, self.first.time);
             }
             if pool.running() == 0 {
                 break;
             }
-            let time = measured.elapsed();
-            if time >= Throttle::INTERVAL && !waiting.is_empty() {
-                measured = Instant::now();
+            let since_sample = last_sample.elapsed();
+            if since_sample >= Throttle::INTERVAL && !waiting.is_empty() {
+                last_sample = Instant::now();
                 let lost = meter.sample(&[], &Stalls::default()).lost;
-                let has_limit_fallen = throttle.measure(lost, time, pool.running());
+                let has_limit_fallen = throttle.measure(lost, since_sample, pool.running());
                 if has_limit_fallen {
                     let runs = status::count(throttle.limit() as u64, "run");
                     terminal::announce(
@@ -214,11 +215,13 @@ impl Series<'_> {
                     );
                 }
             }
-            if let Some((number, end)) = pool.wait_for(SIGNAL_DELAY)
-                // A run that another run has cut short counts only if it found a violation.
-                && (decisive.is_none() || end.exit != Exit::Interrupted)
-                && self.add_child(number, &end)
-            {
+            let Some((number, end)) = pool.wait_for(SIGNAL_DELAY) else { continue };
+            // A run that another run has cut short counts only if it found a violation.
+            if decisive.is_some() && end.exit == Exit::Interrupted {
+                continue;
+            }
+            let ends_series = self.add_child(number, &end);
+            if ends_series {
                 decisive.get_or_insert(end.document.run);
             }
         }

@@ -115,12 +115,15 @@ fn show_failed(args: &RunArgs, document: &VerdictDocument) {
 
 /// Shows what a plan tests, its warnings, and what it leaves out.
 pub(super) fn announce(plan: &Plan, screen: &dyn Sink) {
-    let layers = [(plan.shards, "shard"), (plan.relays, "relay")].into_iter();
-    let layers = layers
-        .filter_map(|(number, noun)| Some(format!(" · {}", status::count(number?.into(), noun))));
+    let mut system = plan.system().name().to_owned();
+    for (number, noun) in [(plan.shards, "shard"), (plan.relays, "relay")] {
+        if let Some(number) = number {
+            system += &format!(" · {}", status::count(number.into(), noun));
+        }
+    }
     let planned = Event::Planned {
         workload: plan.workload.clone(),
-        system: plan.system().name().to_owned() + &layers.collect::<String>(),
+        system,
         nodes: plan.nodes,
         clients: plan.clients.total(),
         seed: plan.seed.to_string(),
@@ -138,9 +141,14 @@ pub(super) fn announce(plan: &Plan, screen: &dyn Sink) {
     if let Some(warning) = &plan.warning {
         screen.emit(Duration::ZERO, Event::Warning(warning.clone()));
     }
+    announce_omissions(plan, screen);
+}
+
+/// Shows the operations that the system lacks, and then the omitted faults, grouped by reason.
+fn announce_omissions(plan: &Plan, screen: &dyn Sink) {
     if let Some(workload) = plan.workload() {
-        let asked = plan.functions(workload);
-        for f in workload.functions().iter().filter(|f| !asked.contains(f)) {
+        let supported = plan.functions(workload);
+        for f in workload.functions().iter().filter(|f| !supported.contains(f)) {
             let reason = format!("system `{}` has no such operation", plan.system().name());
             screen.emit(Duration::ZERO, Event::Omitted { fault: (*f).to_owned(), reason });
         }

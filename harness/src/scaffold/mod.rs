@@ -102,6 +102,7 @@ impl Client {
 }
 
 impl Language {
+    /// Returns the files of this client, its line in the system file, and the command that builds it, if any.
     fn client(self) -> Client {
         let (files, line, build): (&[File], _, _) = match self {
             Self::Python => (embedded!("init": "client.py"), PYTHON_CLIENT, None),
@@ -141,7 +142,7 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
         outline.built_in = None;
     }
     let needs_client = outline.as_ref().is_none_or(|outline| outline.built_in.is_none());
-    let (mut files, page): (Vec<(&str, &str)>, _) = match (&args.example, &outline) {
+    let (mut files, help_page): (Vec<(&str, &str)>, _) = match (&args.example, &outline) {
         (Some(name), _) if name == "model" => (example(name)?.to_vec(), "own-model"),
         (Some(name), _) if name == "tls" => (example(name)?.to_vec(), "protocols"),
         (Some(name), _) => (example(name)?.to_vec(), "system-file"),
@@ -151,10 +152,13 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
         (None, None) => (client.template.to_vec(), "protocols"),
     };
     create_empty(&args.folder)?;
-    let of_compose = args.from.as_ref().zip(outline.as_ref());
-    let of_compose =
-        of_compose.map(|(file, found)| compose_file(found, file, &args.folder, is_program));
-    files.splice(..0, of_compose.as_deref().map(|text| ("system.toml", text)));
+    let system_file = match (&args.from, &outline) {
+        (Some(file), Some(outline)) => Some(compose_file(outline, file, &args.folder, is_program)),
+        _ => None,
+    };
+    if let Some(text) = &system_file {
+        files.insert(0, ("system.toml", text.as_str()));
+    }
     for (name, text) in &files {
         let path = args.folder.join(name);
         write(&path, &text.replace(PYTHON_CLIENT, &client.line)).map_err(|error| {
@@ -167,19 +171,19 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
         Some(build) if needs_client => format!("  {build}\n"),
         _ => String::new(),
     };
-    let step = match outline.is_some() && needs_client && is_program {
-        true => {
-            "Make the client speak your system's protocol, and check system.toml. Then run them"
-        }
-        false if names.len() == 1 => "To run it",
-        false => "To run them",
+    let step = if outline.is_some() && needs_client && is_program {
+        "Make the client speak your system's protocol, and check system.toml. Then run them"
+    } else if names.len() == 1 {
+        "To run it"
+    } else {
+        "To run them"
     };
     let model = if names.contains(&"model.py") { " --model ./model.py" } else { "" };
     let written = names.join(", ");
     let system = names[0];
     terminal::to_stdout(&format!(
         "Wrote {written}. {step}:\n\n  cd {folder}\n{build}  harness run --system {system}{model} --rate 100\n\n\
-         `harness help {page}` explains the files.\n"
+         `harness help {help_page}` explains the files.\n"
     ))?;
     Ok(Exit::Valid)
 }
@@ -193,8 +197,13 @@ fn write(path: &Path, text: &str) -> std::io::Result<()> {
     file.write_all(text.as_bytes())
 }
 
-/// Returns the system file in `folder` for the compose file at `file`. A line of the template that begins with `?` is
-/// only for a file with a `client`, one with `%` only if that is a program, and one with `!` only for a file without it.
+/// Returns the system file in `folder` for the compose file at `file`. `is_program` says that the client is a program
+/// rather than a built-in protocol.
+///
+/// The first character of a template line can make the line conditional:
+/// - `?`: the system needs a `client`.
+/// - `%`: it needs a `client`, which is a program.
+/// - `!`: the harness recognises the system, and has a client for it.
 fn compose_file(outline: &Outline, file: &str, folder: &Path, is_program: bool) -> String {
     let quoted = |text: &str| serde_json::json!(text).to_string();
     let list = |names: &[String]| Vec::from_iter(names.iter().map(|name| quoted(name))).join(", ");

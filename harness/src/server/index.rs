@@ -16,6 +16,8 @@ use std::path::{Path, PathBuf};
 /// The characters that are escaped in a link.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-');
 
+/// Renders a table each for the nights, the shrunk runs (also those of nights) and the runs.
+///
 /// `results` is canonical, like the paths of `runs` and `nights`. `name` is what the user called it.
 pub(super) fn page(name: &Path, results: &Path, runs: &[RunFolder], nights: &[PathBuf]) -> String {
     let link = |path: &Path| {
@@ -26,6 +28,7 @@ pub(super) fn page(name: &Path, results: &Path, runs: &[RunFolder], nights: &[Pa
         nights.iter().flat_map(|night| list_runs(&night.join(RUNS)).unwrap_or_default());
     let shrunk = of_nights.chain(runs.iter().cloned()).filter(|run| run.shrunk_steps().is_file());
     let shrunk: Vec<RunFolder> = shrunk.collect();
+    let has_tables_above_runs = !nights.is_empty() || !shrunk.is_empty();
     let title = format!("Runs in {}", name.display());
     let night_rows = html! { @for night in nights.iter().rev() { (night_row(night, &link)) } };
     let shrunk_rows = html! { @for run in shrunk.iter().rev() { (shrunk_row(run, &link)) } };
@@ -43,7 +46,7 @@ pub(super) fn page(name: &Path, results: &Path, runs: &[RunFolder], nights: &[Pa
                     h2 { "Shrunk runs" }
                     (markup::table(&["run", "verdict", "finding", "shrunk"], shrunk_rows))
                 }
-                @if !runs.is_empty() && nights.len() + shrunk.len() > 0 { h2 { "Runs" } }
+                @if !runs.is_empty() && has_tables_above_runs { h2 { "Runs" } }
                 (markup::table(&["run", "verdict", "finding", "settings", "operations"], run_rows))
             }
         }

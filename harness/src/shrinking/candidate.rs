@@ -56,9 +56,11 @@ impl Candidate {
     pub(super) fn from_plan(plan: &Plan) -> Self {
         let selection = plan.selection();
         let nodes = &plan.system().profile().nodes;
-        // With hosts, the default depends on a round trip that each run measures again.
-        let is_tuned = (nodes.takes_settings && !plan.hosts.is_empty())
-            || (nodes.timing.heartbeat, nodes.timing.election) != (plan.heartbeat, plan.election);
+        // With hosts, the default timing depends on a round trip that each run measures again.
+        let default_may_vary = nodes.takes_settings && !plan.hosts.is_empty();
+        let differs_from_default =
+            (nodes.timing.heartbeat, nodes.timing.election) != (plan.heartbeat, plan.election);
+        let pins_timing = default_may_vary || differs_from_default;
         let programs = plan.anchored_programs();
         let shown = |path: PathBuf| path.display().to_string();
         let workload = programs.workload.map_or(plan.workload.clone(), shown);
@@ -77,8 +79,8 @@ impl Candidate {
             ("shards", plan.shards.map(|shards| shards.to_string())),
             ("relays", plan.relays.map(|relays| relays.to_string())),
             ("attempt", Some(duration::text(plan.attempt))),
-            ("heartbeat", is_tuned.then(|| duration::text(plan.heartbeat))),
-            ("election", is_tuned.then(|| duration::text(plan.election))),
+            ("heartbeat", pins_timing.then(|| duration::text(plan.heartbeat))),
+            ("election", pins_timing.then(|| duration::text(plan.election))),
             ("snapshot-every", snapshot_every.map(|entries| entries.to_string())),
             ("lease-drift", plan.lease_drift_ppm.map(|ppm| ppm.to_string())),
             ("pre-vote", (plan.pre_vote == Some(false)).then(|| "false".to_owned())),
@@ -89,7 +91,7 @@ impl Candidate {
         Self {
             faults: Vec::new(),
             clients: plan.clients.total(),
-            // The user's programs ignore both, so they begin at their least.
+            // The user's programs ignore the rate and the keys, so there is nothing to shrink.
             rate: if plan.has_only_programs() { 1 } else { plan.rate_per_second },
             keys: if plan.has_only_programs() { 1 } else { plan.keys },
             nodes: plan.nodes,
@@ -103,7 +105,7 @@ impl Candidate {
     /// Returns a copy with these faults. Renumbers them, shifts them to the start of the round, and extends the run so
     /// that they can repeat.
     pub(super) fn with_faults(&self, mut faults: Vec<Entry>) -> Self {
-        let ids: Vec<u64> = faults.iter().map(|entry| entry.id).collect();
+        let old_ids: Vec<u64> = faults.iter().map(|entry| entry.id).collect();
         if let Some(first) = faults.first_mut() {
             // The first fault cannot wait for an event, because no earlier fault would cause it.
             first.trigger = Trigger::At { time: first.trigger.earliest() };
@@ -111,12 +113,14 @@ impl Candidate {
         let start = faults.iter().map(|entry| entry.trigger.earliest()).min().unwrap_or_default();
         for (id, entry) in (1..).zip(&mut faults) {
             entry.id = id;
-            let followed = ids.iter().position(|old| Some(*old) == entry.same_as);
-            entry.same_as = followed.map(|position| position as u64 + 1);
+            // `same_as` refers to another fault by its ID, and is dropped if that fault is gone.
+            let referenced = old_ids.iter().position(|old| Some(*old) == entry.same_as);
+            entry.same_as = referenced.map(|position| position as u64 + 1);
             entry.trigger = delayed(entry.trigger, |time| time - start + lead_in(self.election));
         }
-        let length = faults.iter().map(Entry::latest_end).max().unwrap_or_default();
-        let time_for_faults = (length * USUAL_REPEATS).min(USUAL_TIME).max(length * LEAST_REPEATS);
+        let round_time = faults.iter().map(Entry::latest_end).max().unwrap_or_default();
+        let usual_time = (round_time * USUAL_REPEATS).min(USUAL_TIME);
+        let time_for_faults = usual_time.max(round_time * LEAST_REPEATS);
         let whole_seconds = (time_for_faults + QUIET_TIME).as_secs();
         let time = self.time.max(Duration::from_secs(whole_seconds));
         Self { faults, time, ..self.clone() }
@@ -204,11 +208,9 @@ impl Candidate {
                 faults[position] = changed;
                 variants.push(self.with_faults(faults));
             };
-            let unseats = |earlier: &&Entry| {
-                matches!(earlier.target, Target::Leader | Target::LeaderMinority)
-            };
-            if let (Trigger::At { time }, Some(earlier)) =
-                (entry.trigger, self.faults[..position].last().filter(unseats))
+            if let Trigger::At { time } = entry.trigger
+                && let Some(earlier) = self.faults[..position].last()
+                && matches!(earlier.target, Target::Leader | Target::LeaderMinority)
                 && time > earlier.trigger.earliest() + self.election
             {
                 let trigger = Trigger::OnLeaderChange {
@@ -222,7 +224,10 @@ impl Candidate {
                 let shape = Some(PartitionShape::Isolate);
                 let how = serde_json::Value::Null;
                 let mut plain = Entry { shape, how, target: Target::Leader, ..entry.clone() };
-                entry.kind().into_iter().for_each(|kind| plain.set_kind(kind));
+                // Of the options in `how`, keep only the kind of node and the load change.
+                if let Some(kind) = entry.kind() {
+                    plain.set_kind(kind);
+                }
                 plain.set_load_change(entry.load_change());
                 offer(plain);
             }

@@ -104,6 +104,9 @@ fn planned_entry<'a>(plan: &'a Plan, receipt: &Receipt) -> Option<&'a Entry> {
 }
 
 /// Returns the entry that replays the fault at `position`.
+///
+/// The entry targets the role that the nodes had. Where it must hit the nodes of an earlier fault again, it names that
+/// fault in `same_as`.
 fn replayed_entry(
     plan: &Plan,
     receipts: &[Receipt],
@@ -119,28 +122,28 @@ fn replayed_entry(
         None if plan.shards.is_some() => receipt.target,
         None => role(receipt.target, &receipt.nodes, leader_at(plan, observations, receipt)),
     };
-    let surrounds = |earlier: &Receipt| {
+    let is_active_on_same_nodes = |earlier: &Receipt| {
         earlier.nodes == receipt.nodes && earlier.healed.is_none_or(|end| end > receipt.injected)
     };
     // The rounds that a run has chosen itself are not in its plan.
-    let is_nested = plan.pacing.explores && receipts[..position].iter().any(surrounds);
-    let follows = is_nested
+    let is_nested =
+        plan.pacing.explores && receipts[..position].iter().any(is_active_on_same_nodes);
+    let reuses_nodes = is_nested
         || matches!(target, Target::Follower | Target::Followers)
         || receipt.aim().is_some()
         || planned.is_some_and(|entry| entry.same_as.is_some());
-    // A strike may also wait beside other faults, which then neither follow it nor wait for it.
-    let before = receipts[..position].iter().filter(|earlier| match earlier.aim() {
+    // A strike (a fault aimed at a moment) precedes this fault only if it had hit by the time this fault was due.
+    let predecessors = receipts[..position].iter().filter(|earlier| match earlier.aim() {
         Some(_) => earlier.injected <= due(receipt),
         None => !between(earlier.injected, due(receipt)).is_zero(),
     });
-    let has_nodes = |earlier: &&Receipt| {
-        earlier.nodes == receipt.nodes
-            || earlier.target == Target::Followers
-                && receipt.nodes.iter().all(|node| earlier.nodes.contains(node))
+    let covers_nodes = |earlier: &&Receipt| {
+        let includes_nodes = receipt.nodes.iter().all(|node| earlier.nodes.contains(node));
+        earlier.nodes == receipt.nodes || (earlier.target == Target::Followers && includes_nodes)
     };
-    let same = if follows { before.clone().rfind(has_nodes) } else { None };
+    let same_nodes_as = if reuses_nodes { predecessors.clone().rfind(covers_nodes) } else { None };
     // An earlier strike may have to wait longer for its moment than it did.
-    let waits = before.filter_map(|earlier| {
+    let waits = predecessors.filter_map(|earlier| {
         let aim = earlier.aim()?;
         let class = faults::registry::by_name(&earlier.fault)?;
         Some(aim.within + class.heal_time())
@@ -152,7 +155,7 @@ fn replayed_entry(
         trigger: delayed(trigger, |time| time + lead_in(plan.election)),
         duration: duration(plan, receipt, planned),
         target,
-        same_as: same.map(|earlier| earlier.id),
+        same_as: same_nodes_as.map(|earlier| earlier.id),
         shape: receipt.shape,
         heal: receipt.heal,
         how: receipt.how.clone(),

@@ -46,12 +46,13 @@ pub(crate) fn shrink(folder: &RunFolder, args: &ShrinkArgs) -> Result<Exit, Fail
         announce(args.output.quiet, "Warning", warning);
     }
     let (mut receipts, observations) = judging::read_cluster_events(folder);
-    let failed = failure_time(&document, &observations);
-    receipts.retain(|receipt| failed.is_none_or(|failed| receipt.injected <= failed));
+    if let Some(failed_at) = failure_time(&document, &observations) {
+        receipts.retain(|receipt| receipt.injected <= failed_at);
+    }
     let original = Candidate::from_plan(&plan);
-    let starts = episodes::schedules(&plan, receipts, &observations);
+    let schedules = episodes::schedules(&plan, receipts, &observations);
     let mut starts: Vec<Candidate> =
-        starts.into_iter().map(|faults| original.with_faults(faults)).collect();
+        schedules.into_iter().map(|faults| original.with_faults(faults)).collect();
     // The stretch comes right after the first candidate, which has no faults either.
     starts.splice(1..1, original.stretch(&plan));
     let mut trials = RealTrials::new(folder, symptoms(&document, &plan.workload), args)?;
@@ -111,7 +112,8 @@ fn result(
     }
 }
 
-/// Writes the shrunk schedule and its steps into the run folder, and prints them.
+/// Writes the shrunk schedule and its steps into the run folder, and prints them. `example` is the verdict that the
+/// steps quote as the observed failure.
 fn publish(
     shrunk: &Shrunk,
     plan: &Plan,
@@ -142,10 +144,9 @@ fn publish(
     } else {
         let style = Style::stdout();
         let mut lines = vec![style.plain("────────────")];
-        lines.extend(
-            numbered()
-                .map(|(number, step)| style.labelled(&format!("{number}."), &printable(step))),
-        );
+        for (number, step) in numbered() {
+            lines.push(style.labelled(&format!("{number}."), &printable(step)));
+        }
         lines.push(String::new());
         lines.push(
             style.labelled(if shrunk.is_complete() { "Shrunk" } else { "Unfinished" }, &result),
@@ -154,10 +155,9 @@ fn publish(
             style.labelled("Steps", &style.path(&shown.with_extension("md").to_string_lossy())),
         );
         lines.push(style.command("Repeat", &command));
-        lines.extend(
-            (!shrunk.is_complete())
-                .then(|| style.labelled("hint:", "a larger `--budget` allows more trials")),
-        );
+        if !shrunk.is_complete() {
+            lines.push(style.labelled("hint:", "a larger `--budget` allows more trials"));
+        }
         lines.join("\n") + "\n"
     };
     Ok(terminal::print(&text, if shrunk.is_complete() { Exit::Valid } else { Exit::Unknown }))

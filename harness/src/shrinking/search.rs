@@ -99,13 +99,23 @@ pub(super) fn shrink(
             }
         }
     }
+    confirm(best, accepted, trials)
+}
+
+/// Measures how often `best` fails in longer runs. While it fails too rarely and time is left, backtracks through
+/// `accepted`, the candidates that led to it. Returns the one that failed most often, and the smallest in a tie.
+fn confirm(
+    mut best: Candidate,
+    mut accepted: Vec<Candidate>,
+    trials: &mut dyn Trials,
+) -> Result<Option<Shrunk>, Failure> {
     let mut confirmed = Vec::new();
     loop {
         let mut candidate = longer(&best, CONFIRMATION_FACTOR);
         candidate.time = candidate.time.min(trials.longest_confirmation()).max(best.time);
         let failures = trials.failures(&mut candidate, CONFIRMATIONS, None)?;
         confirmed.push(Shrunk { candidate, failures, runs: trials.ended() });
-        // A further confirmation would undo the last third of the accepted steps.
+        // Backtrack by undoing the last third of the accepted steps.
         accepted.truncate(accepted.len() * 2 / 3);
         match accepted.last() {
             Some(larger) if failures < RELIABLE && trials.has_time() => best = larger.clone(),
@@ -135,12 +145,14 @@ fn reproduce(starts: &[Candidate], trials: &mut dyn Trials) -> Result<Option<Can
         if !trials.has_time() {
             break;
         }
-        if trials.failures(&mut candidate, FIRST_RUNS, Some(1))? == 0 {
+        let needed_failures = Some(1);
+        if trials.failures(&mut candidate, FIRST_RUNS, needed_failures)? == 0 {
             continue;
         }
-        for mut longer in [1, 2, 4].map(|factor| longer(&candidate, factor)) {
-            if trials.has_time() && fails_often(&mut longer, trials)? {
-                return Ok(Some(longer));
+        // The candidate can fail. Lengthen its runs until it fails often.
+        for mut extended in [1, 2, 4].map(|factor| longer(&candidate, factor)) {
+            if trials.has_time() && fails_often(&mut extended, trials)? {
+                return Ok(Some(extended));
             }
         }
         rare.get_or_insert(candidate);

@@ -13,17 +13,21 @@ const WAIT_STEP: u64 = 3;
 
 /// Returns the steps in order. `example` is the verdict of a run that followed them.
 pub(super) fn steps(candidate: &Candidate, plan: &Plan, example: &VerdictDocument) -> Vec<String> {
-    let mut steps = vec![cluster(candidate, plan), clients(candidate, plan)];
+    let mut cluster_step = cluster(candidate, plan);
+    let mut clients_step = clients(candidate, plan);
+    let mut steps = Vec::new();
     let time = text(candidate.time);
     if candidate.faults.is_empty() {
+        steps.extend([cluster_step, clients_step]);
         steps.push(format!("Go on for up to {time}. No fault is needed."));
     } else {
         if workloads::by_name(&plan.workload).is_some_and(|workload| workload.is_key_value()) {
-            steps[1] += " After each election, also write a new key through the new leader, and read it through the old one.";
+            clients_step += " After each election, also write a new key through the new leader, and read it through the old one.";
         }
         if plan.shards.is_some() {
-            steps[0] += " Below, the leader and the followers are those of a busy shard.";
+            cluster_step += " Below, the leader and the followers are those of a busy shard.";
         }
+        steps.extend([cluster_step, clients_step]);
         steps.push(match plan.has_only_programs() {
             true => "Leave the nodes time to recover.".to_owned(),
             false => "Wait until clients get answers and all nodes have caught up.".to_owned(),
@@ -110,8 +114,8 @@ fn clients(candidate: &Candidate, plan: &Plan) -> String {
     )
 }
 
-/// Returns the step that injects a fault among so many `nodes`: its time, its action, its heal and its options.
-pub(super) fn fault(entry: &Entry, nodes: usize) -> String {
+/// Says when a fault begins: at its trigger or, if it is aimed at a moment, at that moment.
+fn fault_start(entry: &Entry) -> String {
     let when = match entry.trigger {
         Trigger::At { time } => format!("{} after step {WAIT_STEP}", text(time)),
         Trigger::OnLeaderChange { after, .. } if after.is_zero() => {
@@ -121,12 +125,20 @@ pub(super) fn fault(entry: &Entry, nodes: usize) -> String {
             format!("{} after a new leader is elected", text(after))
         }
     };
-    let when =
-        match entry.aim().and_then(|aim| Some((aim.any_of.first()?.describe(), aim.in_restart))) {
-            Some((moment, true)) => format!("{when}, and again in the restart {moment}"),
-            Some((moment, false)) => format!("From {when} on, {moment}"),
-            None => when,
-        };
+    let Some(aim) = entry.aim() else { return when };
+    let Some(moment) = aim.any_of.first() else { return when };
+    let moment = moment.describe();
+    if aim.in_restart {
+        format!("{when}, and again in the restart {moment}")
+    } else {
+        format!("From {when} on, {moment}")
+    }
+}
+
+/// Returns the step that injects a fault: its time, its action, its heal and its options. `nodes` is the number of nodes
+/// from which the target is chosen.
+pub(super) fn fault(entry: &Entry, nodes: usize) -> String {
+    let when = fault_start(entry);
     let action = match faults::SmallForm::of(&entry.fault, &entry.how) {
         Some(form) => form.reproduction_step().to_owned(),
         None => faults::registry::by_name(&entry.fault)
@@ -176,7 +188,7 @@ fn option(name: &str, value: &serde_json::Value) -> Option<String> {
     let value = value.to_string().replace('"', "");
     Some(match (name, value.as_str()) {
         (_, "false" | "0" | "null") | ("accept", "serve") | ("torn", "nothing") => return None,
-        // The sentence has said these.
+        // The rest of the step already describes these options.
         ("from" | "moment" | "load" | "orderly" | "connection", _) => return None,
         ("again_ms", _) => format!("in between, start and stop again after {value} ms"),
         ("only", "name") => "choose the next creation, rename or removal".to_owned(),

@@ -178,6 +178,10 @@ impl<'a> RealTrials<'a> {
 }
 
 impl Trials for RealTrials<'_> {
+    /// Runs `candidate` up to `runs` times, and returns how often the wanted failure occurred. `needed` is the number of
+    /// failures that the search asks for, and `None` for the final confirmation.
+    ///
+    /// If the search sees only other failures, this removes `--fail-fast` from the candidate and tries again.
     fn failures(
         &mut self,
         candidate: &mut Candidate,
@@ -196,7 +200,8 @@ impl Trials for RealTrials<'_> {
             return Ok(0);
         }
         let quiet = self.args.output.quiet;
-        if needed.is_none() && !self.has_time() {
+        let is_confirmation = needed.is_none();
+        if is_confirmation && !self.has_time() {
             announce(
                 quiet,
                 "Warning",
@@ -209,7 +214,7 @@ impl Trials for RealTrials<'_> {
             candidate.rate,
             duration::text(candidate.time)
         );
-        announce(quiet, if needed.is_some() { "Trying" } else { "Confirming" }, &text);
+        announce(quiet, if is_confirmation { "Confirming" } else { "Trying" }, &text);
         let counts = self.count(candidate, runs, needed);
         self.tidy();
         let [hits, misses, others] = counts?;
@@ -218,7 +223,7 @@ impl Trials for RealTrials<'_> {
             if others > 0 { format!(", and in another way in {others}") } else { String::new() };
         announce(quiet, "", &format!("failed in {hits} of {}{other}", hits + misses));
         // With `--fail-fast`, another symptom of the bug may have ended the runs before the wanted one appeared.
-        let may_be_hidden = others > 0 && hits == 0 && needed.is_some();
+        let may_be_hidden = others > 0 && hits == 0 && !is_confirmation;
         if may_be_hidden && candidate.fixed.flags.remove("fail-fast").is_some() {
             return self.failures(candidate, runs, needed);
         }

@@ -115,7 +115,8 @@ impl Totals {
         let check = judged.checks.remove(0);
         self.judged_keys +=
             check.facts.get("keys").and_then(serde_json::Value::as_u64).unwrap_or(0);
-        if check.verdict > self.worst.as_ref().map_or(Verdict::Valid, |worst| worst.verdict) {
+        let worst_so_far = self.worst.as_ref().map_or(Verdict::Valid, |worst| worst.verdict);
+        if check.verdict > worst_so_far {
             self.worst = Some(check.fact("episode", *number));
         }
         match &mut self.document {
@@ -172,17 +173,16 @@ impl Totals {
             promises = promises.fact("actions", actions.clone());
         }
         let mut document = document.unwrap_or_else(|| VerdictDocument::provisional("simulate"));
-        document.checks = if self.has_shards {
-            vec![promises, coverage]
-        } else {
-            vec![linearizable, promises, coverage]
-        };
         if self.has_shards {
+            document.checks = vec![promises, coverage];
+            // No history was judged, so the operations are counted from the simulator's events.
             let count = |name| event_counts.get(name).copied().unwrap_or(0);
             let counts = document.counts.entry("txn".to_owned()).or_default();
             counts.ok = count("transactions") + count("answers replayed");
             counts.fail = count("refusals");
             counts.info = count("unknown outcomes");
+        } else {
+            document.checks = vec![linearizable, promises, coverage];
         }
         document.verdict = VerdictDocument::worst(&document.checks);
         document.provisional = false;

@@ -129,7 +129,7 @@ impl RustClient {
         self.asked = Some(node);
         let open = || self.connections.open(self.settings.addresses[&node]);
         let Some(mut connection) = self.connection.take().or_else(open) else {
-            // The server may be slow or cut off, and the threads end once it answers or closes their connections.
+            // Too many threads of abandoned connections are blocked. They end once the server answers or closes them.
             let why = format!(
                 "{MOST_HANGING} clients still wait for answers; give the client a read timeout"
             );
@@ -142,23 +142,25 @@ impl RustClient {
         let _ = connection.jobs.send((op.clone(), reply));
         let limit = deadline.min(self.settings.attempt);
         let error = match tokio::time::timeout(limit, answer).await {
-            Ok(Ok(Ok(answer))) => {
-                self.notes.answered();
-                let is_refused = matches!(answer, Answer::Refused(why) if why != CONFLICT);
-                if is_refused && self.settings.route == Route::Leader {
-                    self.moves += 1;
-                } else {
-                    self.connection = Some(connection);
-                }
-                return Ok(answer);
-            }
-            Ok(Ok(Err(error))) => unknown("client-error", error.to_string()),
-            // The thread ended without an answer.
-            Ok(Err(_)) => match connection.unconnected.try_recv() {
+            Err(_elapsed) => unknown("timeout", format!("no answer within {limit:?}")),
+            Ok(Err(_thread_ended)) => match connection.unconnected.try_recv() {
                 Ok(why) => ClientError::definite("not-connected", why),
                 Err(_) => self.finding("client-panic", "it panicked".to_owned(), op),
             },
-            Err(_) => unknown("timeout", format!("no answer within {limit:?}")),
+            Ok(Ok(client_result)) => match client_result {
+                Err(error) => unknown("client-error", error.to_string()),
+                Ok(answer) => {
+                    self.notes.answered();
+                    let is_refused = matches!(answer, Answer::Refused(why) if why != CONFLICT);
+                    if is_refused && self.settings.route == Route::Leader {
+                        // Drop the connection, and look for the leader at the next node.
+                        self.moves += 1;
+                    } else {
+                        self.connection = Some(connection);
+                    }
+                    return Ok(answer);
+                }
+            },
         };
         self.notes.log_output(format!("{} at {node}: {error}\n", op.f).as_bytes());
         self.moves += 1;

@@ -28,11 +28,13 @@ pub(crate) fn retest(
     let command = RunCommand::default().with("replay", folder.root().display());
     let is_exact = folder.exact_json().exists();
     let command = command.with_switch("exact", is_exact).with_switch("new-timing", is_exact);
-    // Another commit may have the files that this one lacks.
+    // A checkout without the system's files says nothing about the fix, so the result is unknown.
     let needs_checkout = true;
     let plan = replay_plan(&command.parse()?.completed()?, folder.root(), needs_checkout)
         .map_err(|failure| Failure { exit: Exit::Unknown, ..failure })?;
-    announce(false, "Looking for", &wanted.kind);
+    let is_quiet = false;
+    announce(is_quiet, "Looking for", &wanted.kind);
+    // The earlier failure rate comes from the run's night or from its folder, whichever saw more failures.
     let in_night = rate_in_night(folder, wanted).unwrap_or_default();
     let before = std::cmp::max_by_key(in_night, FailureRate::read(folder), |rate| rate.failures);
     let count = args.count.map(|count| count as usize);
@@ -58,7 +60,7 @@ pub(crate) fn retest(
         };
         *counter += 1;
         let line = format!("{outcome}: {}", explanation::headline(&document));
-        announce(false, &format!("Run {number}"), &line);
+        announce(is_quiet, &format!("Run {number}"), &line);
     }
     counts.now().record(folder);
     let exit = if signals.any() { Exit::Interrupted } else { counts.exit() };
@@ -75,6 +77,7 @@ fn rate_in_night(folder: &RunFolder, wanted: &Symptom) -> Option<FailureRate> {
     Some(FailureRate { failures: failed.count(), runs: runs.len() })
 }
 
+/// Says whether the failure is fixed, with its rate before and now. `folder` holds the new runs.
 fn summary(counts: &RunCounts, folder: &Path, style: &Style) -> String {
     let before = match counts.before {
         FailureRate { failures: 0, .. } => "once".to_owned(),

@@ -80,6 +80,7 @@ async fn dispatch(args: ClientArgs) -> Result<Exit, Failure> {
     }
 }
 
+/// Prints the role, the term and the commit index of each node. Fails if no node answers.
 async fn status(endpoints: &Endpoints, printer: Printer) -> Result<Exit, Failure> {
     let mut nodes = Vec::new();
     let mut has_answer = false;
@@ -123,6 +124,7 @@ async fn get(client: &mut ShellClient<'_>, printer: Printer, key: String) -> Res
     Ok(Exit::Valid)
 }
 
+/// Executes `steps` atomically if all `guards` hold, and prints what was read and the revision.
 async fn transact(
     client: &mut ShellClient<'_>,
     printer: Printer,

@@ -99,22 +99,23 @@ async fn read_line<T: DeserializeOwned>() -> Result<Option<T>, Failure> {
     })
 }
 
-/// Prints the role, the term and the digest of the first node whenever they change.
+/// Prints the role, the term and the digest of the first node whenever they change, and again every [`ROLE_REPEAT`].
 pub(super) async fn role(endpoints: &Endpoints) -> Result<Exit, Failure> {
     let address = *endpoints.addresses.first().ok_or_else(|| endpoints.failure("no node"))?;
     let mut probe = endpoints.system.probe(None, address);
-    let mut last = Value::Null;
-    let mut printed = Instant::now();
+    let mut last_line = Value::Null;
+    let mut printed_at = Instant::now();
     let mut digest = None;
-    let mut due = Instant::now();
+    let mut digest_due = Instant::now();
     loop {
-        let asked = Instant::now();
-        if asked >= due {
-            // An earlier digest stays true of its index.
+        let asked_at = Instant::now();
+        if asked_at >= digest_due {
+            // Without an answer, keep the earlier digest, which is still correct for its index.
             if let Ok(Some(mut state)) = probe.state(ROLE_REPEAT).await {
                 digest = state.digests.remove("data").map(|digest| (state.index, digest));
             }
-            due = asked + DIGEST_POLL.max(asked.elapsed() * DIGEST_PARTS);
+            // Ask less often for a slow digest, so that it takes at most one part in `DIGEST_PARTS` of the time.
+            digest_due = asked_at + DIGEST_POLL.max(asked_at.elapsed() * DIGEST_PARTS);
         }
         let line = match (probe.status(ROLE_REPEAT).await, &digest) {
             (Ok(status), None) => json!({"role": status.role, "term": status.term}),
@@ -126,10 +127,10 @@ pub(super) async fn role(endpoints: &Endpoints) -> Result<Exit, Failure> {
                 json!({"role": "unknown"})
             }
         };
-        if line != last || printed.elapsed() >= ROLE_REPEAT {
+        if line != last_line || printed_at.elapsed() >= ROLE_REPEAT {
             to_stdout(&format!("{line}\n"))?;
-            last = line;
-            printed = Instant::now();
+            last_line = line;
+            printed_at = Instant::now();
         }
         sleep(ROLE_POLL).await;
     }

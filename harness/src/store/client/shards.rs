@@ -109,15 +109,19 @@ pub(super) async fn execute(
     drop(progress);
     let shard = listings.newest().shards.iter().find(|shard| shard.group == group);
     let row = shard.map(|shard| listings.row(shard));
-    let text =
-        row.as_ref().map_or(format!("group {group} has handed its keys on again\n"), |row| {
+    let text = match &row {
+        Some(row) => {
             let [_, from, until, nodes, ..] = row.cells();
             format!("group {group} on nodes {nodes} serves the keys from {from} until {until}\n")
-        });
+        }
+        None => format!("group {group} has handed its keys on again\n"),
+    };
     printer.print(&text, &json!({"group": group, "shard": row})).map(|()| Exit::Valid)
 }
 
-/// Repeats the request while the leader is busy with another change, and returns the new group.
+/// Asks the leader to start a split or a move, and returns the group that receives the keys.
+///
+/// Retries until `deadline` while the leader is busy with another change, and for `endpoints.timeout` while no node leads.
 async fn start(
     endpoints: &Endpoints,
     is_split: bool,
@@ -262,7 +266,9 @@ impl Listings {
         let rows: Vec<ShardRow> = newest.shards.iter().map(|shard| self.row(shard)).collect();
         let mut text = table(HEADINGS, rows.iter().map(ShardRow::cells));
         let mut handover = None;
-        if let Some((status, target)) = newest.handover.as_ref().zip(self.in_transit()) {
+        if let Some(status) = &newest.handover
+            && let Some(target) = self.in_transit()
+        {
             let source = status.source;
             let target = self.row(target);
             let [group, from, until, nodes, ..] = target.cells();

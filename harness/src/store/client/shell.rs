@@ -79,9 +79,12 @@ async fn diagnose(endpoints: &Endpoints) -> Option<Failure> {
     let free = "free some space there, but delete nothing in the data directory";
     let Ok((address, leader)) = survey.leader(endpoints) else {
         let has_majority = views().any(|view| 2 * survey.views.len() > view.members.len());
-        return (has_majority && !full.is_empty()).then(|| Failure::environment(disk).hint(free));
+        if has_majority && !full.is_empty() {
+            return Some(Failure::environment(disk).hint(free));
+        }
+        return None;
     };
-    // Only a single address forwards requests.
+    // Requests are forwarded to the leader only if `--nodes` has a single address.
     if endpoints.addresses.len() > 1 && !endpoints.addresses.contains(address) {
         let failure =
             Failure::environment(format!("node {} leads, and is not in `--nodes`", leader.id));
@@ -94,11 +97,8 @@ async fn diagnose(endpoints: &Endpoints) -> Option<Failure> {
     if leader.is_disk_full {
         let failure = Failure::environment(disk).hint(free);
         let transfer = "`harness client transfer` lets a node with space accept writes";
-        return Some(if full.len() < survey.views.len() {
-            failure.hint(transfer)
-        } else {
-            failure
-        });
+        let some_node_has_space = full.len() < survey.views.len();
+        return Some(if some_node_has_space { failure.hint(transfer) } else { failure });
     }
     let leaderless = shards::leaderless(endpoints, &survey).await;
     Some(if leaderless.is_empty() {

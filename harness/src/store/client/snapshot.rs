@@ -53,6 +53,7 @@ pub(super) async fn execute(
         let hint = "the command can be repeated; `--nodes` chooses the nodes";
         return Err(Failure { exit, ..failure }.details(lines).hint(hint));
     }
+    // Only a sharded cluster answers with a list of shards.
     if let Some(address) = endpoints.addresses.first()
         && let Ok(Some(_)) = calls::list(*address, endpoints.attempt()).await
     {
@@ -61,7 +62,8 @@ pub(super) async fn execute(
     printer.print(&(lines.join("\n") + "\n"), &json!({ "nodes": nodes })).map(|()| Exit::Valid)
 }
 
-/// Returns the node's ID and the last index that its snapshot covers.
+/// Asks a node for a snapshot of all that it has applied, and returns the node's ID and the last index covered.
+/// `timeout` limits each call, and `wait` the time for the snapshot.
 async fn take(
     address: SocketAddr,
     timeout: Duration,
@@ -76,15 +78,17 @@ async fn take(
         }
         // A large snapshot outlasts the call. Asking again now would start yet another one.
         loop {
-            let now = members::snapshot_progress(address, timeout).await;
-            let now = now.map_err(CallError::Unknown)?;
-            if now.covered >= before.applied {
-                return Ok((now.id, now.covered));
-            } else if Instant::now() >= deadline {
+            let progress =
+                members::snapshot_progress(address, timeout).await.map_err(CallError::Unknown)?;
+            if progress.covered >= before.applied {
+                return Ok((progress.id, progress.covered));
+            }
+            if Instant::now() >= deadline {
                 return Err(CallError::Unknown("the snapshot is still being written".to_owned()));
             }
             sleep(POLL).await;
-            if !now.is_writing {
+            if !progress.is_writing {
+                // No snapshot is under way, so ask again.
                 break;
             }
         }

@@ -51,7 +51,8 @@ pub(super) async fn watch(
                 return Err(Failure::usage("the watch was refused").details([error.message]));
             }
             Err(error) => {
-                if std::mem::take(&mut was_answered) {
+                if was_answered {
+                    was_answered = false;
                     to_stderr(&format!(
                         "no answer ({}); trying to resume at revision {from}\n",
                         error.code
@@ -100,6 +101,8 @@ pub(super) async fn lock(
 }
 
 /// Waits for the lock and renews its lease. Returns once the lease may have expired.
+///
+/// The lease lasts for `ttl` from `renewed`, the time at which it was last requested.
 async fn hold(
     client: &mut ShellClient<'_>,
     printer: Printer,
@@ -109,7 +112,7 @@ async fn hold(
     mut renewed: Instant,
 ) -> Result<(), Failure> {
     let mut token = None;
-    let mut is_first = true;
+    let mut has_announced_wait = false;
     loop {
         if token.is_none() {
             token = client.change(|store| store.acquire(name.to_owned(), lease)).await?;
@@ -119,21 +122,28 @@ async fn hold(
                     printer
                         .print(&text, &json!({"lock": name, "state": "held", "token": token}))?;
                 }
-                None if std::mem::take(&mut is_first) => {
+                None if !has_announced_wait => {
+                    has_announced_wait = true;
                     to_stderr("another client holds the lock; waiting\n");
                     printer.print("", &json!({"lock": name, "state": "waiting"}))?;
                 }
                 None => {}
             }
         }
-        sleep(if token.is_some() { ttl / 4 } else { PAUSE.min(ttl / 4) }).await;
+        // Renewing four times in each `ttl` leaves time to retry.
+        let renewal_interval = ttl / 4;
+        sleep(if token.is_some() { renewal_interval } else { PAUSE.min(renewal_interval) }).await;
         let asked = Instant::now();
-        match timeout_at(renewed + ttl, client.store().renew(lease)).await {
+        let expiry = renewed + ttl;
+        let Ok(renewal) = timeout_at(expiry, client.store().renew(lease)).await else {
+            return Ok(());
+        };
+        match renewal {
             // The lease was renewed no earlier than the request was sent.
-            Ok(Ok(true)) => renewed = asked,
+            Ok(true) => renewed = asked,
             // The request has failed, but the lease lasts for another attempt.
-            Ok(Err(_)) if asked < renewed + ttl => {}
-            _ => return Ok(()),
+            Err(_) if asked < expiry => {}
+            Ok(false) | Err(_) => return Ok(()),
         }
     }
 }

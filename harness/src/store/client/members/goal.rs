@@ -163,9 +163,12 @@ impl<'a> LeaderView<'a> {
     }
 
     /// Adds `new` as a learner, waits until it has caught up, and then exchanges the voter `old` for it.
+    ///
+    /// Returns the next of these steps. `Err` is a step too: it refuses or delays the change because a precondition fails.
     fn replace(&self, old: u64, new: u64, address: Option<SocketAddr>) -> Result<Step, Step> {
         let refuse = |message, hint: String| Err(Step::Refuse(refusal(message, hint)));
-        // One change promotes the new node and removes the old one, so no attempt leaves both as voters.
+        // One change promotes `new` and removes `old`. If `new` votes and `old` is still a member, an earlier attempt
+        // cannot be the cause.
         if self.voters().any(|voter| voter.id == new) {
             let hint = "the new node needs a number that no node of this cluster has ever had";
             return match self.view.member(old) {
@@ -194,10 +197,10 @@ impl<'a> LeaderView<'a> {
         if !self.follows(learner) {
             return Ok(Step::CatchUp(new));
         }
-        let voters = || self.voters().filter(|voter| voter.id != old).chain([learner]);
-        self.keeps_quorum(voters())?;
+        let future_voters = || self.voters().filter(|voter| voter.id != old).chain([learner]);
+        self.keeps_quorum(future_voters())?;
         self.knows_who_runs(old)?;
-        Ok(Step::Finish(LeaderRequest::SetVoters(voters().map(|voter| voter.id).collect())))
+        Ok(Step::Finish(LeaderRequest::SetVoters(future_voters().map(|voter| voter.id).collect())))
     }
 
     fn transfer_to(&self, id: u64) -> Result<Step, Step> {

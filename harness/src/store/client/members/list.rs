@@ -93,13 +93,17 @@ fn row(member: &MemberView, view: &NodeView, survey: &Survey) -> MemberRow {
     let mut views = survey.views.iter().map(|(_, own)| own);
     let own = views.find(|own| own.id == member.id && view.knows(own));
     let leader = LeaderView::new(view);
-    let forgetful = own.filter(|own| survey.forgetful.contains(&own.id));
-    let stored = forgetful.map_or(member.stored, |own| own.last);
+    // If the member has lost entries, its own last index replaces the one that the leader remembers.
+    let has_lost_entries = own.is_some() && survey.forgetful.contains(&member.id);
+    let stored = match own {
+        Some(own) if has_lost_entries => own.last,
+        _ => member.stored,
+    };
     let state = if !view.is_leader() {
         if own.is_some() { "running" } else { "silent" }
     } else if member.id == view.id {
         "leader"
-    } else if leader.follows(member) && forgetful.is_none() {
+    } else if leader.follows(member) && !has_lost_entries {
         "following"
     } else if leader.answers(member) {
         "lagging"

@@ -73,6 +73,7 @@ impl<'a> Procedure<'a> {
                     self.impaired = survey.impaired(&view);
                     return Ok((address, view));
                 }
+                // `pause` returns the failure once the time is up.
                 Err(failure) => self.pause(failure).await?,
             }
         }
@@ -123,7 +124,9 @@ impl<'a> Procedure<'a> {
                 }
                 Err(CallError::Unknown(why)) => {
                     // The first doubt gets a whole timeout to be resolved.
-                    if self.in_doubt.replace((request, why.clone())).is_none() {
+                    let is_first_doubt = self.in_doubt.is_none();
+                    self.in_doubt = Some((request, why.clone()));
+                    if is_first_doubt {
                         self.has_changed = true;
                         self.blocked_since = None;
                     }
@@ -136,6 +139,8 @@ impl<'a> Procedure<'a> {
     }
 
     /// Reaches the goal, and waits for at most `wait` while a learner catches up. Shows the progress.
+    ///
+    /// Returns the leader's last view, and the request that reached the goal after that view, if one was needed.
     pub(super) async fn complete(
         &mut self,
         goal: Goal,

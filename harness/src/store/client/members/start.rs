@@ -16,6 +16,7 @@ pub(super) fn start_command(
     args: &NewNodeArgs,
 ) -> Vec<String> {
     let others = leader.members.iter().filter(|member| member.id != id);
+    // A member with the same peer address is being replaced, and passes its client address on.
     let (replaced, others): (Vec<_>, Vec<_>) =
         others.partition(|member| member.peer == Some(address));
     let client = args.listen_client.or(replaced.iter().find_map(|member| member.client));
@@ -25,9 +26,12 @@ pub(super) fn start_command(
     flag("data", args.data.clone().unwrap_or_else(|| format!("data-{id}")));
     flag("listen-client", client.unwrap_or((address.ip(), 0).into()).to_string());
     flag("listen-peer", address.to_string());
-    // The addresses in the log may be outdated, and lack a founder that listens on all interfaces.
-    for (other, peer) in others.iter().filter_map(|member| Some((member.id, member.peer?))) {
-        flag("dial", format!("{other}={peer}"));
+    // Name every peer, because the addresses in the log may be outdated, or missing for a founder that listens on all
+    // interfaces.
+    for other in others {
+        if let Some(peer) = other.peer {
+            flag("dial", format!("{}={peer}", other.id));
+        }
     }
     if leader.cluster != DEFAULT_CLUSTER {
         flag("cluster", leader.cluster.to_string());
