@@ -71,11 +71,12 @@ pub fn to_plain_until<'a>(
 ) -> Result<Cow<'a, [u8]>, HistoryError> {
     let mut text = to_utf8(bytes, &StopCheck::new(stop))?;
     if has_returns_alone(&text) {
-        text.to_mut()
-            .iter_mut()
-            .for_each(|byte| *byte = if *byte == b'\r' { b'\n' } else { *byte });
+        for byte in text.to_mut() {
+            *byte = if *byte == b'\r' { b'\n' } else { *byte };
+        }
     }
     let preamble = Preamble::until(&text, &StopCheck::new(stop))?;
+    // Blank the preamble instead of removing it, so that line numbers stay the same.
     if preamble.length > 0 {
         let start = text.len() - without_mark(&text).len();
         blank(&mut text.to_mut()[start..preamble.length]);

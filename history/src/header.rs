@@ -198,13 +198,15 @@ impl TryFrom<ParsedHeader> for Header {
             earlier_operations,
             ..
         } = parsed;
-        let new_field = [
+        let version_2_fields = [
             ("consistency", consistency.is_some()),
             ("initial_values", initial_values.is_some()),
             ("operations", operations.is_some()),
             ("earlier_operations", earlier_operations.is_some()),
         ];
-        if let (1, Some((name, _))) = (history, new_field.iter().find(|(_, is_there)| *is_there)) {
+        if history == 1
+            && let Some((name, _)) = version_2_fields.iter().find(|(_, is_present)| *is_present)
+        {
             return Err(format!("the field `{name}` needs version 2 of the format, \"history\":2"));
         }
         let usual_name = |name: String| {

@@ -107,17 +107,20 @@ impl Operation {
     /// Returns the completion as it was recorded, or `None` if there was none.
     pub(crate) fn completion(&self) -> Option<Event> {
         let unusual = self.unusual.as_deref();
-        let given = || unusual.and_then(|unusual| unusual.value.as_ref()).unwrap_or(&self.input);
+        // A fail or an info repeats the input, unless it was recorded with another value.
+        let value_or_input =
+            || unusual.and_then(|unusual| unusual.value.as_ref()).unwrap_or(&self.input);
         let (kind, index, time, value, error) = match &self.outcome {
             Outcome::Ok { index, time, value } => {
                 let error = unusual.and_then(|unusual| unusual.ok_error.as_ref());
                 (Kind::Ok, *index, *time, value, error)
             }
             Outcome::Fail { index, time, error } => {
-                (Kind::Fail, *index, *time, given(), error.as_ref())
+                (Kind::Fail, *index, *time, value_or_input(), error.as_ref())
             }
             Outcome::Info { index, time, error } => {
-                (Kind::Info, (*index)?, (*time)?, given(), error.as_ref())
+                // An operation that never completed is an info without an index and a time.
+                (Kind::Info, (*index)?, (*time)?, value_or_input(), error.as_ref())
             }
         };
         Some(Event {

@@ -193,6 +193,7 @@ impl Pairing {
                 ));
             }
         }
+        // An operation has no field for an error on its invocation.
         let unusual = line.error.map(|error| {
             let asked_error = Some(self.names.intern(error));
             Box::new(Unusual { asked: line.node, asked_error, ..Unusual::default() })
@@ -229,8 +230,9 @@ impl Pairing {
         };
         let operation = &mut self.operations[place];
         let same_key = match (&operation.key, line.key) {
-            (Some(key), Some(said)) => key.equals(said),
-            (key, said) => key.is_none() && said.is_none(),
+            (Some(invoked), Some(completed)) => invoked.equals(completed),
+            (None, None) => true,
+            _ => false,
         };
         if !same_key || !operation.f.equals(line.f) {
             return Err(explain_mismatch(process, operation, &line));
@@ -248,14 +250,17 @@ impl Pairing {
 }
 
 /// Records a completion in its operation.
+///
+/// What has no field in the operation goes into its [`Unusual`] part, which is allocated only when needed: a node other
+/// than the invocation's, the error of an ok, and the value of a fail or info that differs from the input.
 fn record_completion(operation: &mut Operation, line: BorrowedEvent<'_>, names: &mut NameInterner) {
     let index = line.index;
     let time = line.time;
     let error = line.error.map(|error| names.intern(error));
-    let asked = operation.node;
-    operation.node = line.node.or(asked);
+    let invoked_node = operation.node;
+    operation.node = line.node.or(invoked_node);
     let mut unusual = operation.unusual.take();
-    if asked != line.node {
+    if invoked_node != line.node {
         unusual.get_or_insert_default();
     }
     let mut keep_if_different = |value: Value| {
@@ -282,7 +287,7 @@ fn record_completion(operation: &mut Operation, line: BorrowedEvent<'_>, names: 
         }
     };
     if let Some(unusual) = &mut unusual {
-        unusual.asked = asked;
+        unusual.asked = invoked_node;
         unusual.answered = line.node;
     }
     operation.unusual = unusual;

@@ -6,13 +6,17 @@
 use std::fmt::Write;
 
 /// Quotes a text so that a POSIX shell reads it as one word.
+///
+/// Special characters get a backslash each. Several of them get single quotes instead, unless the text has a space, a
+/// single quote, a backtick or a `#`.
 #[must_use]
 pub fn shell_word(text: &str) -> String {
     // In zsh, a leading `=` expands to the path of a command.
     let is_plain = |(at, c): &(usize, char)| {
         c.is_alphanumeric() || "/.-_+:,@%".contains(*c) || (*c == '=' && *at > 0)
     };
-    if !text.chars().all(|c| c.is_alphanumeric() || matches!(c, ' '..='~')) {
+    let is_displayable = text.chars().all(|c| c.is_alphanumeric() || matches!(c, ' '..='~'));
+    if !is_displayable {
         return printed(text);
     }
     let special = text.char_indices().filter(|character| !is_plain(character)).count();

@@ -34,7 +34,7 @@ pub(super) const FINAL: &str = "final";
 /// The functions that take no argument. If one is invoked with `[x nil]`, then x is a key.
 const WITHOUT_ARGUMENT: [&str; 6] = ["read", "dequeue", "drain", "delete", "acquire", "release"];
 
-/// Converts the events that a reader found into a history.
+/// Converts the events that a reader found into a history. `is_eventual` says that only final reads must be up to date.
 pub(super) fn assemble(
     recorded: RecordedEvents,
     options: &ForeignOptions,
@@ -55,8 +55,10 @@ pub(super) fn assemble(
     let final_reads: Vec<usize> = (0..raw.len()).filter(|at| raw[*at].is_final).collect();
     let (mut events, has_reused_process) = convert_events(raw, options, &mut warnings)?;
     if options.has_model() {
-        let arguments = events.iter_mut().filter(|event| event.kind != Kind::Ok);
-        arguments.for_each(|event| sets::to_lists(&mut event.value));
+        // Only answers keep their marked sets.
+        for event in events.iter_mut().filter(|event| event.kind != Kind::Ok) {
+            sets::to_lists(&mut event.value);
+        }
     }
     if left_out {
         warnings
@@ -173,15 +175,17 @@ fn mark_final(events: &mut [Event], positions: &[usize]) {
 /// too. Adds a warning to the history.
 fn doubt_null_reads(history: &mut History, options: &ForeignOptions) {
     let may_have_null_reads = matches!(options.format, Format::Edn | Format::Txt | Format::Elle);
-    let empties = |operation: &Operation| match operation.f.as_str() {
+    let stores_null = |operation: &Operation| match operation.f.as_str() {
         "delete" => true,
         "write" => operation.input.is_null(),
         _ => false,
     };
-    if !may_have_null_reads
-        || history.header.initial.is_null()
-        || history.operations.iter().any(empties)
-    {
+    if !may_have_null_reads {
+        return;
+    }
+    let can_hold_null =
+        history.header.initial.is_null() || history.operations.iter().any(stores_null);
+    if can_hold_null {
         return;
     }
     let is_null_read = |operation: &&Operation| {
@@ -334,18 +338,19 @@ impl<'a> ClientProcesses<'a> {
             key: None,
             retired: false,
         });
+        // A process that goes on after an info gets a new number, because its last operation stays open.
         if kind == Kind::Invoke && client.retired {
             client.retired = false;
             client.number = self.next_number;
             self.next_number += 1;
             self.reused += 1;
         }
-        let (key, value) = match self.options.independent {
-            true => {
-                let is_cas = f.as_deref() == Some("cas");
-                split_key(kind, key, nest_cas_values(value, is_cas), client.key.as_ref())?
-            }
-            false => (key.or_else(|| key_of_invocation(kind, client)), value),
+        let (key, value) = if self.options.independent {
+            // The value is a pair, `[key value]`.
+            let is_cas = f.as_deref() == Some("cas");
+            split_key(kind, key, nest_cas_values(value, is_cas), client.key.as_ref())?
+        } else {
+            (key.or_else(|| key_of_invocation(kind, client)), value)
         };
         match kind {
             Kind::Invoke => client.key.clone_from(&key),
@@ -415,13 +420,13 @@ fn split_key(
     kind: Kind,
     key: Option<String>,
     value: Value,
-    invoked: Option<&String>,
+    invocation_key: Option<&String>,
 ) -> Result<(Option<String>, Value), String> {
     if key.is_some() {
         return Err("this operation has a :key; --independent is for keys within values".to_owned());
     }
     if matches!(kind, Kind::Fail | Kind::Info) {
-        return Ok((invoked.cloned(), value));
+        return Ok((invocation_key.cloned(), value));
     }
     match value {
         Value::Array(mut items) if items.len() == 2 => {

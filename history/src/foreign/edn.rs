@@ -86,6 +86,7 @@ impl<'a> Reader<'a> {
                 format!("values are nested deeper than {MAX_DEPTH}"),
             ));
         }
+        // The length limit applies to the outermost value, which begins at `self.start`.
         if self.depth == 0 {
             self.start = self.at;
         } else if (self.at - self.start) as u64 > LONGEST_LINE_BYTES {
@@ -204,7 +205,8 @@ impl<'a> Reader<'a> {
         SyntaxError::new(open, format!("this `{opened}` is never closed: expected `{close}`"))
     }
 
-    /// Reads a value that starts with `#`: a set, a tagged value, or a value such as `##Inf`.
+    /// Reads a value that starts with `#`: a set, a regular expression, a map with a namespace, a tagged value, or a
+    /// value such as `##Inf`.
     fn dispatch(&mut self) -> Read<Value> {
         let start = self.at;
         self.advance();
@@ -224,6 +226,7 @@ impl<'a> Reader<'a> {
                 self.qualified(start, namespace)
             }
             Some(byte) if byte.is_ascii_alphabetic() => {
+                // Skip the tag, and return the value after it.
                 self.token();
                 self.value()
             }

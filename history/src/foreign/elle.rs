@@ -72,13 +72,13 @@ fn object(text: &Text<'_>, at: usize) -> Result<(Map<String, Value>, usize), His
         return Err(refuse(at, "expected an operation, an object such as {\"process\":0,…}"));
     }
     // Find the end of the object first, so that only the numbers of this object are examined.
-    let mut ends = serde_json::Deserializer::from_str(rest).into_iter::<IgnoredAny>();
-    let ended =
-        ends.next().transpose().map_err(|error| text.refuse(json_error(at, rest, &error)))?;
-    if ended.is_none() {
-        return Err(refuse(at, "expected an operation, an object"));
+    let mut skipper = serde_json::Deserializer::from_str(rest).into_iter::<IgnoredAny>();
+    match skipper.next() {
+        Some(Ok(_)) => {}
+        Some(Err(error)) => return Err(text.refuse(json_error(at, rest, &error))),
+        None => return Err(refuse(at, "expected an operation, an object")),
     }
-    let length = ends.byte_offset();
+    let length = skipper.byte_offset();
     if length as u64 > LONGEST_LINE_BYTES {
         return Err(refuse(
             at,

@@ -45,15 +45,18 @@ pub(super) fn read(
     let order = if is_set("by-time") { Order::Time } else { Order::Position };
     let has_pairs = is_set("independent");
     let nil_reads_unknown = is_set("nil-reads-unknown");
-    let assumed = (is_set("workload-assumed"), is_set("initial-assumed"));
+    let workload_assumed = is_set("workload-assumed");
+    let initial_assumed = is_set("initial-assumed");
     let left_out = is_set("cut");
     let has_only_completions = is_set("completions-only");
+    // With the flags removed, the remaining settings are the header.
     let header: Header = serde_json::from_value(settings.into()).map_err(|error| {
         HistoryError::Event { line: 1, column: 1, problem: format!("in :harness, {error}") }
     })?;
     let mut events = Vec::new();
     let mut lines = Vec::new();
     jepsen::for_each_map(text, |map, line| {
+        // Skip the writes of initial values that the export added for other checkers.
         if !map.contains_key("initial?") {
             events.push(event(map, line, has_pairs)?);
             lines.push(line);
@@ -61,15 +64,32 @@ pub(super) fn read(
         Ok(())
     })?;
     let mut history = super::pair(header, events, order, &lines)?;
-    (history.workload_assumed, history.initial_assumed) = assumed;
+    history.workload_assumed = workload_assumed;
+    history.initial_assumed = initial_assumed;
     history.null_reads_are_unknown = nil_reads_unknown;
     history.left_out = left_out;
-    history.warnings.extend(has_only_completions.then(|| super::completions::WARNING.to_owned()));
+    if has_only_completions {
+        history.warnings.push(super::completions::WARNING.to_owned());
+    }
     super::override_header(&mut history, options);
     Ok(history)
 }
 
-/// Converts an exported map back into its event, and restores its key and the marks of its reads.
+/// Puts each mark back as the third item of its step, `[f key mark]`. `marks` has an item for each step of the
+/// transaction, which is null if the step has no mark.
+fn restore_marks(transaction: &mut Value, marks: &Value) {
+    let (Value::Array(steps), Value::Array(marks)) = (transaction, marks) else { return };
+    for (step, mark) in steps.iter_mut().zip(marks) {
+        if let Some(result) = step.get_mut(2)
+            && !mark.is_null()
+        {
+            result.clone_from(mark);
+        }
+    }
+}
+
+/// Converts an exported map back into its event, and restores its key and the marks of its reads. With `has_pairs`, the
+/// value of a client's event is `[key value]`.
 fn event(mut map: Map<String, Value>, line: u64, has_pairs: bool) -> Result<Event, String> {
     let node = map.get("node").and_then(Value::as_str).and_then(|name| name.parse().ok());
     let marks = map.remove("marks").unwrap_or_default();
@@ -89,14 +109,7 @@ fn event(mut map: Map<String, Value>, line: u64, has_pairs: bool) -> Result<Even
         key = Some(std::mem::take(name));
         value = inner.take();
     }
-    let steps = value.as_array_mut().into_iter().flatten();
-    for (step, mark) in steps.zip(marks.as_array().into_iter().flatten()) {
-        if let Some(result) = step.get_mut(2)
-            && !mark.is_null()
-        {
-            result.clone_from(mark);
-        }
-    }
+    restore_marks(&mut value, &marks);
     if is_final && kind != Kind::Ok {
         value = FINAL.into();
     }

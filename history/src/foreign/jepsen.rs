@@ -49,7 +49,10 @@ pub(super) fn for_each_map(
         reader.advance();
         loop {
             match reader.skip_to_next().map_err(refuse)? {
-                Some(byte) if byte == close => break reader.advance(),
+                Some(byte) if byte == close => {
+                    reader.advance();
+                    break;
+                }
                 Some(_) => operation(&mut reader, text, &mut handle)?,
                 None => {
                     let problem = format!("this is never closed: expected `{}`", close as char);

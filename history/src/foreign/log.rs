@@ -36,8 +36,8 @@ pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
             continue;
         };
         let event = event(&line, operation_text);
-        // In logs of early versions, a failed compare-and-set would look like a mismatch if its
-        // error were cut off.
+        // A last line without a newline is kept only if nothing can be missing from it. That is never certain in logs of
+        // early versions, where a failed compare-and-set without its error would look like a mismatch.
         let is_whole = || {
             !line.text.contains(FIRST_LOGGER)
                 && event.as_ref().is_ok_and(|event| txt::is_whole(event, operation_text, &events))

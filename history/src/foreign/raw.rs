@@ -85,12 +85,13 @@ impl RawEvent {
         {
             mark_rebalances(steps, log);
         }
-        let reads = matches!(f.as_deref(), Some("read" | "r" | "get"));
-        if value.is_none() && kind == Kind::Ok && reads && process != RecordedProcess::Nemesis {
+        let is_read = matches!(f.as_deref(), Some("read" | "r" | "get"));
+        if value.is_none() && kind == Kind::Ok && is_read && process != RecordedProcess::Nemesis {
             return Err(
                 "an ok read needs the :value it returned (nil if there was none)".to_owned()
             );
         }
+        // Times such as dates or fractional seconds are kept for `times` to convert.
         let other_time = map.get("time").filter(|time| !time.is_u64() && !time.is_null());
         let unsigned = |name| map.get(name).and_then(Value::as_u64);
         Ok(Self {
@@ -159,17 +160,14 @@ pub(super) fn kind(name: &str) -> Result<Kind, String> {
 /// is refused. If `"3"` or `3.0` counted as a nemesis, the answers of this client would be lost
 /// without a warning.
 pub(super) fn parse_process(process: &Value) -> Result<RecordedProcess, String> {
-    let named = |name: &String| name.starts_with(|first: char| first.is_alphabetic());
+    let starts_with_letter = |name: &str| name.starts_with(char::is_alphabetic);
     match process {
-        // The limit leaves room to renumber processes that continue after an info.
-        Value::Number(number) => number
-            .as_u64()
-            .filter(|number| *number <= u64::MAX / 2)
-            .map(RecordedProcess::Client)
-            .ok_or_else(|| {
-                format!(":process is {number}, expected a whole number from 0 to 2^63 - 1")
-            }),
-        Value::String(name) if named(name) => Ok(RecordedProcess::Nemesis),
+        Value::Number(number) => match number.as_u64() {
+            // The limit leaves room to renumber processes that continue after an info.
+            Some(client) if client <= u64::MAX / 2 => Ok(RecordedProcess::Client(client)),
+            _ => Err(format!(":process is {number}, expected a whole number from 0 to 2^63 - 1")),
+        },
+        Value::String(name) if starts_with_letter(name) => Ok(RecordedProcess::Nemesis),
         other => Err(format!(
             ":process is {}, expected a whole number, or a name such as :nemesis",
             shortened(&other.to_string())

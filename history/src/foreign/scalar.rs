@@ -43,15 +43,16 @@ fn number(token: &str) -> Option<Value> {
         // not matter.
         return hexadecimal.bytes().all(|b| b.is_ascii_hexdigit()).then(|| token.into());
     }
-    let whole = unsigned.bytes().take_while(u8::is_ascii_digit).count();
-    if whole > 1 && unsigned.starts_with('0') {
+    let integer_digits = unsigned.bytes().take_while(u8::is_ascii_digit).count();
+    if integer_digits > 1 && unsigned.starts_with('0') {
         // Clojure would read this as an octal number, and other programs as a decimal one.
         return None;
     }
-    match &unsigned[whole..] {
+    match &unsigned[integer_digits..] {
+        // The suffix `N` marks a big integer.
         "" | "N" => Some(exact::number(token.strip_suffix('N').unwrap_or(token))),
         rest => match rest.strip_prefix('/') {
-            Some(below) => is_digits(below).then(|| exact::exact_number(token)),
+            Some(denominator) => is_digits(denominator).then(|| exact::exact_number(token)),
             None => fraction(token, rest),
         },
     }

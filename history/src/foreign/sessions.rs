@@ -74,7 +74,8 @@ pub(super) fn state_initial_value(history: &mut History) {
         None if history.operations.iter().any(writes_zero) => return,
         None => json!(0),
     };
-    if !history.initial_assumed && history.header.initial != initial {
+    let caller_stated_another = !history.initial_assumed && history.header.initial != initial;
+    if caller_stated_another {
         return;
     }
     if let Some((place, value)) = setup {
@@ -89,10 +90,13 @@ pub(super) fn state_initial_value(history: &mut History) {
     history.initial_assumed = false;
 }
 
-/// Returns the position of the setup transaction and its value. It is the first transaction, belongs to session 0, and
-/// only writes one value. Ordinary transactions write values other than 0 too, so then it must be alone in its session
-/// and write all keys, of which none is read as 0. The value 1 never counts: it is the first write of every key if
-/// each key has a counter.
+/// Returns the position of the setup transaction and the value that it writes, if there is such a transaction.
+///
+/// A setup is the first transaction, belongs to session 0, and does nothing but write one value:
+/// - If the value is 0, that is enough.
+/// - The value 1 never counts, because it is the first write of every key if each key has a counter.
+/// - Any other value may come from an ordinary transaction. It counts only if the transaction is alone in its session
+///   and writes all of several keys, and no later access has the value 0.
 fn setup(operations: &[Operation]) -> Option<(usize, Value)> {
     let place = operations.iter().position(|operation| accesses(operation).next().is_some())?;
     let (first, rest) = operations[place..].split_first()?;
@@ -180,7 +184,8 @@ struct Transaction {
     accesses: Vec<Value>,
 }
 
-/// Collects the accesses of each transaction, in the order of the file.
+/// Collects the accesses of each transaction, in the order of the file. `parse` returns `None` for a line that
+/// is only a separator.
 fn collect(
     text: &Text<'_>,
     mut parse: impl FnMut(&Line<'_>) -> Result<Option<Access>, &'static str>,
@@ -207,28 +212,31 @@ fn collect(
         }
         transactions[place].accesses.push(value);
     }
-    let events = transactions.into_iter().flat_map(|transaction| {
-        let asked = transaction.accesses.iter().map(|access| match &access[FUNCTION] {
-            function if function == "r" => json!([function, access[KEY], null]),
-            _ => access.clone(),
-        });
-        let asked = Value::Array(asked.collect());
-        let end = if transaction.is_aborted { Kind::Fail } else { Kind::Ok };
-        [(Kind::Invoke, asked), (end, Value::Array(transaction.accesses))].map(|(kind, value)| {
-            RawEvent {
-                line: transaction.line,
-                index: None,
-                time: Some(Nanos(0)),
-                process: RecordedProcess::Client(transaction.session),
-                kind,
-                f: Some("txn".to_owned()),
-                key: None,
-                value,
-                error: (kind == Kind::Fail).then(|| "aborted".to_owned()),
-                other_time: None,
-                is_final: false,
-            }
-        })
+    let events = transactions.into_iter().flat_map(invocation_and_completion).collect();
+    Ok(RecordedEvents { events, left_out: false })
+}
+
+/// Returns the two events of a transaction. In the invocation, the reads have no results yet.
+fn invocation_and_completion(transaction: Transaction) -> [RawEvent; 2] {
+    let asked = transaction.accesses.iter().map(|access| match &access[FUNCTION] {
+        function if function == "r" => json!([function, access[KEY], null]),
+        _ => access.clone(),
     });
-    Ok(RecordedEvents { events: events.collect(), left_out: false })
+    let asked = Value::Array(asked.collect());
+    let end = if transaction.is_aborted { Kind::Fail } else { Kind::Ok };
+    [(Kind::Invoke, asked), (end, Value::Array(transaction.accesses))].map(|(kind, value)| {
+        RawEvent {
+            line: transaction.line,
+            index: None,
+            time: Some(Nanos(0)),
+            process: RecordedProcess::Client(transaction.session),
+            kind,
+            f: Some("txn".to_owned()),
+            key: None,
+            value,
+            error: (kind == Kind::Fail).then(|| "aborted".to_owned()),
+            other_time: None,
+            is_final: false,
+        }
+    })
 }

@@ -48,19 +48,21 @@ pub(super) fn order(events: &mut [RawEvent], warnings: &mut Vec<String>) -> Orde
 /// unless every event has a time that can be converted.
 fn convert_other_times(events: &mut [RawEvent], warnings: &mut Vec<String>) {
     let Some(first) = events.iter().find(|event| event.other_time.is_some()) else { return };
-    let time = |event: &RawEvent| match &event.other_time {
+    let nanos_of = |event: &RawEvent| match &event.other_time {
         Some(time) => parse(time),
+        // Among such times, an integer counts as whole seconds.
         None => Some(i128::from(event.time?.0) * NANOS_PER_SECOND),
     };
-    let Some(times) = events.iter().map(time).collect::<Option<Vec<i128>>>() else {
-        return warnings.push(format!(
+    let Some(times) = events.iter().map(nanos_of).collect::<Option<Vec<i128>>>() else {
+        warnings.push(format!(
             "line {}: not every time is a number or an ISO 8601 date, so the order of the lines decides",
             first.line
         ));
+        return;
     };
     let earliest = times.iter().copied().min().unwrap_or_default();
     let span = times.iter().map(|time| time - earliest).max().unwrap_or_default();
-    // Times in a much smaller unit than seconds would overflow.
+    // If the file's unit is much smaller than a second, the span may exceed an `i64`. Scale it down until it fits.
     let divisor = span / i128::from(i64::MAX) + 1;
     for (event, time) in events.iter_mut().zip(times) {
         event.time = u64::try_from((time - earliest) / divisor).ok().map(Nanos);

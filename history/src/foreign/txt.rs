@@ -35,9 +35,9 @@ pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
             continue;
         }
         let event = operation(&line, line.text);
-        if !line.terminated
-            && !event.as_ref().is_ok_and(|event| is_whole(event, line.text, &events))
-        {
+        let is_complete = line.terminated
+            || event.as_ref().is_ok_and(|event| is_whole(event, line.text, &events));
+        if !is_complete {
             return Ok(RecordedEvents { events, left_out: true });
         }
         let event = event.map_err(|syntax_error| text.refuse(syntax_error))?;
@@ -108,14 +108,15 @@ fn has_whole_number(event: &RawEvent, earlier: &[RawEvent]) -> bool {
         Value::Array(items) => items,
         value => std::slice::from_ref(value),
     });
-    let size = |value: &Value| value.as_i64().map_or(0, |size| u128::from(size.unsigned_abs()));
+    let magnitude =
+        |value: &Value| value.as_i64().map_or(0, |size| u128::from(size.unsigned_abs()));
     let is_add =
         |other: &&RawEvent| other.kind == Kind::Invoke && other.f.as_deref() == Some("add");
-    let added: u128 = earlier.iter().filter(is_add).map(|add| size(&add.value)).sum();
-    // In a counter, one more digit would multiply the number by ten, which may be more than the counter can hold.
+    let added: u128 = earlier.iter().filter(is_add).map(|add| magnitude(&add.value)).sum();
+    // In a counter, the number is whole if one more digit would exceed what the counter can have reached.
     if added > 0 {
-        return number == 0
-            || 10 * size(&event.value) > added + values.map(size).max().unwrap_or(0);
+        let counter_limit = added + values.map(magnitude).max().unwrap_or(0);
+        return number == 0 || 10 * magnitude(&event.value) > counter_limit;
     }
     // Otherwise the number must have occurred before, and no longer value may begin with its digits.
     let digits = number.to_string();
@@ -128,16 +129,15 @@ pub(super) fn operation(line: &Line<'_>, operation_text: &str) -> Result<RawEven
     // Each cell is a slice of the line, so its address gives its offset in the input.
     let place = |cell: &str| line.at + (cell.as_ptr() as usize - line.text.as_ptr() as usize);
     let cells = cells(operation_text);
-    let (name, typed, f, rest) = match cells[..] {
-        [process, typed, f, value] => (process, typed, f, value),
-        _ => return Err(SyntaxError::new(place(operation_text), CELLS)),
+    let [name, type_cell, f, rest] = cells[..] else {
+        return Err(SyntaxError::new(place(operation_text), CELLS));
     };
     let process = parse_process(name).map_err(|problem| SyntaxError::new(place(name), problem))?;
-    let kind = typed
+    let kind = type_cell
         .strip_prefix(':')
-        .ok_or_else(|| format!("`{}` is not a type; {CELLS}", scalar::shortened(typed)))
+        .ok_or_else(|| format!("`{}` is not a type; {CELLS}", scalar::shortened(type_cell)))
         .and_then(kind)
-        .map_err(|problem| SyntaxError::new(place(typed), problem))?;
+        .map_err(|problem| SyntaxError::new(place(type_cell), problem))?;
     let Some(f) = f.strip_prefix(':').filter(|f| !f.is_empty()) else {
         let problem = format!("`{}` is not a function; {CELLS}", scalar::shortened(f));
         return Err(SyntaxError::new(place(f), problem));
@@ -152,8 +152,11 @@ pub(super) fn operation(line: &Line<'_>, operation_text: &str) -> Result<RawEven
                 .map_err(|problem| SyntaxError::new(place(name), problem))?;
             let (report, error) = rest.split_once('\t').unwrap_or((rest, ""));
             // Some nemeses record a sentence as their value. It is printed without quotes.
-            let value = value(report, Kind::Ok, false).map(|(value, _)| value);
-            (value.unwrap_or_else(|_| Value::String(report.to_owned())), error)
+            let marks_sets = false;
+            match value(report, Kind::Ok, marks_sets) {
+                Ok((parsed, _)) => (parsed, error),
+                Err(_) => (Value::String(report.to_owned()), error),
+            }
         }
     };
     Ok(RawEvent {

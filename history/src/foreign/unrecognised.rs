@@ -126,19 +126,21 @@ fn markup(text: &str) -> Option<Unrecognised> {
 /// another file of a run, or damaged JSON.
 fn json(text: &Text<'_>, at: usize) -> Option<Unrecognised> {
     let whole = &text.as_str()[at..];
-    let inner = whole.strip_prefix('[').map(str::trim_start);
-    if inner.is_some_and(|inner| inner.starts_with(']')) {
+    let array_items = whole.strip_prefix('[').map(str::trim_start);
+    if array_items.is_some_and(|items| items.starts_with(']')) {
         let advice = "give a file with the operations that were recorded";
         return Some(Unrecognised::new("is an empty JSON array", advice));
     }
-    let object = inner.unwrap_or(whole);
-    if !object.strip_prefix('{')?.trim_start().starts_with(['"', '}']) {
+    let object = array_items.unwrap_or(whole);
+    let is_in_array = array_items.is_some();
+    let is_json_object = object.strip_prefix('{')?.trim_start().starts_with(['"', '}']);
+    if !is_json_object {
         return None;
     }
     let at = at + whole.len() - object.len();
     let first = serde_json::Deserializer::from_str(object).into_iter::<Map<String, Value>>().next();
     match first? {
-        Ok(fields) if fields.contains_key("history") => Some(reformatted(inner.is_some())),
+        Ok(fields) if fields.contains_key("history") => Some(reformatted(is_in_array)),
         Ok(fields) => Some(run_file(&fields).unwrap_or_else(|| {
             let problem = match RawEvent::from_map(fields, 0) {
                 Err(problem) => problem,
@@ -233,9 +235,8 @@ fn operation(text: &Text<'_>, line: &Line<'_>) -> Option<Unrecognised> {
     if !(has_keyword && txt::begins_as_operation(line.text)) {
         return None;
     }
-    txt::operation(line, line.text)
-        .err()
-        .map(|syntax_error| Unrecognised::damaged(text, syntax_error))
+    let syntax_error = txt::operation(line, line.text).err()?;
+    Some(Unrecognised::damaged(text, syntax_error))
 }
 
 /// Explains a history of this project that was exported from a spreadsheet.

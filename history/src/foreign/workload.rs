@@ -85,12 +85,12 @@ pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, 
         "pn-counter" => has("add") && has_final_reads && numbers > lists,
         // Every history of a g-counter is also a history of a pn-counter.
         "g-counter" => false,
-        "append" => has_step("append") && !has_step("w") || all_arguments("txn", has_only_reads),
+        "append" => (has_step("append") && !has_step("w")) || all_arguments("txn", has_only_reads),
         "rw-register" => has_step("w") && !has_step("append"),
         "bank" => has("transfer"),
         "porcupine-kv" => has("append") && all_arguments("append", Value::is_string),
         "broadcast" => has("broadcast"),
-        "kafka" => has("send") && has("poll") || has_step("send") || has_step("poll"),
+        "kafka" => (has("send") && has("poll")) || has_step("send") || has_step("poll"),
         "watch" => has("watch") && all_arguments("watch", |value| value["from"].is_u64()),
         _ => true,
     };
@@ -98,8 +98,12 @@ pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, 
         .iter()
         .filter(|(_, functions)| invoked.iter().all(|f| functions.contains(f)))
         .map(|(workload, _)| *workload);
-    let found = possible.clone().find(|workload| !invoked.is_empty() && fits(workload));
-    found.map(str::to_owned).ok_or_else(|| unclear(events, &invoked, &mut possible))
+    if !invoked.is_empty()
+        && let Some(workload) = possible.clone().find(|workload| fits(workload))
+    {
+        return Ok(workload.to_owned());
+    }
+    Err(unclear(events, &invoked, &mut possible))
 }
 
 /// Returns the workload of transactions that are named after what they do, as in Jepsen's long-fork test. Returns
@@ -114,19 +118,21 @@ fn of_named_transactions(events: &[Event], invoked: &BTreeSet<&str>) -> Option<&
     }
     let steps = || arguments().filter_map(Value::as_array).flatten();
     let writes = || steps().filter(|step| step[0] == "w");
-    let mut keys = HashSet::new();
-    let mut longer = arguments().filter_map(Value::as_array).filter(|steps| steps.len() > 1);
-    let writes_alone = longer.all(|steps| steps.iter().all(|step| step[0] != "w"));
     let has_writes = writes().next().is_some();
     if steps().any(|step| step[0] == "append") {
         return if has_writes { None } else { Some("append") };
     }
     if !has_writes {
-        return steps().next().map(|_| "long-fork");
+        let has_steps = steps().next().is_some();
+        return has_steps.then_some("long-fork");
     }
     // The long-fork test writes each key once, in a transaction of one step, and does not promise
     // real-time order.
-    let is_long_fork = writes_alone && writes().all(|write| keys.insert(value_text(&write[1])));
+    let mut multi_step = arguments().filter_map(Value::as_array).filter(|steps| steps.len() > 1);
+    let writes_alone = multi_step.all(|steps| steps.iter().all(|step| step[0] != "w"));
+    let mut written_keys = HashSet::new();
+    let is_long_fork =
+        writes_alone && writes().all(|write| written_keys.insert(value_text(&write[1])));
     Some(if is_long_fork { "long-fork" } else { "rw-register" })
 }
 

@@ -98,25 +98,27 @@ impl<R: Read> LineBlocks<R> {
         bytes[..length].copy_from_slice(&self.incomplete_line);
         self.incomplete_line.clear();
         loop {
-            // A caller may put back a whole block and parse it again. Growing the reads keeps this rare.
-            let target = (length + self.size.max(length)).min(longest).max(length);
-            grow(&mut bytes, target);
-            let (read, failure) = fill(&mut self.input, &mut bytes[length..target]);
-            let newline = bytes[length..length + read].iter().rposition(|byte| *byte == b'\n');
-            let whole = newline.map(|at| length + at + 1);
-            let is_input_over = length + read < target;
+            // Read at least a block's size. Within a long line, double the length, up to the limit for a line.
+            let read_size = self.size.max(length);
+            let wanted_length = (length + read_size).min(longest).max(length);
+            grow(&mut bytes, wanted_length);
+            let (read, failure) = fill(&mut self.input, &mut bytes[length..wanted_length]);
+            let last_newline = bytes[length..length + read].iter().rposition(|byte| *byte == b'\n');
+            // The length of the whole lines. The bytes after them begin the next block.
+            let whole = last_newline.map_or(0, |at| length + at + 1);
             length += read;
-            let rest = whole.unwrap_or(0)..length;
+            let is_input_over = length < wanted_length;
+            let rest = &bytes[whole..length];
             let end = match failure {
                 Some(error) => Some(InputEnd::Failed(error)),
-                None if is_input_over => Some(InputEnd::Input(bytes[rest.clone()].to_vec())),
-                None if whole.is_none() && length >= longest => Some(InputEnd::LongLine),
-                None if whole.is_none() => continue,
-                None => None,
+                None if is_input_over => Some(InputEnd::Input(rest.to_vec())),
+                None if last_newline.is_some() => None,
+                None if length >= longest => Some(InputEnd::LongLine),
+                None => continue,
             };
             self.ended = end.is_some();
-            self.incomplete_line.extend_from_slice(&bytes[rest]);
-            return Some(Block { bytes, start: 0, whole: whole.unwrap_or(0), end });
+            self.incomplete_line.extend_from_slice(rest);
+            return Some(Block { bytes, start: 0, whole, end });
         }
     }
 }

@@ -87,12 +87,13 @@ struct PairingState {
 /// The header, and whether it states an initial value.
 type HeaderAndFlag = (Header, bool);
 
-/// Reads the header. Returns it, and the rest of the input for the threads.
+/// Reads the header. Returns the rest of the input for the threads, and the header. The initial pairing state waits in
+/// the channel for the thread that takes the first block.
 fn read_header<R: Read>(
     input: R,
-    size: usize,
+    block_size: usize,
 ) -> Result<(Mutex<SharedInput<R>>, HeaderAndFlag), HistoryError> {
-    let mut blocks = LineBlocks::new(input, size);
+    let mut blocks = LineBlocks::new(input, block_size);
     let (mut first, blank_lines) = first_text(&mut blocks)?;
     let mut warnings = Vec::new();
     let header = match first.lines().iter().position(|byte| *byte == b'\n') {
@@ -306,7 +307,8 @@ pub(super) fn utf8(bytes: &[u8]) -> &str {
 }
 
 impl PairingState {
-    /// Adds the lines of the next block.
+    /// Adds the lines of the next block. `end` is set for the last block, and may hold a line without a newline. That
+    /// line is added if it parses, and is otherwise left out with a warning.
     fn add(&mut self, lines: ParsedLines<'_>, end: Option<InputEnd>) -> Result<(), HistoryError> {
         let (parsed, malformed) = lines;
         for line in parsed {

@@ -130,7 +130,8 @@ impl<'a, V: Default> Fields<'a, V> {
         Self { seen: 0, line }
     }
 
-    /// Reads one field, dispatching on the first bytes of its name.
+    /// Reads one field, dispatching on the first bytes of its name. Returns `None` if the field is unknown, has an
+    /// unsupported value, or occurs twice. `value` parses the content of the field `value`.
     fn read(
         &mut self,
         cursor: &mut Cursor<'a>,
