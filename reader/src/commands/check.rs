@@ -73,15 +73,17 @@ fn check_single(
     }
     let (CheckOutput { recorded, mut document, orders }, context) = judge(path, args, model)?;
     let mut exit = Exit::from(document.verdict);
-    let certified =
-        args.certificate.as_ref().map(|path| certify(path, &recorded, &orders, &mut document));
+    let certificate_failure = match &args.certificate {
+        Some(file) => certify(file, &recorded, &orders, &mut document).err(),
+        None => None,
+    };
     let text = if args.output.json {
         summary::json(&document)?
     } else {
         summary::render(&document, &context, &Style::stdout())
     };
     // The verdict is printed even if a file could not be written.
-    let problems = [terminal::to_stdout(&text).err(), certified.and_then(Result::err)];
+    let problems = [terminal::to_stdout(&text).err(), certificate_failure];
     for failure in problems.iter().flatten() {
         terminal::failure(failure);
         exit = exit.worse(failure.exit);
@@ -145,16 +147,16 @@ fn judge(
     let (judged, mut context) = if path.is_dir() {
         judge_and_save(&resolve_link(&path), &options, model, &progress)?
     } else {
-        (
-            judging::read_and_judge(&path, &options, model, &|recorded| {
-                show_size(recorded, &progress)
-            })?,
-            summary::Context::default(),
-        )
+        let judged = judging::read_and_judge(&path, &options, model, &|recorded| {
+            show_size(recorded, &progress)
+        })?;
+        (judged, summary::Context::default())
     };
     let bug = judged.recorded.plan.as_ref().and_then(|plan| plan.bug.as_deref());
     context.workload = summary::subject(&judged.recorded.history.header.workload, bug);
-    context.report_arguments = (path.is_file() || path.is_dir())
+    // `harness report` must read the input again, which a pipe does not allow.
+    let can_be_reread = path.is_file() || path.is_dir();
+    context.report_arguments = can_be_reread
         .then(|| report_arguments(&path, args) + &judging::model_flag(&judged.document));
     Ok((judged, context))
 }
@@ -227,6 +229,7 @@ fn judge_and_save(
     let folder = RunFolder::open(path).map_err(|e| Failure::usage(e.to_string()))?;
     let limits = ReadLimits::new(options);
     let recorded = CheckInput::from_folder_within(&folder, &limits);
+    // If a limit stopped the reading, that is the result, and any error in `recorded` is ignored.
     if let Some(output) = judging::unread(path, CheckName::History, &limits) {
         return Ok((output, summary::Context::default()));
     }

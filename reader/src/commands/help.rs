@@ -166,6 +166,7 @@ pub fn help(mut cli: Command, topic: Option<&str>) -> Result<String, Failure> {
         }
         return Ok(text);
     };
+    // The name of a page that was merged into another leads to that page.
     let merged = MERGED.iter().find(|(names, _)| names.contains(&topic));
     let topic = merged.map_or(topic, |(_, path)| *path);
     let is_named =

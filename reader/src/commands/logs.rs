@@ -78,6 +78,8 @@ struct Filter {
 }
 
 impl Filter {
+    /// Builds the filter from the flags. `names` are the nodes and logs of the run. `--around` selects the time and the key
+    /// of the violation.
     fn new(args: &Args, inputs: &Inputs, names: &[String]) -> Result<Self, Failure> {
         if let Some(name) = args.node.iter().find(|name| !names.contains(name)) {
             let failure = Failure::usage(format!("the run has no node or log `{name}`"));
@@ -171,12 +173,14 @@ fn warn(text: &str) {
 fn log_lines<'a>(log: &'a LogFile, filter: &'a Filter) -> Result<Stream<'a>, Failure> {
     let unreadable =
         move |error| Failure::environment(format!("cannot read {}: {error}", log.path.display()));
-    let kept = if filter.pattern.is_some() { SEARCHED_BYTES } else { PRINTED_BYTES as u64 };
-    let mut reader = LogReader::open(log, kept).map_err(unreadable)?;
+    let bytes_per_line =
+        if filter.pattern.is_some() { SEARCHED_BYTES } else { PRINTED_BYTES as u64 };
+    let mut reader = LogReader::open(log, bytes_per_line).map_err(unreadable)?;
     Ok(Box::new(std::iter::from_fn(move || {
         loop {
             let line = match reader.next_line() {
-                Ok(line) => line?,
+                Ok(Some(line)) => line,
+                Ok(None) => return None,
                 Err(error) => return Some(Err(unreadable(error))),
             };
             if line.time.is_some_and(|time| time > *filter.times.end()) {
@@ -244,19 +248,22 @@ fn print(
 ) -> Result<(), Failure> {
     let style = Style::stdout();
     let mut batch = String::new();
-    let mut written = Instant::now();
+    let mut flushed_at = Instant::now();
     let mut has_warned = false;
     for line in lines {
         let line = line?;
         let is_first_unstamped = line.time.is_none() && !has_warned;
-        has_warned |= is_first_unstamped;
-        if is_first_unstamped || batch.len() > BATCH_BYTES || written.elapsed() > BATCH_TIME {
-            if !terminal::stream_to_stdout(&std::mem::take(&mut batch))? {
+        let is_batch_due = batch.len() > BATCH_BYTES || flushed_at.elapsed() > BATCH_TIME;
+        // Also flush before the warning, so that it appears after the lines that have times.
+        if is_batch_due || is_first_unstamped {
+            let is_pipe_open = terminal::stream_to_stdout(&std::mem::take(&mut batch))?;
+            if !is_pipe_open {
                 return Ok(());
             }
-            written = Instant::now();
+            flushed_at = Instant::now();
         }
         if is_first_unstamped {
+            has_warned = true;
             warn(
                 "the remaining lines have no times, so they are neither merged nor filtered by time: \
                  an older version recorded the run, or the harness ended before they arrived",

@@ -101,7 +101,9 @@ fn beyond_history(path: &Path) -> Option<String> {
 /// Returns the file to write, or `None` for standard output.
 fn target(input: &Path, args: &ReportArgs) -> Result<Option<PathBuf>, Failure> {
     if let Some(output) = &args.output {
-        if fs::canonicalize(output).is_ok_and(|output| fs::canonicalize(input).ok() == Some(output))
+        if let Ok(real_output) = fs::canonicalize(output)
+            && let Ok(real_input) = fs::canonicalize(input)
+            && real_output == real_input
         {
             return Err(Failure::usage(format!(
                 "`--output` would overwrite the input {}",
@@ -155,7 +157,8 @@ fn load(
         || args.cas_fail_observes;
     let has_verdict = judging::read_verdict(&folder).is_some_and(|verdict| !verdict.provisional);
     // Only judging the run marks its final reads and the reads of replicas, which the exported history needs.
-    Ok(if has_verdict && !changes_promise && args.kind != ReportKind::Edn {
+    let needs_judging = changes_promise || args.kind == ReportKind::Edn;
+    Ok(if has_verdict && !needs_judging {
         tracing::debug!("using the stored verdict of {}", path.display());
         Inputs::load(&folder)
     } else {
@@ -164,7 +167,8 @@ fn load(
     })
 }
 
-/// Returns the text to write, and adds to `warnings` what the format cannot say.
+/// Returns the text to write, and adds to `warnings` what the format cannot say. For GitHub, also appends the
+/// Markdown report to the job summary.
 fn render(
     inputs: &Inputs,
     args: &ReportArgs,

@@ -96,7 +96,10 @@ impl Drawing {
         let position = |time: history::Nanos| time.0.saturating_sub(origin).min(length);
         let mut bands = Vec::new();
         for (mut text, start, end) in faults {
-            if start.0 < origin.min(LONGEST_RUN_NANOS) {
+            // Larger times do not count from the start of a run, and are not shown.
+            let is_time_in_run = start.0 < LONGEST_RUN_NANOS;
+            let began_before_axis = start.0 < origin;
+            if began_before_axis && is_time_in_run {
                 text += &format!(", since {}", duration(start.0));
             }
             bands.push(Band { text, start: position(start), end: end.map_or(length, position) });
@@ -182,10 +185,12 @@ fn gaps(spans: &[(u64, u64)]) -> Vec<(u64, u64)> {
     gaps.sort_by_key(|(from, to)| std::cmp::Reverse(to - from));
     // Take out the longest gaps one by one, until the last one taken dwarfs what is left of the axis.
     let mut longest = Vec::new();
+    let mut remaining = length;
     for (from, to) in gaps.into_iter().take(GAPS_LIMIT) {
         longest.push((from, to));
-        length -= to - from;
-        if length > 0 && (to - from) / LEAST_RATIO > length {
+        let gap_length = to - from;
+        remaining -= gap_length;
+        if remaining > 0 && gap_length / LEAST_RATIO > remaining {
             longest.sort_unstable();
             return longest;
         }

@@ -22,7 +22,8 @@ pub(super) struct Exchange {
     pub(super) lines: Vec<String>,
 }
 
-/// Stores the exchanges that explain a verdict in its document. `find` returns those of an invocation.
+/// Stores the exchanges that explain a verdict in its document. `find` returns what was sent and received for the
+/// operation that was invoked at a given time.
 pub fn attach(
     document: &mut VerdictDocument,
     history: &History,

@@ -42,8 +42,8 @@ pub(crate) fn without_timestamp(text: &str) -> String {
     TIMESTAMP.replace(text, "$1").into_owned()
 }
 
-/// Returns a hash of the first words of a line that have no digit. Lines that differ only in numbers, times, ids and
-/// punctuation thus have one shape.
+/// Hashes the first words of a line, skipping colour codes and words with a digit. Lines that differ only in numbers,
+/// times, ids and punctuation thus have one shape. Returns [`BINARY`] if the line is not text.
 pub(crate) fn shape(line: &[u8]) -> u64 {
     // This is FNV-1a. Every line of every log passes here, so the loop calls nothing for a byte.
     const PRIME: u64 = 0x100_0000_01b3;
@@ -51,7 +51,7 @@ pub(crate) fn shape(line: &[u8]) -> u64 {
     let mut words: usize = 0;
     let mut word = 0_u64;
     let mut has_digit = false;
-    let mut is_colour = false;
+    let mut in_colour_code = false;
     let mut at = 0;
     let length = line.len();
     while at <= length && words < SHAPE_WORDS {
@@ -59,8 +59,9 @@ pub(crate) fn shape(line: &[u8]) -> u64 {
         match if at < length { line[at] } else { b' ' } {
             // These are control characters that text does not use, and bytes that UTF-8 never has.
             0..=8 | 14..=26 | 0xf8.. => return BINARY,
-            0x1b => is_colour = true,
-            byte if is_colour => is_colour = matches!(byte, b'[' | b';' | b'0'..=b'9'),
+            // A colour code runs from ESC through its final letter.
+            0x1b => in_colour_code = true,
+            byte if in_colour_code => in_colour_code = matches!(byte, b'[' | b';' | b'0'..=b'9'),
             b'0'..=b'9' => has_digit = true,
             byte @ (b'a'..=b'z' | b'A'..=b'Z' | 0x80..) => {
                 word = (word ^ byte as u64).wrapping_mul(PRIME);

@@ -56,6 +56,7 @@ impl Check {
     }
 }
 
+/// Infers the [`Reason`] of a check from its message and its first violation.
 fn reason(check: &Check) -> Option<Reason> {
     use CheckName::{Coverage, Isolation, Linearizable, Power, Recovery, Replicas};
     let says = |phrase| check.message.contains(phrase);
@@ -102,14 +103,23 @@ impl Overlap {
     /// Reads the values in a detail: `n2`, `one-way-in n2`, `n1 ┃ n2 n3` or `n1 ┃ n3 bridged by n2`.
     pub(crate) fn released_injection(&self) -> Injection {
         let Self { fault, detail, start, end } = self.clone();
-        let (sides, nodes, shape) = match detail.split_once(" bridged by ") {
-            Some((sides, nodes)) => (sides, nodes, Some("bridge")),
-            None if detail.contains('┃') => (&*detail, "", None),
-            None => ("", &*detail, detail.split(' ').next()),
-        };
-        let shape = PartitionShape::ALL.into_iter().find(|known| Some(known.name()) == shape);
+        let mut sides = "";
+        let mut nodes = "";
+        let mut shape_name = None;
+        if let Some((bridged, bridge)) = detail.split_once(" bridged by ") {
+            sides = bridged;
+            nodes = bridge;
+            shape_name = Some("bridge");
+        } else if detail.contains('┃') {
+            sides = &detail;
+        } else {
+            nodes = &detail;
+            shape_name = detail.split(' ').next();
+        }
+        let shape = PartitionShape::ALL.into_iter().find(|known| Some(known.name()) == shape_name);
         let nodes = named_nodes(nodes);
         let all = named_nodes(sides);
+        // Every link between two different sides is cut.
         let mut cut = Vec::new();
         for side in sides.split('┃').map(named_nodes) {
             for to in all.iter().filter(|node| !side.contains(node)) {

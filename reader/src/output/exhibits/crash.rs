@@ -31,9 +31,11 @@ pub(super) fn exhibits(
     let Some((time, node, status, cause, log)) = exit else { return Vec::new() };
     let upgrade = check.get_str(fact::UPGRADE_STEP);
     let upgrade = upgrade.map(|step| format!(" after its {step}"));
-    let outage = last_outage(injections, node, time)
-        .filter(|fault| fault.end.is_none_or(|end| end >= time))
-        .map_or("a restart".to_owned(), Injection::noun);
+    let outage = match last_outage(injections, node, time) {
+        Some(fault) if fault.end.is_none_or(|end| end >= time) => fault.noun(),
+        _ => "a restart".to_owned(),
+    };
+    // If the node was being upgraded, the headline names the upgrade rather than the fault.
     let after_outage = upgrade.clone().unwrap_or(format!(" after {outage}"));
     let after_upgrade = upgrade.unwrap_or_default();
     let headline = if is_sanitizer_report(log) {
@@ -49,8 +51,9 @@ pub(super) fn exhibits(
     };
     check.set_headline(headline);
 
-    let all = check.get(fact::UNEXPLAINED).map_or(1, |exits| exits.len());
-    let others = if all > 1 { format!(", the first of {all} crashes") } else { String::new() };
+    let crashes = check.get(fact::UNEXPLAINED).map_or(1, |exits| exits.len());
+    let others =
+        if crashes > 1 { format!(", the first of {crashes} crashes") } else { String::new() };
     let when = format!("at {} s{others}", seconds(time));
     if fatal_error::find(log).is_none() {
         let mut lines = trace(&log[log.len().saturating_sub(TRACE_END_LINES)..]);

@@ -18,8 +18,9 @@ const CELL_LIMIT: usize = 20;
 /// Returns the exhibits of the first difference, and gives the check a headline without the keys.
 pub(super) fn exhibits(check: &mut Check, sources: &Sources<'_>, scene: &Scene) -> Vec<Exhibit> {
     let nodes = check.failed_nodes();
-    // If only two replicas were compared, either may be the wrong one.
+    // The first node is the one that differs. But if only two were compared, either may be the wrong one.
     let suspects = if nodes.len() > 2 { &nodes[..1] } else { &nodes[..] };
+    // The system's word for a position in its log.
     let position = check.get_str(fact::POSITION).unwrap_or("position").to_owned();
     let mut exhibits = Vec::new();
     if check.reason() == Some(Reason::DifferentStates)
@@ -41,6 +42,9 @@ pub(super) fn exhibits(check: &mut Check, sources: &Sources<'_>, scene: &Scene) 
 }
 
 /// Returns the table of what differs, and the messages about its keys.
+///
+/// The table compares the first state that the first suspect reported with those of its kind of node at the same index.
+/// `position` is the system's word for that index. Returns `None` if the suspect reported no state.
 fn states(
     sources: &Sources<'_>,
     suspects: &[NodeId],
@@ -57,11 +61,13 @@ fn states(
         };
         Some((*index, Replica { node: *node, digests, differing }))
     });
-    let (index, own) = reported.clone().find(|(_, replica)| replica.node == suspect)?;
+    let (index, suspect_state) = reported.clone().find(|(_, replica)| replica.node == suspect)?;
     let mut replicas =
         Vec::from_iter(reported.filter(|(at, _)| *at == index).map(|(_, replica)| replica));
     // The suspect's state comes first, and equal states are adjacent.
-    replicas.sort_by_key(|replica| (replica.digests != own.digests, replica.digests, replica.node));
+    replicas.sort_by_key(|replica| {
+        (replica.digests != suspect_state.digests, replica.digests, replica.node)
+    });
     replicas.dedup_by_key(|replica| replica.node);
     // Nodes that agree share a column.
     let groups = Vec::from_iter(replicas.chunk_by(|left, right| left.digests == right.digests));
@@ -69,7 +75,7 @@ fn states(
     table[0].extend(
         groups.iter().map(|group| listed(group.iter().map(|replica| replica.node.to_string()))),
     );
-    let keys = Vec::from_iter(own.differing.keys().take(SHOWN_KEYS).map(String::as_str));
+    let keys = Vec::from_iter(suspect_state.differing.keys().take(SHOWN_KEYS).map(String::as_str));
     let mut values = Vec::new();
     for &key in &keys {
         let mut row = vec![format!("key {}", label(key, CELL_LIMIT))];
@@ -85,7 +91,7 @@ fn states(
         }
         table.push(row);
     }
-    for (part, digest) in own.digests {
+    for (part, digest) in suspect_state.digests {
         let digests =
             groups.iter().map(|group| group[0].digests.get(part).map_or("unknown", String::as_str));
         if digests.clone().any(|other| other != digest) {
@@ -93,7 +99,7 @@ fn states(
             table.push([format!("digest of {part}")].into_iter().chain(cells).collect());
         }
     }
-    let more = if own.differing.len() > SHOWN_KEYS { "; more keys differ" } else { "" };
+    let more = if suspect_state.differing.len() > SHOWN_KEYS { "; more keys differ" } else { "" };
     let messages = quotes::about_keys(sources.folder, &keys, &values, suspects, scene.to);
     Some(vec![
         Exhibit::of_table(format!("What the nodes held at {position} {index}{more}"), table),

@@ -141,12 +141,12 @@ pub(super) fn lines_before(
     end: Nanos,
 ) -> Vec<String> {
     let log = LogFile { name: node.to_string(), path: folder.node_log(node) };
-    let error = shape(&error.as_bytes()[..error.len().min(LINE_LIMIT_BYTES)]);
+    let error_shape = shape(&error.as_bytes()[..error.len().min(LINE_LIMIT_BYTES)]);
     let mut recent = VecDeque::new();
     let mut before_error = None;
     visit_lines(&log, |line, time, shape| {
-        // The error may get its time only after the exit.
-        if shape == error && (time <= end || before_error.is_none()) {
+        // Use the last occurrence up to the exit. Failing that, use the first after it, because a line may be stamped late.
+        if shape == error_shape && (time <= end || before_error.is_none()) {
             before_error = Some(recent.clone());
         }
         recent.push_back(line.clone());
@@ -189,6 +189,7 @@ pub(super) fn repeated_messages(
         }
     }
     let mut groups = Vec::from_iter(groups.into_values().filter(|(count, _)| *count >= REPEATED));
+    // Routine messages come last, and otherwise the most frequent come first.
     groups.sort_by_key(|(count, last)| (last.content.weight == Weight::Routine, Reverse(*count)));
     groups
         .iter()
@@ -210,13 +211,13 @@ pub(super) fn about_keys(
     messages.retain(|Message { content, sent, .. }| {
         let has_key = content.text.split([' ', ';']).any(|word| keys.contains(&word));
         let has_value = values.iter().any(|value| content.values.contains(value));
-        *sent <= end && (has_key || has_value && content.text.contains('…'))
+        let is_shortened = content.text.contains('…');
+        *sent <= end && (has_key || (is_shortened && has_value))
     });
     messages.sort_by_key(|message| {
-        Reverse((
-            suspects.contains(&NodeId(message.to)) && message.fate == Fate::Delivered,
-            message.sent,
-        ))
+        let reached_suspect =
+            suspects.contains(&NodeId(message.to)) && message.fate == Fate::Delivered;
+        Reverse((reached_suspect, message.sent))
     });
     let mut seen = BTreeSet::new();
     messages.retain(|message| seen.insert(message.content.text.clone()));

@@ -81,7 +81,8 @@ fn status(observations: &[Observation], wanted: NodeId, time: Nanos) -> Option<(
     })
 }
 
-/// Tabulates the operations by node and function, which needs no probe.
+/// Tabulates how many operations succeeded, with a row for each node and function and a column for each interval
+/// between `times`. Rows without any success come first.
 fn operations(sources: &Sources<'_>, times: &[Nanos]) -> Exhibit {
     let mut counts: BTreeMap<_, [(u64, u64); INTERVALS as usize]> = BTreeMap::new();
     for operation in &sources.history.operations {

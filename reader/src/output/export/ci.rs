@@ -36,14 +36,12 @@ fn case(page: &Page, number: usize, check: &Check) -> TestCase {
             (&explanation.headline, lines)
         }
         None => {
-            let origin = Origin::lines(std::slice::from_ref(check)).into_iter();
-            (
-                &check.message,
-                origin
-                    .map(|(name, text)| format!("{name}: {text}"))
-                    .chain(check.hints.clone())
-                    .collect(),
-            )
+            let mut lines = Vec::new();
+            for (name, text) in Origin::lines(std::slice::from_ref(check)) {
+                lines.push(format!("{name}: {text}"));
+            }
+            lines.extend(check.hints.clone());
+            (&check.message, lines)
         }
     };
     // A warning of any check may cast doubt on a violation.
@@ -63,13 +61,17 @@ pub(crate) fn junit(page: &Page, plan: Option<&PlanRecord>) -> String {
     words.extend(plan.shards.map(|shards| format!("shards={shards}")));
     words.extend(plan.isolation.map(|level| level.sql().to_owned()));
     words.extend(plan.consistency.iter().chain(&plan.bug).cloned());
-    // The seed chooses the classes of `swarm` and `all`.
-    words.push(match (&plan.swarm[..], &plan.omitted[..], &plan.faults[..]) {
-        ([], [], []) => "faults=none".to_owned(),
-        ([], [], classes) => format!("faults={}", classes.join(",")),
-        ([], ..) => "faults=all".to_owned(),
-        _ => "faults=swarm".to_owned(),
-    });
+    // The classes of `swarm` and `all` depend on the seed, so they are not listed.
+    let faults = if !plan.swarm.is_empty() {
+        "swarm".to_owned()
+    } else if !plan.omitted.is_empty() {
+        "all".to_owned()
+    } else if plan.faults.is_empty() {
+        "none".to_owned()
+    } else {
+        plan.faults.join(",")
+    };
+    words.push(format!("faults={faults}"));
     junit::suite(&page.workload, &words.join(" "), &cases)
 }
 

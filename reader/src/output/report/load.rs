@@ -65,15 +65,22 @@ impl Inputs {
         options: &CheckOptions,
         model: Option<&'static ExternalModel>,
     ) -> Self {
-        let judged =
-            judging::judge_folder_of(folder, OwnWorkload { model, of_test: None }, options)
-                .map(|output| (output.recorded.history, output.document));
-        let judged = judged.or_else(|failure| {
-            let (history, mut verdict) = judge_history(&folder.history(), options, model)?;
-            verdict.checks.push(Check::of(CheckName::Run, Verdict::Unknown, failure.message));
-            verdict.verdict = VerdictDocument::worst(&verdict.checks);
-            Ok::<_, Failure>((history, verdict))
-        });
+        let workload = OwnWorkload { model, of_test: None };
+        let judged = match judging::judge_folder_of(folder, workload, options) {
+            Ok(output) => Ok((output.recorded.history, output.document)),
+            // Fall back to the history alone, and add an unknown check that says why.
+            Err(failure) => {
+                judge_history(&folder.history(), options, model).map(|(history, mut verdict)| {
+                    verdict.checks.push(Check::of(
+                        CheckName::Run,
+                        Verdict::Unknown,
+                        failure.message,
+                    ));
+                    verdict.verdict = VerdictDocument::worst(&verdict.checks);
+                    (history, verdict)
+                })
+            }
+        };
         let (mut inputs, note) = match judged {
             Ok((history, verdict)) => (
                 Self::without_history(folder).with_verdict(history, verdict),

@@ -25,15 +25,7 @@ pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style)
     };
     let paragraph = |text: &str| style.hanging("  ", text);
     let mut lines = vec![String::new(), row(check, headline, style), String::new()];
-    for exhibit in exhibits::stored(&document.checks) {
-        lines.push(paragraph(&style.dim(&printable(&exhibit.title))));
-        for line in exhibit.text() {
-            // The rest of a long line is indented further, so that it does not look like the next line.
-            let wrapped = style.hanging("      ", &line);
-            lines.push(wrapped.strip_prefix("  ").unwrap_or(&wrapped).to_owned());
-        }
-        lines.push(String::new());
-    }
+    lines.extend(exhibit_lines(document, style));
     let mut promise = explanation::promise(check, None);
     if let Some((_, explanation)) = &first {
         let violation = &check.violations[0];
@@ -43,11 +35,13 @@ pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style)
             lines.extend(timeline::draw(&drawing, explanation, style));
             lines.push(String::new());
         }
-        let is_whole = log::is_verbose() || drawing.omitted > 0;
-        let is_new = |sentence: &&String| {
-            is_whole || !explanation::repeats_objection(sentence, violation, explanation)
+        // A reason that only repeats the objection in the drawing is usually left out.
+        let shows_all_reasons = log::is_verbose() || drawing.omitted > 0;
+        let is_shown = |sentence: &&String| {
+            shows_all_reasons || !explanation::repeats_objection(sentence, violation, explanation)
         };
-        let sentences = explanation.reasons.iter().filter(is_new).chain(&explanation.circumstances);
+        let sentences =
+            explanation.reasons.iter().filter(is_shown).chain(&explanation.circumstances);
         lines.extend(sentences.map(|sentence| paragraph(sentence)));
         lines.extend(others(check).map(|others| paragraph(&style.dim(&others))));
         promise.clone_from(&explanation.promise);
@@ -65,6 +59,22 @@ pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style)
     lines
 }
 
+/// Renders each exhibit under its title, followed by a blank line.
+fn exhibit_lines(document: &VerdictDocument, style: &Style) -> Vec<String> {
+    let mut lines = Vec::new();
+    for exhibit in exhibits::stored(&document.checks) {
+        lines.push(style.hanging("  ", &style.dim(&printable(&exhibit.title))));
+        for line in exhibit.text() {
+            // The rest of a long line is indented further, so that it does not look like the next line.
+            let wrapped = style.hanging("      ", &line);
+            lines.push(wrapped.strip_prefix("  ").unwrap_or(&wrapped).to_owned());
+        }
+        lines.push(String::new());
+    }
+    lines
+}
+
+/// Renders what the clients sent and received. Without `--verbose`, only the first exchanges are shown.
 fn exchange_lines(document: &VerdictDocument, style: &Style) -> Vec<String> {
     let mut shown = exchanges::stored(&document.checks);
     if shown.is_empty() {

@@ -75,9 +75,12 @@ impl Terminal {
         Self { style, live, quiet, verbose: log::is_verbose(), state: Mutex::default() }
     }
 
-    /// Returns the text for an event, and notes whether it is a live line. `None` if there is nothing to show yet.
+    /// Returns the text for an event at time `at`, or `None` if it is not shown. Progress events are rate-limited.
+    ///
+    /// Updates `state`: the counts of faults, the time of the last progress line, and whether a live line is on screen.
     fn show(&self, state: &mut ScreenState, at: Duration, event: &Event) -> Option<String> {
         let (shortest, longest) = PROGRESS_INTERVALS;
+        // For a progress event: how long its task has run, and the interval between its lines outside a terminal.
         let progress = match event {
             Event::Progress(progress) => {
                 Some((progress.elapsed, (progress.total / 4).clamp(shortest, longest)))
@@ -92,8 +95,9 @@ impl Terminal {
         };
         if let Some((elapsed, interval)) = progress {
             let every = if self.live { REDRAW } else { interval };
-            let due = state.last_progress.is_none_or(|last| at >= last + every);
-            if !due || (!self.live && elapsed < interval) {
+            let is_too_soon = state.last_progress.is_some_and(|last| at < last + every);
+            let is_in_first_interval = !self.live && elapsed < interval;
+            if is_too_soon || is_in_first_interval {
                 return None;
             }
             state.last_progress = Some(at);

@@ -21,71 +21,68 @@ fn leading(leader: NodeId, term: u64) -> String {
 /// Returns the permanent line of an event, or `None` if the event is only shown live.
 #[must_use]
 pub fn line(event: &Event, at: Duration) -> Option<String> {
-    let (word, facts, timed) = match event {
-        Event::Planned { workload, system, nodes, clients, seed } => (
+    let timed = |word: &str, facts: String| timed_line(word, &facts, at);
+    let untimed = |word: &str, facts: String| format!("{word:>12} {facts}");
+    Some(match event {
+        Event::Planned { workload, system, nodes, clients, seed } => untimed(
             "Planning",
             format!(
                 "{workload} on {system} · {} · {} · seed {seed}",
                 count(u64::from(*nodes), "node"),
                 count(*clients as u64, "client")
             ),
-            false,
         ),
         Event::SeededBug(bug) => {
-            ("Seeding", format!("bug {bug} in every node, which the checks should find"), false)
+            untimed("Seeding", format!("bug {bug} in every node, which the checks should find"))
         }
-        Event::SharedNetwork(why) => (
+        Event::SharedNetwork(why) => untimed(
             "Sharing",
             format!(
                 "this machine's network, so nodes and clients are not confined, and can reach whatever the machine can: {why}"
             ),
-            false,
         ),
-        Event::NodeNames(how) => ("Naming", how.clone(), false),
-        Event::Omitted { fault, reason } => ("Omitting", format!("{fault}: {reason}"), false),
+        Event::NodeNames(how) => untimed("Naming", how.clone()),
+        Event::Omitted { fault, reason } => untimed("Omitting", format!("{fault}: {reason}")),
         Event::Started(_) => return None,
         Event::Deployed { nodes, links } => {
-            ("Deploying", format!("{} · {}", names(nodes), count(*links as u64, "link")), true)
+            timed("Deploying", format!("{} · {}", names(nodes), count(*links as u64, "link")))
         }
-        Event::Elected { leader, term } => ("Electing", leading(*leader, *term), true),
+        Event::Elected { leader, term } => timed("Electing", leading(*leader, *term)),
         Event::Working { faults } if faults.is_empty() => {
-            ("Working", "without faults".to_owned(), false)
+            untimed("Working", "without faults".to_owned())
         }
         Event::Working { faults } => {
-            ("Working", format!("with faults: {}", faults.join(", ")), false)
+            untimed("Working", format!("with faults: {}", faults.join(", ")))
         }
-        Event::Injected { fault, detail } => ("Fault", format!("{fault:<10} {detail}"), true),
-        Event::Healed { fault, detail } => ("Healed", format!("{fault:<10} {detail}"), true),
-        Event::Progress(progress) => ("Working", progress_text(progress), false),
+        Event::Injected { fault, detail } => timed("Fault", format!("{fault:<10} {detail}")),
+        Event::Healed { fault, detail } => timed("Healed", format!("{fault:<10} {detail}")),
+        Event::Progress(progress) => untimed("Working", progress_text(progress)),
         Event::Simulated { simulated, total, clusters } => {
-            ("Simulating", simulated_text(*simulated, *total, *clusters), true)
+            timed("Simulating", simulated_text(*simulated, *total, *clusters))
         }
-        Event::Busy { word, with, elapsed } => return Some(timed_line(word, with, *elapsed)),
-        Event::Warning(text) => ("Warning", text.clone(), false),
-        Event::AllHealed { first_ok: None } => ("Healing", "all faults healed".to_owned(), true),
+        Event::Busy { word, with, elapsed } => timed_line(word, with, *elapsed),
+        Event::Warning(text) => untimed("Warning", text.clone()),
+        Event::AllHealed { first_ok: None } => timed("Healing", "all faults healed".to_owned()),
         Event::AllHealed { first_ok: Some(took) } => {
-            ("Healing", format!("all faults healed, first ok after {}", short(*took)), true)
+            timed("Healing", format!("all faults healed, first ok after {}", short(*took)))
         }
-        Event::FinalReads { ok, asked } => (
+        Event::FinalReads { ok, asked } => timed(
             "Reading",
             format!(
                 "final reads through every node, {} of {} ok",
                 thousands(*ok),
                 thousands(*asked)
             ),
-            true,
         ),
-        Event::Stopping => (
+        Event::Stopping => untimed(
             "Stopping",
             "healing faults, then checking; Ctrl-C again leaves at once".to_owned(),
-            false,
         ),
         Event::Checking { .. } => return None,
         Event::Checked { took, operations, keys } => {
-            return Some(timed_line("Checking", &history_size(*operations, *keys), *took));
+            timed_line("Checking", &history_size(*operations, *keys), *took)
         }
-    };
-    Some(if timed { timed_line(word, &facts, at) } else { format!("{word:>12} {facts}") })
+    })
 }
 
 /// Like [`line`], but without a line for each phase and fault. `faults` counts those of each class so far.

@@ -82,19 +82,31 @@ pub fn findings(document: &VerdictDocument, style: &Style) -> Vec<String> {
 }
 
 /// Returns what the checks have found, apart from failures.
+///
+/// Passed checks share one line, unless they have something to report. Undecided checks get a row each, and so do all
+/// checks if `is_verbose`. Skipped checks and warnings follow.
 fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<String> {
     let shown = ShownChecks::new(&document.checks);
     let is_invalid = document.verdict == Verdict::Invalid;
-    let has_row = |check: &&Check| match check.verdict {
-        _ if is_verbose => true,
-        Verdict::Valid if is_about_the_test(check) => false,
-        Verdict::Valid => shown.rows.len() == 1 || !is_invalid && has_news(check, document),
-        verdict => verdict != Verdict::Invalid,
+    let has_row = |check: &&Check| {
+        if is_verbose {
+            return true;
+        }
+        match check.verdict {
+            Verdict::Valid if is_about_the_test(check) => false,
+            Verdict::Valid => shown.rows.len() == 1 || (!is_invalid && has_news(check, document)),
+            // The story of the failure shows these.
+            Verdict::Invalid => false,
+            Verdict::Unknown | Verdict::Error => true,
+        }
     };
     let mut lines = vec!["────────────".to_owned()];
     let passed = shown.rows.iter().filter(|check| {
-        let is_relevant = !is_invalid || !is_about_the_test(check);
-        check.verdict == Verdict::Valid && !has_row(check) && is_relevant
+        let is_irrelevant = is_invalid && is_about_the_test(check);
+        if is_irrelevant || has_row(check) {
+            return false;
+        }
+        check.verdict == Verdict::Valid
     });
     let names = Vec::from_iter(passed.clone().map(Check::plain_name)).join(", ");
     if !names.is_empty() {
@@ -252,7 +264,8 @@ fn unwritable(error: serde_json::Error) -> Failure {
     Failure::environment(format!("cannot write the verdict: {error}"))
 }
 
-/// Returns the verdict with what was tested. Outcomes that do not fit get a second line, unless it is invalid.
+/// Returns the verdict with what was tested. If the counts of outcomes do not fit on the line, they get a second line.
+/// An invalid verdict omits them instead.
 fn verdict_line(document: &VerdictDocument, context: &Context, style: &Style) -> String {
     let total = document.totals();
     let mut parts = vec![context.workload.clone()];
@@ -317,12 +330,14 @@ fn warnings(checks: &ShownChecks, style: &Style) -> Vec<String> {
         .collect()
 }
 
-/// Returns the hints, what holds in a foreign history that fails, and the leads and gaps of a pass.
+/// Returns the lines below the verdict: the strongest level that holds if the only check did not pass, the hints, the
+/// signs of a defect that prove nothing (leads), and the states that the run did not reach.
 fn hints(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<String> {
     let is_wanted = |check: &&Check| match document.verdict {
         // If there is a counterexample, hints on how to find more are only noise.
         Verdict::Invalid => check.verdict == Verdict::Invalid && check.unknown.is_empty(),
-        verdict => verdict == Verdict::Unknown && check.verdict != Verdict::Valid,
+        Verdict::Unknown => check.verdict != Verdict::Valid,
+        Verdict::Valid | Verdict::Error => false,
     };
     let mut lines = Vec::new();
     if let [check] = &document.checks[..]

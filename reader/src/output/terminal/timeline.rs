@@ -74,19 +74,22 @@ pub(crate) fn draw(drawing: &Drawing, explanation: &Explanation, style: &Style) 
     let longest_text =
         drawing.bars.iter().map(|bar| caller_width + width(&description(bar))).max().unwrap_or(0);
     let axis = Axis { drawing, width: axis_width(total, longest_text) };
-    let left = if has_axis { total - axis.width } else { total };
+    let left_width = if has_axis { total - axis.width } else { total };
     let mut out = Vec::new();
     // Wraps a text in the left column. Only its first line has the caller and the picture.
     let beside = |caller: &str, indent: usize, text: &str, picture: &str| -> Vec<String> {
-        let parts = lines(&style.plain(text), left.saturating_sub(indent).max(8), false);
+        let keeps_paths = false;
+        let parts =
+            lines(&style.plain(text), left_width.saturating_sub(indent).max(8), keeps_paths);
         let rows = parts.iter().enumerate().map(|(number, part)| {
             let (caller, picture) = if number == 0 { (caller, picture) } else { ("", "") };
-            let label = padded(&(padded(&style.plain(caller), indent) + part), left);
+            let label = padded(&(padded(&style.plain(caller), indent) + part), left_width);
             format!("  {label}  {}", style.plain(picture)).trim_end().to_owned()
         });
         rows.collect()
     };
     if has_axis {
+        // The labels of the axis have an empty left column.
         out.extend(beside("", 0, "", &style.dim(&axis.labels())));
     }
     for bar in &drawing.bars {

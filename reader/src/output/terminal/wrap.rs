@@ -54,15 +54,18 @@ pub(super) fn indented(prefix: &str, lines: &[String], columns: usize) -> String
     let indent = width(prefix);
     let mut out = prefix.to_owned();
     for (number, line) in lines.iter().enumerate() {
-        // Indent a long path less, so that it fits.
-        let fitting = indent.min(columns.saturating_sub(width(line)));
-        if number > 0 || fitting < indent {
+        // A long line, such as a path, is indented less so that it fits. It then cannot follow the prefix.
+        let line_indent = indent.min(columns.saturating_sub(width(line)));
+        let needs_new_line = number > 0 || line_indent < indent;
+        if needs_new_line {
             // Only the prefix is trimmed: a line of a command may end in an escaped space.
             if out == prefix {
                 out.truncate(out.trim_end_matches(' ').len());
             }
-            out.extend((!out.is_empty()).then_some('\n'));
-            out.push_str(&" ".repeat(fitting));
+            if !out.is_empty() {
+                out.push('\n');
+            }
+            out.push_str(&" ".repeat(line_indent));
         }
         out.push_str(line);
     }
@@ -102,10 +105,11 @@ pub(super) fn lines(text: &str, columns: usize, keeps_paths: bool) -> Vec<String
             lines.push(std::mem::take(&mut line));
             used = 0;
         }
-        let is_path = keeps_paths
-            && (is_command(word) || word.contains('/') && !word.contains(['…', '"', '<']));
+        let is_path = word.contains('/') && !word.contains(['…', '"', '<']);
+        let stays_whole = keeps_paths && (is_command(word) || is_path);
+        // Any other word that is longer than a line is broken between characters.
         for (c, width) in cells(word) {
-            if used + width > columns && c != ' ' && !is_path {
+            if used + width > columns && c != ' ' && !stays_whole {
                 lines.push(std::mem::take(&mut line));
                 used = 0;
             }

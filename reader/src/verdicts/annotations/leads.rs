@@ -142,6 +142,7 @@ fn lasting_errors(folder: &RunFolder, facts: &Facts<'_>) -> Vec<String> {
     }
     let first_fault = facts.injections.iter().map(|fault| fault.began).min().unwrap_or_default();
     let work = facts.phase(Phase::Work).unwrap_or_default();
+    // A kind of error is new if no node logged it before the first fault, or in the first `CALM_NANOS` of the work.
     let new_from = first_fault.max(Nanos(work.0 + CALM_NANOS));
     let describe = |(node, Occurrences { first_message, times })| {
         let period = periods.iter().find(|period| {
@@ -156,9 +157,14 @@ fn lasting_errors(folder: &RunFolder, facts: &Facts<'_>) -> Vec<String> {
         );
         Some((first_logged, text))
     };
-    let kinds = read_errors(folder, facts.nodes).into_values();
-    let new = kinds.filter(|kind| kind.values().all(|lines| lines.times[0] >= new_from));
-    let leads = BTreeSet::from_iter(new.filter_map(|kind| kind.into_iter().find_map(describe)));
+    let mut leads = BTreeSet::new();
+    for by_node in read_errors(folder, facts.nodes).into_values() {
+        let is_new = by_node.values().all(|lines| lines.times[0] >= new_from);
+        // Each kind is described once, for the first node on which it lasted.
+        if is_new && let Some(lead) = by_node.into_iter().find_map(describe) {
+            leads.insert(lead);
+        }
+    }
     leads.into_iter().map(|(_, text)| text).collect()
 }
 

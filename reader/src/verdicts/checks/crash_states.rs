@@ -81,16 +81,17 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
         check.warnings.extend(further.iter().map(|(folder, _, failure)| {
             format!("a further crash state failed: on the files in {folder}/, {}", failure.what)
         }));
-        let is_answer = failure.kind == StateFailureKind::WrongAnswer;
-        if is_answer && !has_own_model {
+        let is_wrong_answer = failure.kind == StateFailureKind::WrongAnswer;
+        if is_wrong_answer && !has_own_model {
             let hint =
                 format!("the run judged that by its own model; check {folder}/trial.jsonl too");
             check.verdict = Verdict::Unknown;
             check.hints = vec![hint];
         } else {
             check.verdict = Verdict::Invalid;
-            check.set_reason(is_answer.then_some(Reason::WrongData));
-            let symptom = if is_answer { "a crash state has wrong data" } else { &failure.what };
+            check.set_reason(is_wrong_answer.then_some(Reason::WrongData));
+            let symptom =
+                if is_wrong_answer { "a crash state has wrong data" } else { &failure.what };
             check = check.at_nodes(&[state.node]).with_symptom(Some(symptom.to_owned()));
             explain(&mut check, folder, state, failure);
         }
@@ -117,6 +118,7 @@ fn explain(check: &mut Check, folder: &str, state: &CrashState, failure: &StateF
     explanation::Origin::of_fault(fault).store(check);
 }
 
+/// Explains how a crash state was made, how the server failed on it, and how to repeat that from its `folder`.
 fn violation(
     folder: &str,
     state: &CrashState,
@@ -128,17 +130,17 @@ fn violation(
         "At {:.3} s, the harness copied the files that a power loss of {node} could have left. {survived} A second server was started on the copy.",
         time.as_seconds(),
     )];
-    let is_answer = failure.kind == StateFailureKind::WrongAnswer;
-    let prefix = if is_answer { "" } else { "Its log: " };
+    let is_wrong_answer = failure.kind == StateFailureKind::WrongAnswer;
+    let prefix = if is_wrong_answer { "" } else { "Its log: " };
     reasons.extend(failure.details.iter().map(|line| format!("{prefix}{line}")));
     reasons.push("That happened twice. The server passed on another state of the same instant, which differs only in unsynced data.".to_owned());
-    let history = if is_answer {
+    let check_hint = if is_wrong_answer {
         format!(" `harness check {folder}/trial.jsonl` draws the operations.")
     } else {
         String::new()
     };
     reasons.push(format!(
-        "In the run's folder, {folder}/nodes/{node}/data has the files, and {folder}/command starts the server on them.{history}"
+        "In the run's folder, {folder}/nodes/{node}/data has the files, and {folder}/command starts the server on them.{check_hint}"
     ));
     let sentences = Vec::from_iter(reasons.iter().map(|reason| printable(reason)));
     let headline = label(&format!("Started on what a power loss can leave, {}", failure.what), 300);

@@ -88,6 +88,7 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     }
     doubtful.extend(left_down(facts));
     let (mut nodes, unexplained): (Vec<_>, Vec<_>) = unexplained.into_iter().unzip();
+    // Like the message, the check names only the node of the first unexplained exit.
     nodes.truncate(1);
     let (verdict, message) = if let Some(message) = first_of(&unexplained) {
         (Verdict::Invalid, message)
@@ -151,21 +152,27 @@ fn explained_exits(by_fault: u64, permitted: usize, restarts: u64) -> String {
     message
 }
 
-/// Names the key that would allow the first unexplained exit, unless it was an uncaught error or a failed start.
+/// Suggests `restart_on` for the exit code of the first unexplained exit. Returns `None` for a built-in system, an
+/// uncaught error, and a node that had not become ready.
 fn restart_hint(facts: &Facts<'_>) -> Option<String> {
     let mut ready = BTreeSet::new();
-    let (status, log, was_ready) =
-        facts.observations.iter().find_map(|observation| match &observation.what {
+    let mut first_unexplained = None;
+    for observation in facts.observations {
+        match &observation.what {
             Observed::Ready { node } => {
                 ready.insert(*node);
-                None
             }
             Observed::Exit { node, status, log, cause } => {
                 let was_ready = ready.remove(node);
-                (*cause == ExitCause::Unexplained).then_some((status, log, was_ready))
+                if *cause == ExitCause::Unexplained {
+                    first_unexplained = Some((status, log, was_ready));
+                    break;
+                }
             }
-            _ => None,
-        })?;
+            _ => {}
+        }
+    }
+    let (status, log, was_ready) = first_unexplained?;
     let code: u8 = status.strip_prefix("exit code ")?.parse().ok()?;
     // A Rust program that panics ends with 101, and a shell reports a signal by a code above 128.
     let is_uncaught = matches!(code, 101 | 129..160) || fatal_error::uncaught(log).is_some();

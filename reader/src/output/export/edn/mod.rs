@@ -51,18 +51,20 @@ pub(crate) fn edn(history: &History, only: Option<&str>) -> Result<EdnExport, Fa
 }
 
 impl<'a> Layout<'a> {
-    fn new(history: &'a History, only: Option<&'a str>) -> Result<Self, Failure> {
+    /// Selects the events to export, all or those of `only_key`, and puts them into the order of the lines.
+    fn new(history: &'a History, only_key: Option<&'a str>) -> Result<Self, Failure> {
         let mut keys: BTreeSet<_> =
             history.operations.iter().map(|operation| operation.key.as_deref()).collect();
         let mut events = history.events();
-        if let Some(key) = only {
-            if !keys.contains(&only) {
+        if let Some(key) = only_key {
+            if !keys.contains(&only_key) {
                 return Err(Failure::usage(format!("the history has no key `{key}`"))
                     .hint("the report lists its keys"));
             }
-            keys = BTreeSet::from([only]);
-            events.retain(|event| event.key.as_deref() == only);
+            keys = BTreeSet::from([only_key]);
+            events.retain(|event| event.key.as_deref() == only_key);
         }
+        // Whether the lines will order operations that their times do not.
         let mut invents_order = false;
         if history.order == Order::Time {
             for simultaneous in events.chunk_by_mut(|event, next| event.time == next.time) {
@@ -86,14 +88,21 @@ impl<'a> Layout<'a> {
 
     /// Returns a completed write for each register that starts with a value, by a process of its own.
     fn initial_writes(&self) -> Vec<Event> {
+        if !self.is_register {
+            return Vec::new();
+        }
         let numbers = self.events.iter().filter_map(|event| match event.process {
             Process::Client(number) => Some(number),
             Process::Nemesis => None,
         });
         let process = Process::Client(numbers.max().map_or(0, |last| last.saturating_add(1)));
-        let initial = self.keys.iter().map(|key| (key, self.history.header.initial_of(*key)));
-        let write = |(key, value): (&Option<&str>, &Value)| {
-            [Kind::Invoke, Kind::Ok].map(|kind| Event {
+        let mut writes = Vec::new();
+        for &key in &self.keys {
+            let value = self.history.header.initial_of(key);
+            if value.is_null() {
+                continue;
+            }
+            writes.extend([Kind::Invoke, Kind::Ok].map(|kind| Event {
                 index: 0,
                 time: Nanos(0),
                 process,
@@ -103,20 +112,22 @@ impl<'a> Layout<'a> {
                 value: value.clone(),
                 node: None,
                 error: None,
-            })
-        };
-        initial.filter(|(_, value)| self.is_register && !value.is_null()).flat_map(write).collect()
+            }));
+        }
+        writes
     }
 
     /// Returns the value of the field `:harness`. `history/src/foreign/exported.rs` reads it.
     fn settings(&self) -> String {
         let history = self.history;
         let mut settings = serde_json::json!(history.header);
-        // The fast reader for transactions knows only the lines and their values, and is used unless `by-time` is set.
-        let needs_more = self.invents_order
+        // `by-time` rules out the fast reader for transactions, so it is left out where that reader is enough. The fast
+        // reader knows only the order of the lines and their values.
+        let needs_full_reader = !self.has_transactions
+            || self.invents_order
             || history.lists_only_completions()
             || self.events.iter().any(|event| self.marks(event).is_some());
-        let by_time = history.order == Order::Time && (needs_more || !self.has_transactions);
+        let by_time = history.order == Order::Time && needs_full_reader;
         let flags = [
             ("by-time", by_time),
             ("independent", self.has_pairs),
@@ -162,11 +173,12 @@ impl<'a> Layout<'a> {
             ("delete", _) if is_client => ("write", "nil".to_owned()),
             (f, _) if is_final => (f, "nil".to_owned()),
             (f, Value::Array(items)) if marks.is_some() => {
-                let plain = |step: &Value| match is_marked(step) {
+                // A marked read is written as a plain one. Its mark goes into `:marks` below.
+                let without_mark = |step: &Value| match is_marked(step) {
                     true => serde_json::json!(["r", step[1], null]),
                     false => step.clone(),
                 };
-                (f, steps(&items.iter().map(plain).collect::<Vec<_>>()))
+                (f, steps(&items.iter().map(without_mark).collect::<Vec<_>>()))
             }
             (f, Value::Array(items)) if has_steps => (f, steps(items)),
             (f @ "transfer", Value::Object(fields)) => (f, map(fields, keyword)),

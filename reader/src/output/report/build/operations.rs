@@ -32,6 +32,7 @@ pub(super) fn operations(history: &History, proofs: &BTreeSet<u64>, clock: Clock
             Outcome::Fail { error, .. } => (1, error.as_ref()),
             Outcome::Info { error, .. } => (2, error.as_ref()),
         };
+        // Each key and error is stored once in the page, and rows refer to it by index.
         let key = operation.key.as_ref().map(|key| place(key, &mut key_places, &mut page.keys));
         let error = error.map(|error| place(error, &mut error_places, &mut page.errors));
         page.rows.push(Row(
@@ -71,20 +72,23 @@ fn place(name: &str, places: &mut BTreeMap<String, usize>, names: &mut Vec<Strin
 
 /// Assigns processes to as few lanes as possible, so that the processes of a lane do not overlap. A worker gets a new
 /// process after each unknown outcome, so a lane usually shows one worker.
+///
+/// Returns the lanes, and the index of the lane of each process. Beyond [`LANES_LIMIT`], processes share a lane anyway.
 fn lanes<'a>(
     all: impl Iterator<Item = &'a Operation>,
     clock: Clock,
 ) -> (Vec<Lane>, BTreeMap<u64, usize>) {
-    let mut lives: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
+    // The first invocation and the last completion of each process.
+    let mut lifetimes: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
     for operation in all {
         let Process::Client(process) = operation.process else { continue };
         let (start, end) = clock.span(operation);
         let end = end.unwrap_or(u64::MAX);
-        let (first, last) = lives.entry(process).or_insert((start, end));
+        let (first, last) = lifetimes.entry(process).or_insert((start, end));
         *first = start.min(*first);
         *last = end.max(*last);
     }
-    let mut order: Vec<(u64, (u64, u64))> = lives.into_iter().collect();
+    let mut order: Vec<(u64, (u64, u64))> = lifetimes.into_iter().collect();
     order.sort_by_key(|&(process, (start, _))| (start, process));
     let mut lanes: Vec<Lane> = Vec::new();
     let mut free_from: Vec<u64> = Vec::new();
@@ -93,7 +97,7 @@ fn lanes<'a>(
         // Prefer the most recently freed lane, which most likely belongs to the same worker.
         let free = (0..lanes.len())
             .filter(|&lane| free_from[lane] <= start)
-            .max_by_key(|&lane| (free_from[lane], usize::MAX - lane));
+            .max_by_key(|&lane| (free_from[lane], std::cmp::Reverse(lane)));
         let lane = match free {
             Some(lane) => lane,
             None if lanes.len() < LANES_LIMIT => {
@@ -107,7 +111,12 @@ fn lanes<'a>(
         lanes[lane].processes.push(process);
         lane_of.insert(process, lane);
     }
-    // Sort the lanes by their first processes.
+    sort_lanes(&mut lanes, &mut lane_of);
+    (lanes, lane_of)
+}
+
+/// Sorts the lanes by their first processes, and updates the indexes in `lane_of` to match.
+fn sort_lanes(lanes: &mut [Lane], lane_of: &mut BTreeMap<u64, usize>) {
     let mut order: Vec<usize> = (0..lanes.len()).collect();
     order.sort_by_key(|&lane| lanes[lane].processes.first().copied());
     let mut place_of = vec![0; lanes.len()];
@@ -118,7 +127,6 @@ fn lanes<'a>(
         *lane = place_of[*lane];
     }
     lanes.sort_by_key(|lane| lane.processes.first().copied());
-    (lanes, lane_of)
 }
 
 #[cfg(test)]

@@ -62,13 +62,19 @@ fn slowest(all: &[Operation], clock: Clock) -> Vec<usize> {
 }
 
 /// Groups the positions of the remaining operations by outcome and error, the smallest group first.
+///
+/// The keys of `chosen` are the positions to leave out. Beyond [`GROUPS_LIMIT`] groups, new errors are grouped by outcome
+/// alone.
 fn groups(all: &[Operation], chosen: &BTreeMap<usize, usize>) -> Vec<Vec<usize>> {
     let mut taken = chosen.keys().copied().peekable();
     let mut ok = Vec::new();
     let mut others: BTreeMap<(bool, Option<&str>), Vec<usize>> = BTreeMap::new();
     for (place, operation) in all.iter().enumerate() {
+        let is_chosen = taken.next_if_eq(&place).is_some();
+        if is_chosen {
+            continue;
+        }
         match &operation.outcome {
-            _ if taken.next_if_eq(&place).is_some() => {}
             Outcome::Ok { .. } => ok.push(place),
             Outcome::Fail { error, .. } | Outcome::Info { error, .. } => {
                 let is_info = matches!(operation.outcome, Outcome::Info { .. });

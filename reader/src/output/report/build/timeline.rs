@@ -53,6 +53,7 @@ pub(super) fn faults(
     }
     let mut bands: Vec<FaultBand> = bands.into_values().collect();
     bands.extend(receipts.iter().flat_map(|receipt| from_receipt(receipt, observations)));
+    // The nemesis events of other tools have no ID by which to pair them, so each becomes a band of its own.
     let foreign = nemesis.iter().filter(|event| event.value.get("id").is_none());
     bands.extend(foreign.take(FOREIGN_EVENTS_LIMIT).map(|event| from_foreign_event(event, clock)));
     bands.sort_by_key(|band| (band.start, band.id));

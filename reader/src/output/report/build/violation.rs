@@ -30,7 +30,8 @@ pub(super) fn panels(
     numbered.filter_map(|(check, number)| panel(check, number, span)).collect()
 }
 
-/// Prepares the violation at index `number` of a check. Returns `None` if it has no explanation.
+/// Prepares the violation at index `number` of a check. Returns `None` if it has no explanation. `span` gives the
+/// start and the end of an operation on the page's axis.
 fn panel(
     check: &Check,
     number: usize,
@@ -48,7 +49,8 @@ fn panel(
     let last = operations.iter().map(|operation| operation.end.unwrap_or(operation.start)).max();
     let last = last.unwrap_or(first);
     // Add a margin, so that no bar touches the edge.
-    let margin = moment.map_or(last.saturating_sub(first) / 5 + 1, |_| MOMENT_MARGIN_MICROS);
+    let margin =
+        if moment.is_some() { MOMENT_MARGIN_MICROS } else { last.saturating_sub(first) / 5 + 1 };
     Some(ViolationPanel {
         key: violation.key.clone(),
         exact: violation.exact,
@@ -74,13 +76,15 @@ fn cycle(violation: &Violation, drawn: &[ProofOperation]) -> Vec<Arrow> {
     arrows.collect::<Option<_>>().unwrap_or_default()
 }
 
+/// Prepares an operation of a violation for the page. If it is one of the violation's ordered steps, it gets its number
+/// and the states before and after it. If it could not be ordered, it gets the reason.
 fn proof_operation(
     row: &OperationRow,
     (start, end): (u64, Option<u64>),
     violation: &Violation,
 ) -> ProofOperation {
-    let step = violation.steps.iter().position(|step| step.operation == row.operation);
-    let states = step.and_then(|at| violation.steps.get(at));
+    let step_index = violation.steps.iter().position(|step| step.operation == row.operation);
+    let step = step_index.map(|at| &violation.steps[at]);
     let blocked = violation.blocked.iter().find(|blocked| blocked.operation == row.operation);
     ProofOperation {
         index: row.operation,
@@ -94,8 +98,8 @@ fn proof_operation(
         },
         start,
         end: if row.outcome == OutcomeKind::Info { None } else { end },
-        place: step.map(|at| at + 1),
-        states: states.map(|step| (label(&step.before, 100), label(&step.after, 100))),
+        place: step_index.map(|at| at + 1),
+        states: step.map(|step| (label(&step.before, 100), label(&step.after, 100))),
         blocked: blocked.map(|blocked| blocked.why.clone()),
     }
 }

@@ -20,16 +20,16 @@ pub(super) fn facts(inputs: &Inputs, workload: &str) -> Vec<Fact> {
     }
     let header = inputs.history.as_ref().map(|history| &history.header);
     if let Some(plan) = &inputs.plan {
-        let version = plan
-            .version
-            .iter()
-            .filter(|version| *version != "unknown")
-            .map(|version| format!(" {version}"));
-        let system = match inputs.system.as_ref().filter(|name| **name != plan.system) {
+        let mut system = match inputs.system.as_ref().filter(|name| **name != plan.system) {
             Some(name) => format!("{name} ({})", plan.system),
             None => plan.system.clone(),
         };
-        facts.push(fact("system", system + &version.collect::<String>()));
+        if let Some(version) = &plan.version
+            && version != "unknown"
+        {
+            system += &format!(" {version}");
+        }
+        facts.push(fact("system", system));
         facts.extend(plan.upgrade.iter().map(|upgrade| fact("upgraded to", &upgrade.versions[1])));
         facts.push(fact("nodes", plan.nodes));
         facts.extend(plan.placement().into_iter().map(|nodes| fact("host", nodes)));
@@ -38,27 +38,32 @@ pub(super) fn facts(inputs: &Inputs, workload: &str) -> Vec<Fact> {
         facts.extend(plan.names_note().map(|how| fact("names", how)));
         let images = plan.containers.iter().flat_map(|containers| &containers.images);
         facts.extend(images.map(|(name, image)| fact("image", format!("{name} ({})", image.id))));
-        let shared = plan.shared_network.iter();
-        facts.extend(shared.map(|why| {
-            fact("network", format!("shared by the nodes: {why}; nothing was confined"))
-        }));
+        if let Some(why) = &plan.shared_network {
+            facts
+                .push(fact("network", format!("shared by the nodes: {why}; nothing was confined")));
+        }
         facts.push(fact("clients", plan.clients.total()));
         facts.push(fact("rate", format!("{} operations/s", plan.rate_per_second)));
-        let (least, time) =
-            plan.pacing.min_time.map_or(("", plan.time), |time| ("at least ", time));
-        facts.push(fact("work", format!("{least}{} s", time.as_secs_f64())));
+        let work = match plan.pacing.min_time {
+            Some(min_time) => format!("at least {} s", min_time.as_secs_f64()),
+            None => format!("{} s", plan.time.as_secs_f64()),
+        };
+        facts.push(fact("work", work));
         let faults =
             if plan.faults.is_empty() { "none".to_owned() } else { plan.faults.join(", ") };
         facts.push(fact("faults", faults));
         facts.push(fact("seed", plan.seed));
         let drawn = plan.drawn_arguments.join(" ");
-        facts.extend((!drawn.is_empty()).then(|| fact("chosen by the seed", drawn)));
+        if !drawn.is_empty() {
+            facts.push(fact("chosen by the seed", drawn));
+        }
         facts.extend(plan.bug.iter().map(|bug| fact("seeded bug", bug)));
         facts.extend(plan.slow_node.iter().map(|node| fact("slow node", node)));
-        let every = plan.snapshot_every.iter();
-        let varied = if plan.varies_snapshots { ", varied at each start of a node" } else { "" };
-        let every = every.map(|entries| format!("every {entries} entries{varied}"));
-        facts.extend(every.map(|text| fact("snapshots", text)));
+        if let Some(entries) = plan.snapshot_every {
+            let varied =
+                if plan.varies_snapshots { ", varied at each start of a node" } else { "" };
+            facts.push(fact("snapshots", format!("every {entries} entries{varied}")));
+        }
         facts.extend(plan.pre_vote.iter().map(|pre_vote| fact("pre-vote", pre_vote)));
     } else if let Some(seed) = header.and_then(|header| header.seed.as_ref()) {
         facts.push(fact("seed", seed));
@@ -85,7 +90,7 @@ pub(super) fn paragraph(page: &Page) -> Vec<String> {
     };
     let deciding = page.checks.iter().filter(|check| check.verdict == page.verdict);
     let hints = deciding.flat_map(|check| &check.hints).map(|hint| format!("Hint: {hint}"));
-    // The figures would distract from a proof.
+    // Beside the exhibits of a failure, only the hints are shown. The figures would distract from the evidence.
     if !exhibits::stored(&page.checks).is_empty() {
         return hints.collect();
     }

@@ -20,12 +20,11 @@ const GROWTH_ROWS_LIMIT: usize = 10;
 pub(super) fn shards(folder: Option<&RunFolder>) -> Markup {
     let records = folder.and_then(|folder| shards::read(folder).present()).unwrap_or_default();
     let groups = shards::groups(&records);
-    let last = records.iter().rev().find_map(|record| match &record.what {
+    let last_map = records.iter().rev().find_map(|record| match &record.what {
         ShardEvent::Map { map, .. } => Some(map),
         _ => None,
     });
-    let rows =
-        html! { @for group in groups.values().take(SHARD_ROWS_LIMIT) { (group_row(group, last)) } };
+    let rows = html! { @for group in groups.values().take(SHARD_ROWS_LIMIT) { (group_row(group, last_map)) } };
     html! {
         @if !groups.is_empty() {
             section id="shards" {
@@ -137,6 +136,7 @@ fn moments(inputs: &Inputs) -> Option<Markup> {
     })
 }
 
+/// Renders a collapsed table of all faults. The `receipts` add which moment a fault struck, if any.
 fn faults(page: &Page, receipts: &[Receipt]) -> Markup {
     let strikes: BTreeMap<_, _> =
         receipts.iter().filter_map(|receipt| Some((receipt.id, receipt.strike()?))).collect();

@@ -16,6 +16,8 @@ use std::collections::BTreeSet;
 /// How many undecided keys of a check are listed.
 const UNDECIDED_LIMIT: usize = 20;
 
+/// Renders the headline with the first violation, or with the summary if there is none. `commands` are the next steps,
+/// each after its label.
 pub(super) fn first_screen(page: &Page, commands: &[(&str, String)]) -> Markup {
     let named = page
         .facts
@@ -137,12 +139,17 @@ fn finding(check: &Check) -> Markup {
 /// Renders the remaining violations. They are collapsed, because they often have the same cause as the first.
 pub(super) fn others(page: &Page) -> Markup {
     // Several anomalies may come down to the same wrong answer, for the same reason.
-    let mut told = BTreeSet::new();
-    let distinct = page.violations.iter().enumerate().filter(|(_, violation)| {
-        let Explanation { culprit, contradicted, .. } = violation.explanation;
-        culprit.zip(contradicted).is_none_or(|pair| told.insert(pair))
-    });
-    let others = Vec::from_iter(distinct.skip(1));
+    let mut seen_conflicts = BTreeSet::new();
+    let mut others = Vec::new();
+    for (number, violation) in page.violations.iter().enumerate() {
+        let is_new = match (violation.explanation.culprit, violation.explanation.contradicted) {
+            (Some(culprit), Some(contradicted)) => seen_conflicts.insert((culprit, contradicted)),
+            _ => true,
+        };
+        if is_new && number > 0 {
+            others.push((number, violation));
+        }
+    }
     html! {
         @if !others.is_empty() {
             section id="others" {
@@ -191,11 +198,14 @@ fn proof(number: usize, violation: &ViolationPanel, unit: Unit) -> Markup {
     }
 }
 
+/// Returns the caption of a drawing: the size of the proof, and each sentence of the legend that applies to it.
 fn caption(violation: &ViolationPanel) -> String {
     let drawing = &violation.drawing;
     let size = count((drawing.bars.len() + drawing.omitted) as u64, drawing.noun);
     let size = format!("The proof has {size}.");
     let legend = drawing.mark_legend();
+    let has_bars_outside_cycle =
+        !violation.cycle.is_empty() && violation.cycle.len() < drawing.bars.len();
     let parts = [
         (true, size.as_str()),
         (drawing.omitted > 0, "Only the first ones are drawn."),
@@ -205,10 +215,7 @@ fn caption(violation: &ViolationPanel) -> String {
         (drawing.unit == Unit::Events, "The axis counts events; no clock was used."),
         (legend.is_some(), legend.unwrap_or_default()),
         (!violation.cycle.is_empty(), "An arrow means “must be ordered before”."),
-        (
-            (1..drawing.bars.len()).contains(&violation.cycle.len()),
-            "Grey transactions show the order of the writes.",
-        ),
+        (has_bars_outside_cycle, "Grey transactions show the order of the writes."),
         (!drawing.gaps.is_empty(), "Hatched parts of the axis are compressed."),
     ];
     let parts: Vec<&str> =

@@ -147,6 +147,8 @@ fn statements(inputs: &Inputs) -> Vec<Statement> {
     read.flatten().map(|(_, statements)| statements).unwrap_or_default()
 }
 
+/// Describes what a user's assertion or program stated. A broken assertion or a failed checking program is part of the
+/// proof. Returns `None` for a gap, and for an assertion without a result.
 fn of_statement(statement: &Statement) -> Option<RunEvent> {
     let source = &statement.source;
     let (kind, text) = match &statement.what {

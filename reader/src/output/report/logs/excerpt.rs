@@ -118,7 +118,8 @@ impl Excerpt {
         excerpt
     }
 
-    /// Reads and lists the logs that have lines, and returns them by name, the shortest first.
+    /// Scans the logs that have lines, and returns each scan with its name, the shortest first. Adds a summary of each to
+    /// `self.logs`, with as many of its last unstamped lines as fit, and notes unreadable logs in `self.problems`.
     fn read(&mut self, folder: &RunFolder) -> Vec<(String, LogScan)> {
         let logs: Vec<_> = folder.logs().into_iter().filter(|log| log.path.is_file()).collect();
         let mut scans = Vec::new();
@@ -170,15 +171,20 @@ fn choose<'a>(
     budget: &mut usize,
     logs_left: usize,
 ) -> Vec<(&'a ShapedLine, LogRow)> {
-    let mut turns: BTreeMap<u64, usize> = BTreeMap::new();
-    let turn = |line: &&ShapedLine| *turns.entry(line.shape).and_modify(|n| *n += 1).or_default();
-    let turns: Vec<usize> = lines.iter().map(turn).collect();
-    let mut ranked: Vec<_> = turns.into_iter().zip(lines).collect();
+    // The n-th line of a shape has turn n.
+    let mut next_turns: BTreeMap<u64, usize> = BTreeMap::new();
+    let mut ranked = Vec::new();
+    for line in lines {
+        let turn = next_turns.entry(line.shape).or_default();
+        ranked.push((*turn, line));
+        *turn += 1;
+    }
     ranked.sort_by_key(|(turn, _)| *turn);
     let mut share = *budget / logs_left;
     *budget -= share;
     let rows = ranked.into_iter().map(|(_, line)| (line, LogRow::of_line(source, line)));
     let mut rows: Vec<_> = rows.take_while(|(_, row)| spend(&mut share, &row.text)).collect();
+    // What this log has not spent is left for the others.
     *budget += share;
     rows.sort_by_key(|(line, _)| line.line.number);
     rows
@@ -229,6 +235,10 @@ struct UnfoldingRank {
 
 /// Returns the lines of all logs in the window. Marked lines are unfolded first, then those of the nodes concerned,
 /// and among equals the rarest.
+///
+/// A line is marked if it is unusual: an error whose shape no log had before the window, or another line whose shape
+/// occurs only in the window, unless its node logged it during one of its `start_ups`. Lines before `opening` are
+/// unfolded last.
 fn window_lines(
     scans: &[(String, LogScan)],
     scene: &Scene,
@@ -254,25 +264,25 @@ fn window_lines(
             }
         }
         let distance = |time: Option<Nanos>| time.unwrap_or_default().0.abs_diff(scene.to.0);
-        let is_end = |shaped: &ShapedLine| {
+        let is_first_or_last = |shaped: &ShapedLine| {
             let (first, last) = ends[&shaped.shape];
             shaped.line.number == first || shaped.line.number == last
         };
-        lines.sort_by_key(|shaped| (!is_end(shaped), distance(shaped.line.time)));
+        lines.sort_by_key(|shaped| (!is_first_or_last(shaped), distance(shaped.line.time)));
         for (shaped, mut row) in choose(name, lines, &mut budget, scans.len() - done) {
             let count =
                 |scan: &LogScan| scan.shapes.get(&shaped.shape).copied().unwrap_or_default();
             let all: Vec<ShapeCount> = scans.iter().map(|(_, scan)| count(scan)).collect();
-            let is_routine = count(scan).in_window > ROUTINE_COUNT && !is_end(shaped);
+            let is_routine = count(scan).in_window > ROUTINE_COUNT && !is_first_or_last(shaped);
             if shaped.shape != BINARY && !is_routine {
                 let is_unusual = if error_message(&row.text).is_some() {
                     all.iter().all(|count| count.before_window == 0)
                 } else {
-                    has_earlier_lines
-                        && all.iter().all(|count| count.in_run == count.in_window)
-                        && !start_ups
-                            .iter()
-                            .any(|(node, times)| node == name && times.contains(&row.time))
+                    let is_only_in_window = all.iter().all(|count| count.in_run == count.in_window);
+                    let is_in_start_up = start_ups
+                        .iter()
+                        .any(|(node, times)| node == name && times.contains(&row.time));
+                    has_earlier_lines && is_only_in_window && !is_in_start_up
                 };
                 // The errors of clients only echo the faults.
                 row.is_marked = are_counts_exact && is_unusual && name != "clients";

@@ -38,7 +38,9 @@ impl Excerpt {
     fn around(&self, scene: &Scene) -> Markup {
         let window = super::window(scene);
         let logged: u64 = self.logs.iter().map(|log| log.window_lines).sum();
-        let omitted = logged - self.window.iter().filter(|row| row.kind.is_none()).count() as u64;
+        // Rows with a kind are events of the harness, not lines of a log.
+        let embedded = self.window.iter().filter(|row| row.kind.is_none()).count() as u64;
+        let omitted = logged - embedded;
         let (earlier, later) =
             self.window.split_at(self.window.partition_point(|row| row.time < self.opening));
         html! {
@@ -83,6 +85,7 @@ impl Excerpt {
         }
     }
 
+    /// Renders the time, the source and the text of a row. The logs cycle through five colours, the classes `s0` to `s4`.
     fn row(&self, row: &LogRow) -> Markup {
         let class = match row.kind {
             Some(EventKind::Failure) => "failure",

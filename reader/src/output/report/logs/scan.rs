@@ -72,6 +72,7 @@ impl LogScan {
     fn add(&mut self, line: &LogLine, time: Nanos, scene: Option<&Scene>) {
         let shape = shape(&line.bytes);
         let kept = || ShapedLine { line: line.clone(), shape };
+        // Beyond the limit, a new shape gets a count that is thrown away.
         let mut uncounted = ShapeCount::default();
         let count = if self.shapes.len() < SHAPE_LIMIT {
             self.shapes.entry(shape).or_default()
@@ -83,9 +84,14 @@ impl LogScan {
         if count.in_run <= KEPT_PER_SHAPE && self.firsts.len() < KEPT_LINES {
             self.firsts.push(kept());
         }
-        count.before_window +=
-            u64::from(scene.is_some_and(|scene| time < *super::window(scene).start()));
-        if let Some(scene) = scene.filter(|scene| super::window(scene).contains(&time)) {
+        if let Some(scene) = scene
+            && time < *super::window(scene).start()
+        {
+            count.before_window += 1;
+        }
+        if let Some(scene) = scene
+            && super::window(scene).contains(&time)
+        {
             count.in_window += 1;
             self.window_lines += 1;
             if count.in_window <= KEPT_PER_SHAPE && self.window_firsts.len() < KEPT_LINES {
@@ -95,8 +101,10 @@ impl LogScan {
                 push_bounded(&mut self.window_lasts, kept(), KEPT_LINES);
             }
         }
-        // The length of the log is unknown, so the even sample is halved whenever it is full.
-        if self.stamped_lines.trailing_zeros() >= self.halvings {
+        // `spread` samples one line in 2^halvings. The length of the log is unknown, so whenever the sample is full, every
+        // second line is dropped from it.
+        let is_sampled = self.stamped_lines.trailing_zeros() >= self.halvings;
+        if is_sampled {
             self.spread.push(kept());
             if self.spread.len() == 2 * KEPT_LINES {
                 self.spread = std::mem::take(&mut self.spread).into_iter().step_by(2).collect();

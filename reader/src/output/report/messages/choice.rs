@@ -35,7 +35,8 @@ pub(super) fn shorten(content: &mut Content, proof: &[String]) {
     content.values.extend(followed);
 }
 
-/// Keeps the beginning of a long text, and the place at which it has `value`.
+/// Shortens a text to about [`TEXT_CHARACTERS`]. If that could cut off the last occurrence of the number `value`, half of
+/// the length goes to the beginning of the text, and half to the part with that number.
 fn shorten_text(text: &str, value: Option<&String>) -> String {
     /// How many bytes before the value are kept at most, apart from a split character.
     const LEAD_BYTES: usize = 30;
@@ -49,10 +50,11 @@ fn shorten_text(text: &str, value: Option<&String>) -> String {
         Some(place) => {
             let start =
                 (0..=place - LEAD_BYTES).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
+            // Begin the second part at a space, if there is one before the value.
             let start = text[start..place].find(' ').map_or(start, |space| start + space);
-            let beginning = |text: &str| label(&text.chars().take(HALF).collect::<String>(), HALF);
-            let rest = if text[start..].chars().nth(HALF).is_some() { " …" } else { "" };
-            format!("{} …{}{rest}", beginning(text), beginning(&text[start..]))
+            let clip = |text: &str| label(&text.chars().take(HALF).collect::<String>(), HALF);
+            let ellipsis = if text[start..].chars().nth(HALF).is_some() { " …" } else { "" };
+            format!("{} …{}{ellipsis}", clip(text), clip(&text[start..]))
         }
         None => label(text, TEXT_CHARACTERS),
     }
@@ -76,8 +78,9 @@ pub(super) fn connect_answers(messages: &mut [Message]) {
     }
 }
 
-/// Returns the messages that fit the budget, in their order. Each counts those that are left out before it.
-pub(super) fn choose(messages: Vec<Message>, proof: &[String], anchors: &[u64]) -> Vec<Message> {
+/// Returns the positions of the messages, the most important first.
+fn by_importance(messages: &[Message], proof: &[String], anchors: &[u64]) -> Vec<usize> {
+    // On each link, a value of the proof promotes only `REPEATS` delivered messages, and as many undelivered ones.
     let mut seen: HashMap<(&str, u16, u16, bool), usize> = HashMap::new();
     let mut order = Vec::new();
     for (at, Message { from, to, content, fate, sent, .. }) in messages.iter().enumerate() {
@@ -97,9 +100,16 @@ pub(super) fn choose(messages: Vec<Message>, proof: &[String], anchors: &[u64]) 
         order.push((rank, at));
     }
     order.sort_unstable();
+    order.into_iter().map(|(_, at)| at).collect()
+}
+
+/// Returns the messages that fit the budget, in their order. Each counts those that are left out before it.
+///
+/// `proof` has the values of the proof, and `anchors` the times of its operations and of the faults.
+pub(super) fn choose(messages: Vec<Message>, proof: &[String], anchors: &[u64]) -> Vec<Message> {
     let mut is_kept = vec![false; messages.len()];
     let mut bytes = 0;
-    for (_, at) in order {
+    for at in by_importance(&messages, proof, anchors) {
         bytes += serde_json::to_string(&messages[at]).map_or(0, |line| line.len());
         if bytes > BUDGET_BYTES {
             break;

@@ -47,7 +47,7 @@ impl Records {
         self.ends.entry(id).or_default().push((fate, time));
     }
 
-    /// Returns the messages with their ends, in the order in which they were sent.
+    /// Returns the messages with their ends, in the order in which they were sent. An end is a fate and its time.
     pub(super) fn pair(self) -> Vec<SentMessage> {
         let Self { mut sent, ends } = self;
         sent.sort_by_key(|message| message.time);
@@ -55,11 +55,11 @@ impl Records {
         for (at, message) in sent.iter().enumerate() {
             equals.entry(message.id).or_default().push(at);
         }
-        // Equal messages cannot be told apart. Ends are paired once with the earliest messages and once with the
-        // latest, and a message is unsure if the two pairings differ.
+
         for (id, mut ends) in ends {
             let Some(equal) = equals.get(&id) else { continue };
             ends.sort_by_key(|(_, time)| *time);
+            // Forwards: give each end to the earliest unpaired message, if that had been sent by then.
             let mut earliest = vec![None; equal.len()];
             let mut next = 0;
             for &(fate, ended) in &ends {
@@ -68,6 +68,7 @@ impl Records {
                     next += 1;
                 }
             }
+            // Backwards: give each message the latest remaining end, unless that precedes it. This pairing is reported.
             for (at, earliest) in equal.iter().zip(earliest).rev() {
                 let message = &mut sent[*at];
                 message.end = ends.pop_if(|(_, time)| message.time <= *time);

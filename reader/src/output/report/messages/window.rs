@@ -79,11 +79,16 @@ pub fn write_window(
     }
     let end = recording.now.0.min(*searched.end());
     let (window, messages) = cut(records, &gaps, end, recording, focus);
-    let lines = [json!(window)].into_iter().chain(messages.iter().map(|message| json!(message)));
-    write_text(&folder.messages(), &lines.map(|line| line.to_string() + "\n").collect::<String>())
+    let mut text = format!("{}\n", json!(window));
+    for message in &messages {
+        text += &format!("{}\n", json!(message));
+    }
+    write_text(&folder.messages(), &text)
 }
 
 impl Focus {
+    /// Chooses the period whose messages are shown, and the *anchors*: the times near which messages matter most. These are
+    /// the failure, the starts and ends of the first violation's operations, and those of the faults leading up to it.
     pub fn new(verdict: &VerdictDocument, scene: &Scene, receipts: Vec<Receipt>) -> Self {
         let violation = verdict.violations().next();
         let failure = scene.to.0;
@@ -162,10 +167,10 @@ pub(super) fn cut(
     let mut sent = records.pair();
     sent.retain(|message| (focus.from..=focus.to()).contains(&message.time));
     let mut messages = Vec::new();
-    let reach = reach(&sent, &focus.anchors);
+    let distance_limit = reach(&sent, &focus.anchors);
     let mut skipped = 0;
     for message in &sent {
-        if choice::distance(&focus.anchors, message.time) >= reach {
+        if choice::distance(&focus.anchors, message.time) >= distance_limit {
             skipped += 1;
             continue;
         }

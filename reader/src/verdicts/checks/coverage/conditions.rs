@@ -135,22 +135,22 @@ impl<'a> Conditions<'a> {
         fault.nodes.len() == nodes && self.crashed_at_once(fault) == nodes
     }
 
-    /// Says what the fault lacks to meet its condition.
+    /// Says why a wrong system could have passed this fault unnoticed. Returns `None` if the fault counts as tested.
     pub(super) fn unmet(&self, fault: &Injection) -> Option<String> {
         let Injection { fault: class, start, end, .. } = fault;
         let writes = &self.writes;
         let is_outage = self.is_outage(fault);
-        let whom = if is_outage && self.facts.nodes > 1 { " of all nodes" } else { "" };
+        let extent = if is_outage && self.facts.nodes > 1 { " of all nodes" } else { "" };
         let overlaps = |operation: &Operation| {
             fault.overlaps(operation.invoked, completed(operation).unwrap_or(Nanos(u64::MAX)))
         };
         let condition = if is_outage { Condition::Survivor } else { Condition::of(class) };
         Some(match condition {
             Condition::Survivor if !writes.has_write(Nanos(0), *start) => {
-                format!("no write of the workload was acknowledged before the last {class}{whom}")
+                format!("no write of the workload was acknowledged before the last {class}{extent}")
             }
             Condition::Survivor if !writes.is_exposed_at(*start) => {
-                format!("no write from before the last {class}{whom} was read after it")
+                format!("no write from before the last {class}{extent} was read after it")
             }
             _ if self.has_missed_data(fault) => format!(
                 "no node synced a file in {{data}} before the last {class}, so the writes lie elsewhere or survived by chance"

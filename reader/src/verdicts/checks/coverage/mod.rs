@@ -65,9 +65,14 @@ pub(super) fn coverage_of(conditions: &Conditions<'_>) -> (Check, Coverage) {
     };
     let (mut check, coverage) = conclude(facts, coverage, &missing, &work);
     if check.verdict == Verdict::Valid {
-        conditions.untested_classes().into_iter().for_each(|lack| check.warn_of_time(lack.text));
-    } else if check.hints.is_empty() && facts.phase(Phase::Settle).is_some() {
-        check.hints.extend(conditions.shortfalls().first().map(|_| advice::MORE_WORK.to_owned()));
+        for shortfall in conditions.untested_classes() {
+            check.warn_of_time(shortfall.text);
+        }
+    } else if check.hints.is_empty()
+        && facts.phase(Phase::Settle).is_some()
+        && !conditions.shortfalls().is_empty()
+    {
+        check.hints.push(advice::MORE_WORK.to_owned());
     }
     let has_ended_early =
         !facts.observations.is_empty() && facts.phase(Phase::FinalReads).is_none();
@@ -173,25 +178,26 @@ pub(super) fn has_ended_in_work(facts: &Facts<'_>) -> bool {
     facts.phase(Phase::Work).is_some() && later.is_none()
 }
 
-/// Returns which part of the run is missing if the run ended early. Returns `None` for a history
-/// from a file, because it has no phases.
+/// Says what is missing from the final reads: the run ended before or during them, or some key got no answer.
+/// Returns `None` if nothing is missing, and for a history from a file, which has no phases.
 fn missing_part(facts: &Facts<'_>) -> Option<&'static str> {
     if facts.observations.is_empty() {
         return None;
     }
-    let Some(reads) = facts.phase(Phase::FinalReads) else {
+    let Some(reads_began) = facts.phase(Phase::FinalReads) else {
         return Some("the run ended before its final reads");
     };
     if facts.phase(Phase::Stop).is_none() {
         return Some("the run ended in its final reads");
     }
-    let answered = ok_operations(&facts.history.operations).filter(|(op, _)| op.invoked >= reads);
+    let answered =
+        ok_operations(&facts.history.operations).filter(|(op, _)| op.invoked >= reads_began);
     let answered: BTreeSet<_> = answered.map(|(op, _)| op.key.as_deref()).collect();
     if answered.is_empty() {
         return Some("no final read was answered");
     }
     // A system that has lost a whole key may answer only with errors.
-    let mut asked = facts.history.operations.iter().filter(|op| op.invoked >= reads);
+    let mut asked = facts.history.operations.iter().filter(|op| op.invoked >= reads_began);
     asked
         .any(|op| !answered.contains(&op.key.as_deref()))
         .then_some("no node answered the final reads of some key, so its data may be lost")
@@ -233,27 +239,30 @@ pub(super) fn stalled_rounds(
     rounds: &[faults::Round],
     planned: Duration,
 ) -> Option<Check> {
-    let longest = rounds.iter().map(faults::Round::length).max();
-    let waiting_since = |wait: &WaitRecord| match wait {
-        WaitRecord::Round { from } => Some(*from),
-        WaitRecord::Machine(_) => None,
-    };
-    let (since, usual) = match facts.waits {
+    let last_heal = facts.last_heal()?;
+    let (waiting_since, usual_wait) = match facts.waits {
         Some(waits) => {
-            (facts.last_heal().and(waits.iter().find_map(waiting_since)), Some(USUAL_WAIT))
+            let from = waits.iter().find_map(|wait| match wait {
+                WaitRecord::Round { from } => Some(*from),
+                WaitRecord::Machine(_) => None,
+            })?;
+            (from, USUAL_WAIT)
         }
         // Earlier releases did not record the wait. Their last round may only have been too long to fit.
-        None => (facts.last_heal(), longest.map(|longest| longest + USUAL_WAIT)),
+        None => {
+            let longest_round = rounds.iter().map(faults::Round::length).max()?;
+            (last_heal, longest_round + USUAL_WAIT)
+        }
     };
-    let usual = usual?;
-    let since = since?;
-    let start = facts.phase(Phase::Work)?;
-    let end = facts.phase(Phase::Heal)?;
-    let is_mostly_idle = time_between(since, end) > time_between(start, since).max(usual);
+    let work_start = facts.phase(Phase::Work)?;
+    let work_end = facts.phase(Phase::Heal)?;
+    let active_time = time_between(work_start, waiting_since);
+    let idle_time = time_between(waiting_since, work_end);
+    let is_mostly_idle = idle_time > active_time.max(usual_wait);
     // A violation or a signal also ends the work early, but then the run does not settle.
     let has_ended_early =
-        facts.phase(Phase::Settle).is_some() && time_between(start, end) < planned;
-    let healed = since.as_seconds();
+        facts.phase(Phase::Settle).is_some() && time_between(work_start, work_end) < planned;
+    let healed = waiting_since.as_seconds();
     let text = format!(
         "the cluster was not seen to recover after {healed:.1} s, so no further fault was injected"
     );
@@ -284,8 +293,9 @@ fn describe(facts: &Facts<'_>, coverage: &Coverage, work: &str) -> String {
         // A fault in a small form is counted under the name of that form instead of its class.
         if let Some(form) = fault.form {
             let class = fault.fault.as_str();
-            if let Some(count @ 2..) = counts.remove(class) {
-                counts.insert(class, count - 1);
+            let left_in_class = counts.remove(class).unwrap_or(0).saturating_sub(1);
+            if left_in_class > 0 {
+                counts.insert(class, left_in_class);
             }
             *counts.entry(form.name()).or_default() += 1;
         }

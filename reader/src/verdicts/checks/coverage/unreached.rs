@@ -104,7 +104,10 @@ fn has_logged_catch_up(log: &MomentLog) -> bool {
     })
 }
 
-/// Returns a gap if no admin task had an effect, or if the run explored such tasks and struck none.
+/// Returns what the run missed about admin tasks (snapshots and the user's own faults), and how to reach it.
+///
+/// A run that explored such tasks has a gap if it crashed no node during one. Any other run has a gap if no such task had
+/// an effect, provided that there is a remedy to suggest.
 fn maintenance(plan: &PlanRecord, coverage: &Coverage, log: &MomentLog) -> Gap {
     let is_maintenance = |class: &str| {
         let is_own_class = registry::all().iter().all(|fault| fault.name() != class);

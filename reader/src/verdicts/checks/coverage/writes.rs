@@ -30,6 +30,8 @@ pub(super) struct WriteTrace<'a> {
 }
 
 impl<'a> WriteTrace<'a> {
+    /// Collects the periods in which a write was exposed. Without faults, the history is not read.
+    ///
     /// `is_refuted` says that the history is invalid. Its reads may then lack writes because these were lost.
     pub(super) fn new(facts: &Facts<'a>, properties: &Properties, is_refuted: bool) -> Self {
         let mut trace = Self::default();
@@ -49,11 +51,16 @@ impl<'a> WriteTrace<'a> {
         if is_working {
             trace.exposed.extend(trace.queued.values().map(|written| (*written, FOREVER)));
         }
-        if is_refuted || is_working && trace.values.is_empty() {
+        if is_refuted || (is_working && trace.values.is_empty()) {
             trace.last_whole_read = Some(FOREVER);
         }
         trace.acknowledged.sort_unstable();
-        trace.exposed.extend(trace.acknowledged.first().copied().zip(trace.last_whole_read));
+        // A read that depends on the whole state exposes every write before it.
+        if let Some(&first_write) = trace.acknowledged.first()
+            && let Some(last_read) = trace.last_whole_read
+        {
+            trace.exposed.push((first_write, last_read));
+        }
         trace
     }
 
@@ -112,7 +119,9 @@ impl<'a> WriteTrace<'a> {
                 }
             }
             (_, f) => {
-                if !properties.reads.contains(&f) && !properties.subscriptions.contains(&f) {
+                let is_read_only =
+                    properties.reads.contains(&f) || properties.subscriptions.contains(&f);
+                if !is_read_only {
                     self.acknowledged.push(done);
                 }
                 if !properties.blind_writes.contains(&f) {
