@@ -326,13 +326,17 @@ fn forced_stop(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
     killed_in_upgrade(&evidence.facts, evidence.plan?.fault_budget.crash)
 }
 
+/// Finds the first node that was killed because it did not shut down for its upgrade.
+///
+/// Returns `None` if the system must survive such a kill anyway: a requested fault tests crashes, or `crash_budget`
+/// lets all nodes of a cluster crash.
 fn killed_in_upgrade(facts: &Facts<'_>, crash_budget: usize) -> Option<Contact> {
-    let kills = |class: &String| registry::by_name(class).is_some_and(Fault::tests_crashes);
+    let tests_crashes = |class: &String| registry::by_name(class).is_some_and(Fault::tests_crashes);
     let is_durable_cluster = facts.nodes > 1 && crash_budget >= usize::from(facts.nodes);
-    if is_durable_cluster || facts.requested.iter().any(kills) {
+    if is_durable_cluster || facts.requested.iter().any(tests_crashes) {
         return None;
     }
-    let killed = ExitStatus::Signal(libc::SIGKILL).to_string();
+    let sigkill_status = ExitStatus::Signal(libc::SIGKILL).to_string();
     facts.observations.iter().find_map(|observation| {
         let Observed::Exit { node, cause: ExitCause::Fault, status, .. } = &observation.what else {
             return None;
@@ -342,7 +346,7 @@ fn killed_in_upgrade(facts: &Facts<'_>, crash_budget: usize) -> Option<Contact> 
                 && step.nodes.contains(node)
                 && (step.began..=step.start).contains(&observation.time)
         };
-        let is_forced = *status == killed && facts.injections.iter().any(is_its_upgrade);
+        let is_forced = *status == sigkill_status && facts.injections.iter().any(is_its_upgrade);
         let text = format!("{node} did not shut down in time for its upgrade, and was killed");
         is_forced.then(|| Contact::at(observation.time, text))
     })

@@ -16,21 +16,25 @@ const GOOD_PERCENT: u64 = 90;
 #[must_use]
 pub fn planted(workload: &dyn Workload, history: &History, options: &JudgeOptions<'_>) -> Check {
     let counts = workloads::plant_violations(workload, history, options);
-    let unknown = history
+    let unknown_outcomes = history
         .operations
         .iter()
         .filter(|operation| matches!(operation.outcome, Outcome::Info { .. }))
         .count();
-    let advice = match workload.properties().advice_if_weak {
-        _ if (options.stop)() => "time ran out; `harness check RUN --prove --budget 10m` allows more".to_owned(),
-        _ if history.initial_assumed && history.workload_assumed => {
-            "the file states no promise; `--workload` and `--initial` do".to_owned()
-        }
-        Some(advice) => advice.to_owned(),
-        _ if unknown > 0 => format!(
-            "{unknown} operations of unknown outcome can explain wrong answers; a run with a longer `--attempt` leaves fewer"
-        ),
-        _ => "concurrent operations can explain wrong answers; a run with fewer `--clients` or more `--keys` has fewer".to_owned(),
+    let workload_advice = workload.properties().advice_if_weak;
+    // The advice is shown if too few violations are caught, or if time runs out.
+    let advice = if (options.stop)() {
+        "time ran out; `harness check RUN --prove --budget 10m` allows more".to_owned()
+    } else if history.initial_assumed && history.workload_assumed {
+        "the file states no promise; `--workload` and `--initial` do".to_owned()
+    } else if let Some(advice) = workload_advice {
+        advice.to_owned()
+    } else if unknown_outcomes > 0 {
+        format!(
+            "{unknown_outcomes} operations of unknown outcome can explain wrong answers; a run with a longer `--attempt` leaves fewer"
+        )
+    } else {
+        "concurrent operations can explain wrong answers; a run with fewer `--clients` or more `--keys` has fewer".to_owned()
     };
     judge_counts(&counts, advice, (options.stop)())
 }

@@ -14,39 +14,44 @@ use records::plan::PlanRecord;
 use records::recovery::time_between;
 
 /// Returns what the run has yet to test. Its next round has been waiting for the cluster since `waiting_since`.
+///
+/// The result is empty once a promise is broken or a node has crashed, and while a fault is in effect.
 pub(crate) fn shortfalls(evidence: &Evidence<'_>, waiting_since: Option<Nanos>) -> Vec<Shortfall> {
     let Some(plan) = evidence.plan else { return Vec::new() };
     let facts = &evidence.facts;
     let receipts = evidence.receipts;
-    let stated = promises::checks(evidence.statements, facts);
-    let has_failed =
-        stated.iter().chain([&crashes(facts)]).any(|check| check.verdict == Verdict::Invalid);
+    let promise_checks = promises::checks(evidence.statements, facts);
+    let has_failed = promise_checks
+        .iter()
+        .chain([&crashes(facts)])
+        .any(|check| check.verdict == Verdict::Invalid);
     if has_failed || facts.injections.iter().any(|fault| fault.end.is_none()) {
         return Vec::new();
     }
 
-    let mut lacks = Vec::new();
-    if !plan.has_only_programs() {
-        lacks.extend(power::shortfall(facts));
+    let mut untested = Vec::new();
+    let has_workload = !plan.has_only_programs();
+    if has_workload {
+        untested.extend(power::shortfall(facts));
     }
     let is_refuted = false;
     let conditions =
         coverage::Conditions::new(facts, receipts, Some(plan), evidence.properties(), is_refuted);
-    lacks.extend(coverage::shortfalls(facts, (!plan.has_only_programs()).then_some(&conditions)));
-    lacks.extend(unplayed(facts, plan, receipts));
-    if let Some(check) = stated.into_iter().find(promises::has_unseen_case) {
+    untested.extend(coverage::shortfalls(facts, has_workload.then_some(&conditions)));
+    untested.extend(unplayed(facts, plan, receipts));
+    if let Some(check) = promise_checks.into_iter().find(promises::has_unseen_case) {
         let remedy = if plan.rounds.is_empty() { Remedy::Operations } else { Remedy::Round(None) };
-        lacks.push(Shortfall { remedy, text: check.message });
+        untested.push(Shortfall { remedy, text: check.message });
     }
     // Half of the time that `coverage` allows, because the wait goes on while the files are read.
-    let start = facts.phase(Phase::Work).unwrap_or_default();
-    let allowed = |since| time_between(start, since).max(coverage::USUAL_WAIT) / 2;
-    if waiting_since.is_some_and(|since| time_between(since, facts.end()) > allowed(since)) {
+    let work_start = facts.phase(Phase::Work).unwrap_or_default();
+    let allowed_wait = |since| time_between(work_start, since).max(coverage::USUAL_WAIT) / 2;
+    if waiting_since.is_some_and(|since| time_between(since, facts.end()) > allowed_wait(since)) {
         let text = "the cluster was not seen to recover".to_owned();
-        lacks.push(Shortfall { remedy: Remedy::Patience, text });
+        untested.push(Shortfall { remedy: Remedy::Patience, text });
     }
-    lacks.extend(coverage::classes::awaited(plan, &conditions));
-    lacks
+    untested.extend(coverage::classes::awaited(plan, &conditions));
+    untested
 }
 
 /// Returns the failovers, upgrades and moments that the plan calls for, and that have not come.

@@ -23,17 +23,19 @@ use std::collections::BTreeSet;
 #[must_use]
 pub(crate) fn protocol(facts: &Facts<'_>) -> Check {
     let mut broken = 0;
-    let mut breaking = Vec::new();
-    let mut read: BTreeSet<NodeId> = BTreeSet::new();
+    let mut quoted_lines = Vec::new();
+    let mut fully_read: BTreeSet<NodeId> = BTreeSet::new();
     let mut lost = LostOutput::default();
     for observation in facts.observations {
-        let Observed::Protocol { node, broken: wrong, lines, unread } = &observation.what else {
+        let Observed::Protocol { node, broken: broken_by_node, lines, unread } = &observation.what
+        else {
             continue;
         };
-        broken += wrong;
-        breaking.extend(lines.iter().map(|line| format!("{node}: {line}")));
-        if !unread.end {
-            read.insert(*node);
+        broken += broken_by_node;
+        quoted_lines.extend(lines.iter().map(|line| format!("{node}: {line}")));
+        let is_read_to_end = !unread.end;
+        if is_read_to_end {
+            fully_read.insert(*node);
         }
         lost.killed_lives += unread.killed_lives;
         lost.too_long += unread.too_long;
@@ -41,9 +43,9 @@ pub(crate) fn protocol(facts: &Facts<'_>) -> Check {
     }
     let nodes = (1..=facts.nodes).map(NodeId);
     let unread: Vec<String> =
-        nodes.filter(|node| !read.contains(node)).map(|node| node.to_string()).collect();
+        nodes.filter(|node| !fully_read.contains(node)).map(|node| node.to_string()).collect();
     let is_complete = unread.is_empty() && lost.killed_lives == 0;
-    let (verdict, message) = match breaking.first() {
+    let (verdict, message) = match quoted_lines.first() {
         Some(first) if broken > 1 => {
             let more = broken - 1;
             (Verdict::Invalid, format!("{first}, and {}{more} more", count_prefix(is_complete)))
@@ -65,7 +67,7 @@ pub(crate) fn protocol(facts: &Facts<'_>) -> Check {
     };
     let message = format!("{message}{}", details(&lost, is_complete));
     let check = Check::of(CheckName::Protocol, verdict, message).fact("broken", broken);
-    let check = check.fact("lines", breaking).fact("unread", unread);
+    let check = check.fact("lines", quoted_lines).fact("unread", unread);
     check.with(fact::KILLED_LIVES, lost.killed_lives).with(fact::DROPPED, lost.dropped)
 }
 

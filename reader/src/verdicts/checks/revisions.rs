@@ -111,21 +111,22 @@ fn contradictions(revisions: &[Revision]) -> Vec<(&Revision, &Revision)> {
 /// Finds pairs of answers whose revisions contradict real-time order. The second request was sent after the first
 /// answer was read, yet its revision is lower, or equal although it changed the store.
 fn decreasing_revisions(revisions: &[Revision]) -> Vec<(&Revision, &Revision)> {
-    let mut asked: Vec<&Revision> = revisions.iter().collect();
-    asked.sort_by_key(|answer| answer.begin);
-    let mut read = asked.clone();
-    read.sort_by_key(|answer| answer.end);
-    let mut read = read.into_iter().peekable();
+    let mut by_begin: Vec<&Revision> = revisions.iter().collect();
+    by_begin.sort_by_key(|answer| answer.begin);
+    let mut by_end = by_begin.clone();
+    by_end.sort_by_key(|answer| answer.end);
+    let mut by_end = by_end.into_iter().peekable();
     let mut highest: Option<&Revision> = None;
     let mut found = Vec::new();
-    for answer in asked {
-        while let Some(before) = read.next_if(|before| before.end < answer.begin) {
+    for answer in by_begin {
+        while let Some(before) = by_end.next_if(|before| before.end < answer.begin) {
             if highest.is_none_or(|highest| before.revision > highest.revision) {
                 highest = Some(before);
             }
         }
-        let least = |highest: &Revision| highest.revision + u64::from(answer.wrote);
-        if let Some(highest) = highest.filter(|highest| answer.revision < least(highest)) {
+        let Some(highest) = highest else { continue };
+        let lowest_allowed = if answer.wrote { highest.revision + 1 } else { highest.revision };
+        if answer.revision < lowest_allowed {
             found.push((highest, answer));
         }
     }

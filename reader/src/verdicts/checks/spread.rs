@@ -67,19 +67,23 @@ fn stable_latencies(operations: &[Operation]) -> (Vec<u64>, usize) {
     }
     let mut reads: Vec<_> =
         ok_operations(operations).filter(|(operation, _)| operation.f.as_str() == "read").collect();
+    // From the last read backwards, so that `streak` counts how many final reads in a row contain an element.
     reads.reverse();
     let nodes: BTreeSet<NodeId> =
         operations.iter().filter_map(|operation| operation.node).collect();
-    let mut unread = nodes.clone();
-    for (number, (read, answered)) in reads.iter().enumerate() {
+    let mut nodes_without_read = nodes.clone();
+    for (later_reads, (read, answered)) in reads.iter().enumerate() {
         let Outcome::Ok { value: Value::Array(values), .. } = &read.outcome else { continue };
         // Only the last read of a node makes that node a holder.
-        let holder = read.node.filter(|node| unread.remove(node));
+        let is_last_of_node = read.node.is_some_and(|node| nodes_without_read.remove(&node));
+        let holder = if is_last_of_node { read.node } else { None };
         for value in values.iter().filter_map(Value::as_i64) {
             let Some(element) = elements.get_mut(&value) else { continue };
             element.known = Some(element.known.map_or(answered.0, |known| known.min(answered.0)));
-            let is_in_all_later_reads = element.streak == number;
-            element.streak += usize::from(is_in_all_later_reads);
+            let is_in_all_later_reads = element.streak == later_reads;
+            if is_in_all_later_reads {
+                element.streak += 1;
+            }
             element.holders.extend(holder);
         }
     }

@@ -216,26 +216,30 @@ impl<'a> Facts<'a> {
     /// leader, do not count. In a system without terms, a change is a node that begins to claim the role.
     #[must_use]
     pub(crate) fn leader_changes(&self) -> Vec<(Nanos, NodeId, u64)> {
-        let work = self.phase(Phase::Work).unwrap_or_default();
-        let mut highest = None;
-        let mut claims = BTreeSet::new();
+        let work_start = self.phase(Phase::Work).unwrap_or_default();
+        let mut latest_leader = None;
+        let mut claimants = BTreeSet::new();
         let mut changes = Vec::new();
         for observation in self.observations {
             let Some((node, role, term)) = &observation.status() else { continue };
             if *role != Role::Leader {
-                claims.remove(node);
+                claimants.remove(node);
                 continue;
             }
-            let is_new_claim = claims.insert(*node);
-            let is_newer =
-                highest.is_none_or(|(seen, _)| *term > seen || (seen == 0 && is_new_claim));
+            let is_new_claim = claimants.insert(*node);
+            // In a system without terms, the term is always 0.
+            let is_newer = latest_leader.is_none_or(|(latest_term, _)| {
+                *term > latest_term || (latest_term == 0 && is_new_claim)
+            });
             if !is_newer {
                 continue;
             }
-            if highest.is_some_and(|(_, leader)| leader != *node) && observation.time >= work {
+            if latest_leader.is_some_and(|(_, leader)| leader != *node)
+                && observation.time >= work_start
+            {
                 changes.push((observation.time, *node, *term));
             }
-            highest = Some((*term, *node));
+            latest_leader = Some((*term, *node));
         }
         changes
     }

@@ -14,6 +14,8 @@ const NO_RECEIPT: &str = "it has no receipt: the harness ended first";
 const CAPTION_LIMIT: usize = 90;
 
 /// Combines receipts and nemesis events by id. A fault that never took effect is included as ineffective.
+///
+/// A receipt replaces the events of its fault. A command's failure is dropped if another fault interrupted it.
 #[must_use]
 pub fn injections(receipts: &[Receipt], nemesis: &[Event]) -> Vec<Injection> {
     let mut by_id: BTreeMap<u64, Injection> = BTreeMap::new();
@@ -30,9 +32,11 @@ pub fn injections(receipts: &[Receipt], nemesis: &[Event]) -> Vec<Injection> {
     }
     for receipt in receipts {
         let mut injection = from_receipt(receipt);
-        injection
-            .command_failure
-            .take_if(|_| receipts.iter().any(|other| interrupts(other, receipt)));
+        if injection.command_failure.is_some()
+            && receipts.iter().any(|other| interrupts(other, receipt))
+        {
+            injection.command_failure = None;
+        }
         by_id.insert(receipt.id, injection);
     }
     let mut all: Vec<Injection> = by_id.into_values().map(Injection::with_detail).collect();
@@ -206,18 +210,18 @@ fn names(nodes: &[NodeId]) -> String {
 /// single group if the partition has no separate sides.
 fn sides(cut: &[(NodeId, NodeId)]) -> Vec<Vec<NodeId>> {
     let cut: BTreeSet<(NodeId, NodeId)> = cut.iter().copied().collect();
-    let mut left: BTreeSet<NodeId> = cut.iter().flat_map(|(from, to)| [*from, *to]).collect();
+    let mut unassigned: BTreeSet<NodeId> = cut.iter().flat_map(|(from, to)| [*from, *to]).collect();
     let mut sides = Vec::new();
-    while let Some(first) = left.pop_first() {
+    while let Some(first) = unassigned.pop_first() {
         let mut side = vec![first];
-        let mut at = 0;
-        while at < side.len() {
-            let here = side[at];
-            let near =
-                |other: &NodeId| !cut.contains(&(here, *other)) || !cut.contains(&(*other, here));
-            side.extend(left.iter().filter(|other| near(other)));
-            left.retain(|other| !side.contains(other));
-            at += 1;
+        let mut visited = 0;
+        while visited < side.len() {
+            let member = side[visited];
+            let is_cut_both_ways =
+                |other: &NodeId| cut.contains(&(member, *other)) && cut.contains(&(*other, member));
+            side.extend(unassigned.iter().filter(|other| !is_cut_both_ways(other)));
+            unassigned.retain(|other| !side.contains(other));
+            visited += 1;
         }
         side.sort_unstable();
         sides.push(side);

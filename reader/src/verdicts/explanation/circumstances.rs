@@ -24,45 +24,56 @@ pub(super) fn describe(
     injections: &[Injection],
     observations: &[Observation],
 ) -> (Vec<NodeRole>, Vec<String>) {
-    // The faults of a run are named by its `Origin`.
+    // Only a history without observations has its faults named here. Those of a run are named by its `Origin`.
     let mut sentences: Vec<String> = Vec::new();
     if observations.is_empty() {
         sentences.extend(faults(violation, injections));
     }
     let mut roles = Vec::new();
-    for row in &violation.operations[violation.operations.len().saturating_sub(ROLES_LIMIT)..] {
+    let skipped = violation.operations.len().saturating_sub(ROLES_LIMIT);
+    for row in &violation.operations[skipped..] {
         let Some((text, deposed)) = role(row, observations) else { continue };
         roles.push(NodeRole { operation: row.operation, text, is_deposed: deposed.is_some() });
-        let deposed = deposed.filter(|sentence| !sentences.contains(sentence));
-        sentences.extend(deposed);
+        if let Some(sentence) = deposed
+            && !sentences.contains(&sentence)
+        {
+            sentences.push(sentence);
+        }
     }
-    let is_told = roles.iter().any(|role| role.is_deposed);
-    sentences.extend(election(violation, observations, is_told));
+    let names_deposed_leader = roles.iter().any(|role| role.is_deposed);
+    sentences.extend(election(violation, observations, names_deposed_leader));
     (roles, sentences)
 }
 
-/// Names the leaders in turn, if a new one was seen between the first invocation and the last answer. If one change
-/// `is_told` already, there must be more.
-fn election(violation: &Violation, observations: &[Observation], is_told: bool) -> Option<String> {
+/// Returns a sentence that lists the changes of leader between the first invocation and the last answer.
+///
+/// Returns `None` if there was no change, or only one and another sentence tells it (`is_one_change_told`).
+fn election(
+    violation: &Violation,
+    observations: &[Observation],
+    is_one_change_told: bool,
+) -> Option<String> {
     let start = violation.operations.first()?.invoked;
     let end = violation.operations.iter().filter_map(|row| row.completed).max()?;
-    let (mut newest, old) = leader_at(start, observations)?;
-    let mut leaders = vec![old];
+    let (mut highest_term, first_leader) = leader_at(start, observations)?;
+    let mut leaders = vec![first_leader];
     let polls = observations.iter().filter(|observation| (start..=end).contains(&observation.time));
     for (node, role, term) in polls.filter_map(Observation::status) {
-        if role == Role::Leader && term > newest {
-            newest = term;
+        if role == Role::Leader && term > highest_term {
+            highest_term = term;
             leaders.push(node);
         }
     }
     leaders.dedup();
+    let changes = leaders.len() - 1;
+    if changes == 0 || (changes == 1 && is_one_change_told) {
+        return None;
+    }
     let later: Vec<String> = leaders[1..].iter().map(NodeId::to_string).collect();
     let skipped = later.len().saturating_sub(LEADERS_LIMIT);
     let others = if skipped > 0 { "others, then to " } else { "" };
     let later = later[skipped..].join(", then to ");
-    let changes = leaders.len() - 1;
-    (changes > usize::from(is_told))
-        .then(|| format!("Meanwhile the leader changed from {old} to {others}{later}."))
+    Some(format!("Meanwhile the leader changed from {first_leader} to {others}{later}."))
 }
 
 /// Returns the newest leader that had been seen by `time`, with its term.
@@ -117,6 +128,8 @@ fn role(row: &OperationRow, observations: &[Observation]) -> Option<(String, Opt
 }
 
 /// Returns the role of a node at a time. For a deposed leader, also returns a sentence that names its successor.
+///
+/// If the polls before and after `time` differ, the text names both roles. Returns `None` if the role is unknown.
 pub(super) fn role_at(
     node: NodeId,
     time: Nanos,
@@ -125,39 +138,42 @@ pub(super) fn role_at(
     let (before, after) =
         observations.split_at(observations.partition_point(|observation| observation.time <= time));
     // Polls count only within one life of the node's process.
-    let is_running = |observation: &&Observation| !is_exit_of(node, observation);
-    let next = after
+    let is_same_process = |observation: &&Observation| !is_exit_of(node, observation);
+    let next_status = after
         .iter()
         .take_while(|observation| observation.time.0.saturating_sub(time.0) < NEXT_POLL_NANOS)
-        .take_while(is_running)
+        .take_while(is_same_process)
         .find_map(|observation| status_of(node, observation));
-    let mut earlier = before.iter().rev().take_while(is_running);
-    let last = earlier.clone().find_map(|observation| status_of(node, observation))?;
-    let (role, term) = last;
+    let mut earlier = before.iter().rev().take_while(is_same_process);
+    let last_status = earlier.clone().find_map(|observation| status_of(node, observation))?;
+    let (role, term) = last_status;
     if role == Role::Running {
         return None;
     }
     let mut polls = before.iter().rev().filter_map(Observation::status);
     if role == Role::Leader
-        && let Some((leader, _, newer)) = polls
-            .find(|(other, role, newer)| *other != node && *role == Role::Leader && *newer > term)
+        && let Some((leader, _, other_term)) = polls.find(|(other, role, other_term)| {
+            *other != node && *role == Role::Leader && *other_term > term
+        })
     {
         let sentence = format!(
-            "{node} had last reported that it led term {term}, but {leader} already led term {newer}."
+            "{node} had last reported that it led term {term}, but {leader} already led term {other_term}."
         );
-        return Some((format!("deposed {}", status_text(last)), Some(sentence)));
+        return Some((format!("deposed {}", status_text(last_status)), Some(sentence)));
     }
     // A node that has fallen silent keeps its role only if the next poll confirms it.
     let silence = Observed::Silent { node };
-    let latest = earlier.find(|observation| {
+    let last_poll = earlier.find(|observation| {
         status_of(node, observation).is_some() || observation.what == silence
     })?;
-    if latest.what == silence && next != Some(last) {
+    if last_poll.what == silence && next_status != Some(last_status) {
         return None;
     }
-    let text = match next {
-        Some(next) if next != last => format!("{}, then {}", status_text(last), status_text(next)),
-        _ => status_text(last),
+    let text = match next_status {
+        Some(next_status) if next_status != last_status => {
+            format!("{}, then {}", status_text(last_status), status_text(next_status))
+        }
+        _ => status_text(last_status),
     };
     Some((text, None))
 }

@@ -11,20 +11,22 @@ pub(super) fn earliest_start(facts: &Facts<'_>) -> Option<Nanos> {
     agreed.max(first_differing_write(facts))
 }
 
-/// Finds the last comparison of all nodes before the first difference. One of fewer nodes may lack the node that
-/// differs. The time is that of the first comparison at this index, because some nodes reach an index late.
+/// Returns the time and the index at which all nodes last held the same state, before the first difference.
+///
+/// A comparison of only some nodes does not count, because it may lack the node that differs. The time is that of the
+/// first comparison at the index, because some nodes reach an index late.
 pub(super) fn last_agreement(observations: &[Observation]) -> Option<(Nanos, u64)> {
-    let mut all = BTreeSet::new();
-    let mut times = BTreeMap::new();
+    let mut ready_nodes = BTreeSet::new();
+    let mut first_compared = BTreeMap::new();
     let mut agreement = None;
     for observation in observations {
         match observation.what {
             Observed::Ready { node } => {
-                all.insert(node);
+                ready_nodes.insert(node);
             }
             Observed::EqualReplicas { index, nodes } => {
-                let time = *times.entry(index).or_insert(observation.time);
-                if nodes >= all.len() {
+                let time = *first_compared.entry(index).or_insert(observation.time);
+                if nodes >= ready_nodes.len() {
                     agreement = Some((time, index));
                 }
             }

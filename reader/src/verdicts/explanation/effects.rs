@@ -114,10 +114,12 @@ impl Injection {
     }
 
     /// Says what the fault did, and how long before a failure. `subject` replaces the usual words for the fault.
-    pub(super) fn sentence(&self, subject: Option<String>, failed: Nanos) -> String {
-        let ago = |time: Nanos| duration(failed.0.saturating_sub(time.0));
+    ///
+    /// If the fault paused a node and also cut it off, the sentence gives the end of each.
+    pub(super) fn sentence(&self, subject: Option<String>, failed_at: Nanos) -> String {
+        let ago = |time: Nanos| duration(failed_at.0.saturating_sub(time.0));
         let period = |end: Option<Nanos>| match end {
-            Some(end) if end < failed => {
+            Some(end) if end < failed_at => {
                 format!("from {} to {} before the failure", ago(self.start), ago(end))
             }
             _ => format!("starting {} before the failure", ago(self.start)),
@@ -127,9 +129,11 @@ impl Injection {
         };
         let pause =
             format!("{}, {}", subject.unwrap_or_else(|| self.caption()), period(Some(resumed)));
+        if self.cut.is_empty() {
+            return pause;
+        }
         match self.end {
-            _ if self.cut.is_empty() => pause,
-            Some(end) if end < failed => {
+            Some(end) if end < failed_at => {
                 format!("{pause}, and cut off until {} before it", ago(end))
             }
             _ => format!("{pause}, and still cut off"),

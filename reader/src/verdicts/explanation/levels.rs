@@ -55,16 +55,20 @@ impl LevelTable {
             }
         }
         let weakest = check.get(fact::WEAKEST_VIOLATED).flatten();
-        let proof = weakest
-            .filter(|violation| check.weaker_promise() != Some(&violation.level))
-            .map(|violation| {
-                let is_shown = violation.operations.iter().all(|index| shown.contains(index));
-                let proof = match is_shown && !may_rest_on_real_time(check) {
-                    true => "the counterexample shows that too.".to_owned(),
-                    false => format!("{}. {}", violation.headline, violation.sentences.join(" ")),
-                };
-                format!("The weakest violated model is {}: {proof}", violation.level)
-            });
+        // The weakest violated model gets a proof of its own, unless it is the promised one.
+        let mut proof = None;
+        if let Some(violation) = weakest
+            && check.weaker_promise() != Some(&violation.level)
+        {
+            let is_shown = violation.operations.iter().all(|index| shown.contains(index));
+            let text = if is_shown && !may_rest_on_real_time(check) {
+                "the counterexample shows that too.".to_owned()
+            } else {
+                format!("{}. {}", violation.headline, violation.sentences.join(" "))
+            };
+            proof = Some(format!("The weakest violated model is {}: {text}", violation.level));
+        }
+        // Violated levels come first.
         rows.sort_by_key(|row| row.verdict != Verdict::Invalid);
         let title =
             if check.is(CheckName::Isolation) { "Isolation levels" } else { "Consistency models" };

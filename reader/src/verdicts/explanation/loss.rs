@@ -42,24 +42,27 @@ impl Loss {
     }
 }
 
-/// Adds to the diagnosis of a missed `change` whether that is lost. `did` says what the culprit's node did.
+/// Marks the diagnosis as a lost write, if there is evidence that the `change` that a read missed is lost. Only a
+/// certain loss replaces the headline.
+///
+/// `wrong_answer` is a clause such as "n2 returned 3". Returns `None` if the diagnosis is unchanged.
 pub(super) fn tell(
     diagnosis: &mut Diagnosis,
     proof: &Proof<'_>,
     change: &Operation,
-    did: &str,
+    wrong_answer: &str,
     recording: &Recording<'_>,
 ) -> Option<()> {
-    let new = written(change).or_else(|| observed(change))?;
-    let loss = evidence(proof, (change, new), observed(proof.culprit), recording)?;
-    let subject = match (change.f.as_str(), new.is_null()) {
+    let new_value = written(change).or_else(|| observed(change))?;
+    let loss = evidence(proof, (change, new_value), observed(proof.culprit), recording)?;
+    let subject = match (change.f.as_str(), new_value.is_null()) {
         ("read", true) => "A delete that a read had seen".to_owned(),
-        ("read", false) => format!("The value {}, which a read had returned,", shown(new)),
+        ("read", false) => format!("The value {}, which a read had returned,", shown(new_value)),
         (_, true) => "An acknowledged delete".to_owned(),
-        (_, false) => format!("The acknowledged write of {}", shown(new)),
+        (_, false) => format!("The acknowledged write of {}", shown(new_value)),
     };
     if matches!(loss, Loss::Certain(_)) {
-        diagnosis.headline = format!("{subject} is lost: {did}");
+        diagnosis.headline = format!("{subject} is lost: {wrong_answer}");
     }
     if let Loss::Certain(sentence) | Loss::Possible(sentence) = loss {
         diagnosis.reasons.push(sentence);
@@ -197,24 +200,27 @@ fn refutes(operation: &Operation, value: Option<&Value>) -> bool {
         && value.is_some_and(|value| operation.input.get(0) == Some(value))
 }
 
-/// Says how `nodes` ended, if they all did so after `last` and were down at one instant, no later than `until`.
+/// Looks for an instant after the operation `last` at which all `nodes` were down, due to crashes that began by
+/// `until`.
+///
+/// Returns the words for the outage, "crashed" or "been down". An unrecorded node (`None`) never counts as down.
 fn outage(
     nodes: &BTreeSet<Option<NodeId>>,
     last: &Operation,
     until: Nanos,
-    effects: &[Injection],
+    faults: &[Injection],
 ) -> Option<&'static str> {
     // The answer to `last` may still be on its way when the nodes crash.
-    let crashes = effects.iter().filter(|fault| {
+    let crashes = faults.iter().filter(|fault| {
         let is_proven = fault.ineffective.is_none() && fault.course != Course::Rolling;
         fault.is_crash() && is_proven && (last.invoked..=until).contains(&fault.start)
     });
     let is_down = |node: NodeId, time| {
         crashes.clone().any(|fault| fault.nodes.contains(&node) && fault.overlaps(time, time))
     };
-    let are_down = |time| nodes.iter().all(|node| node.is_some_and(|node| is_down(node, time)));
+    let are_all_down = |time| nodes.iter().all(|node| node.is_some_and(|node| is_down(node, time)));
     let answered = completed(last)?;
-    let has_outage = crashes.clone().any(|fault| are_down(fault.start.max(answered)));
+    let has_outage = crashes.clone().any(|fault| are_all_down(fault.start.max(answered)));
     if !has_outage || nodes.is_empty() {
         return None;
     }

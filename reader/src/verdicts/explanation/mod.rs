@@ -81,38 +81,48 @@ pub(crate) struct Recording<'a> {
 
 /// Adds an explanation to each of the first violations of a check, keeping any existing explanation. Returns whether
 /// a new explanation tells a lost write.
+///
+/// If the first explanation is new, the check also records which violations have a shorter proof, and the [`Origin`]
+/// of the first violation.
 pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) -> bool {
     let is_new = check.violations.first().is_some_and(|first| first.explanation.is_none());
     let mut losses = Vec::new();
     for number in 0..check.violations.len().min(EXPLAINED) {
         let (explanation, diagnosis) = explanation(check, number, recording);
         check.violations[number].explanation = Some(explanation);
-        diagnosis.unneeded.iter().for_each(|index| check.push(UNNEEDED, (number, *index)));
+        for index in &diagnosis.unneeded {
+            check.push(UNNEEDED, (number, *index));
+        }
         losses.push(diagnosis.is_loss);
     }
-    let summaries = recording.summaries.iter().take(EXPLAINED).enumerate();
-    let shorter =
-        summaries.filter(|(_, summary)| summary.is_some_and(|summary| !summary.reasons.is_empty()));
-    let shorter: Vec<usize> = shorter.map(|(number, _)| number).collect();
+    let mut shorter = Vec::new();
+    for (number, summary) in recording.summaries.iter().take(EXPLAINED).enumerate() {
+        if summary.is_some_and(|summary| !summary.reasons.is_empty()) {
+            shorter.push(number);
+        }
+    }
     if is_new && !shorter.is_empty() {
         check.set(SHORTER_PROOFS, shorter);
     }
     // A stall is explained only for the report, when it has its origin already.
     if is_new && !recording.observations.is_empty() && !check.has(ORIGIN) {
         let first = &check.violations[0];
-        let is_register = recording
-            .workload
-            .is_some_and(|workload| workload.properties().object == Object::Register);
-        let keys = match recording.summaries.first() {
-            Some(Some(summary)) => summary.keys.clone(),
-            _ if is_register => Vec::from_iter(first.key.clone()),
-            _ => Vec::new(),
-        };
+        let keys = keys_of_first(first, recording);
         let mut origin = Origin::new(first, keys, recording.observations);
         origin.is_loss = losses[0] || check.has(fact::LOST_WRITES);
         origin.store(check);
     }
     losses.contains(&true)
+}
+
+/// Returns the keys of the first violation: those of its summary, or else the key of its register.
+fn keys_of_first(first: &Violation, recording: &Recording<'_>) -> Vec<String> {
+    if let Some(Some(summary)) = recording.summaries.first() {
+        return summary.keys.clone();
+    }
+    let is_register =
+        recording.workload.is_some_and(|workload| workload.properties().object == Object::Register);
+    if is_register { Vec::from_iter(first.key.clone()) } else { Vec::new() }
 }
 
 /// Returns whether the explanation of a violation tells a missed write in place of the checker's proof.
@@ -167,7 +177,8 @@ fn diagnose_object(
     }
 }
 
-/// Returns the explanation of a violation, and the diagnosis behind it if it is new.
+/// Explains the violation at position `number`, with the most specific diagnosis that applies, and returns both. An
+/// existing explanation is returned with an empty diagnosis.
 fn explanation(
     check: &Check,
     number: usize,
@@ -188,8 +199,8 @@ fn explanation(
     let diagnosis = transactions::diagnose(violation, summary)
         .or_else(|| diagnose_object(check, number, proof.as_ref()?, properties.object, recording))
         .unwrap_or_else(|| general(check, number, proof.as_ref()));
-    let advice = if summary.is_some() { Some(&0) } else { recording.advice.get(number) };
-    let mut reasons = reasons(violation, &diagnosis, advice);
+    let advice_sentences = if summary.is_some() { Some(&0) } else { recording.advice.get(number) };
+    let mut reasons = reasons(violation, &diagnosis, advice_sentences);
     if is_register
         && summary.is_none()
         && let Some(proof) = &proof
@@ -215,24 +226,31 @@ fn explanation(
 }
 
 /// Returns the operation whose answer shows the violation, if the workload has not named it.
+///
+/// A cycle has no single culprit. If the search was blocked, the culprit is the first blocked operation with an
+/// answer. Otherwise the workload's `rule` decides.
 fn culprit(violation: &Violation, rule: Culprit, recording: &Recording<'_>) -> Option<u64> {
     let mut answered = violation.operations.iter().filter(|row| row.outcome != OutcomeKind::Info);
     let blocked = &violation.blocked;
     let all = recording.operations;
-    let recorded =
+    let operation_at =
         |index: u64| all.get(all.binary_search_by_key(&index, |operation| operation.index).ok()?);
+    if !violation.cycle.is_empty() {
+        return None;
+    }
+    if !blocked.is_empty() {
+        let row = answered
+            .find(|row| blocked.iter().any(|blocked| blocked.operation == row.operation))?;
+        return Some(row.operation);
+    }
     let row = match rule {
-        _ if !violation.cycle.is_empty() => None,
-        _ if !blocked.is_empty() => {
-            answered.find(|row| blocked.iter().any(|blocked| blocked.operation == row.operation))
-        }
         Culprit::Contradicting => answered.rfind(|row| violation.contradicts(row)),
         Culprit::LastOf(f) => answered.rfind(|row| {
-            recorded(row.operation).is_some_and(|operation| operation.f.as_str() == f)
+            operation_at(row.operation).is_some_and(|operation| operation.f.as_str() == f)
         }),
         Culprit::Last => answered.next_back(),
         _ => {
-            let shown = violation.operations.iter().filter_map(|row| recorded(row.operation));
+            let shown = violation.operations.iter().filter_map(|row| operation_at(row.operation));
             return recording.workload?.culprit(&Vec::from_iter(shown));
         }
     };
@@ -278,7 +296,13 @@ pub(crate) fn repeats_objection(
 }
 
 /// Returns the sentences of the proof: those of the diagnosis, or the checker's if the diagnosis has none.
-fn reasons(violation: &Violation, diagnosis: &Diagnosis, advice: Option<&usize>) -> Vec<String> {
+///
+/// `advice_sentences` says how many of the checker's opening sentences are advice, if that is known.
+fn reasons(
+    violation: &Violation,
+    diagnosis: &Diagnosis,
+    advice_sentences: Option<&usize>,
+) -> Vec<String> {
     let headline = diagnosis.headline.trim_end_matches('.');
     let sentences = violation
         .sentences
@@ -293,9 +317,9 @@ fn reasons(violation: &Violation, diagnosis: &Diagnosis, advice: Option<&usize>)
         return reasons;
     }
     // The advice stays, and so does the checker's first sentence if it says which operations are left out.
-    let kept = match advice {
-        Some(advice) => advice + usize::from(violation.earlier.is_some()),
+    let preamble_length = match advice_sentences {
+        Some(advice_sentences) => advice_sentences + usize::from(violation.earlier.is_some()),
         None => violation.released_preamble(),
     };
-    sentences.take(kept).chain(diagnosis.reasons.iter().cloned()).collect()
+    sentences.take(preamble_length).chain(diagnosis.reasons.iter().cloned()).collect()
 }

@@ -244,6 +244,9 @@ impl Origin {
 
     /// Sorts the likeliest cause to the front. Faults that touched no node of the proof and no leader stay only if there
     /// are no others, because a request may pass through any node.
+    ///
+    /// In order of weight, a fault is likelier if it moved the key, explains a lost write, hit a suspect, is a crash
+    /// after the contradicted operation began, does more than slow things down, and began later.
     fn rank(
         &self,
         faults: &mut Vec<&Injection>,
@@ -251,15 +254,16 @@ impl Origin {
         leaders: &[NodeId],
         receipts: &[Receipt],
     ) {
-        let near = [self.nodes.as_slice(), leaders].concat();
+        let involved_nodes = [self.nodes.as_slice(), leaders].concat();
         let moves_key = |fault: &Injection| self.moves_key(receipt_of(fault, receipts)?);
         let is_near = |fault: &&Injection| {
             if let Some(has_moved_key) = moves_key(fault) {
                 return has_moved_key;
             }
-            let cuts_near_link =
-                fault.cut.iter().any(|link| near.contains(&link.from) && near.contains(&link.to));
-            self.nodes.is_empty() || hits(fault, &near) || cuts_near_link
+            let cuts_near_link = fault.cut.iter().any(|link| {
+                involved_nodes.contains(&link.from) && involved_nodes.contains(&link.to)
+            });
+            self.nodes.is_empty() || hits(fault, &involved_nodes) || cuts_near_link
         };
         if faults.iter().any(is_near) {
             faults.retain(is_near);
@@ -267,11 +271,11 @@ impl Origin {
         let suspects = self.suspects(check);
         let conflict = contradicted(check);
         faults.sort_by_key(|fault| {
-            let may_lose =
+            let may_lose_write =
                 fault.is_crash() && conflict.is_some_and(|row| row.invoked <= fault.start);
             let is_severe = !matches!(fault.fault.as_str(), "slow" | "disk-slow");
-            let nearness = (hits(fault, &suspects), may_lose, is_severe, fault.start);
-            let explains_loss = self.is_loss && may_lose;
+            let nearness = (hits(fault, &suspects), may_lose_write, is_severe, fault.start);
+            let explains_loss = self.is_loss && may_lose_write;
             std::cmp::Reverse((moves_key(fault), explains_loss, nearness))
         });
         self.promote_writer(faults, conflict.and_then(|row| row.node));
@@ -403,19 +407,19 @@ fn since_last_answer<'a>(
 }
 
 /// Returns the faults to name for replicas that began to differ between `from` and `to`: the first restarts of the
-/// suspects in that time, because later ones may have found the damage done, and then the `latest` faults.
+/// suspects in that time, because later ones may have found the damage done, and then the `latest_faults` faults.
 ///
 /// A fault that had ended by `from` comes last. It stays, because it may have damaged what no digest covers.
 fn while_diverging<'a>(
-    of_suspects: &[&'a Injection],
-    latest: &[&'a Injection],
+    faults_of_suspects: &[&'a Injection],
+    latest_faults: &[&'a Injection],
     from: Nanos,
     to: Nanos,
 ) -> Vec<&'a Injection> {
-    let restarts = of_suspects.iter().copied().filter(|fault| fault.ends_processes());
+    let restarts = faults_of_suspects.iter().copied().filter(|fault| fault.ends_processes());
     let mut named = Vec::from_iter(restarts.filter(|fault| fault.overlaps(from, to)));
     named.truncate(NAMED_LIMIT);
-    for fault in latest {
+    for fault in latest_faults {
         if !named.contains(fault) {
             named.push(fault);
         }

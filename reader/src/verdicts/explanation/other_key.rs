@@ -6,12 +6,14 @@ use records::values::text::label;
 use serde_json::Value;
 use std::collections::HashMap;
 
-/// Applies if the answer is wrong by itself, whatever the other operations on its key did.
-pub(super) fn diagnose(proof: &Proof<'_>, all: &[Operation]) -> Option<Diagnosis> {
+/// Recognises a read or dequeue that returned a value that clients stored in exactly one key, but not in this one.
+///
+/// This applies only if the answer is wrong by itself, whatever the other operations on its key did.
+pub(super) fn diagnose(proof: &Proof<'_>, history: &[Operation]) -> Option<Diagnosis> {
     let Proof { culprit, violation, others } = proof;
-    let is_alone =
+    let is_wrong_by_itself =
         others.iter().all(|other| other.key != culprit.key) && violation.earlier.is_none();
-    if !is_alone || !matches!(culprit.f.as_str(), "read" | "dequeue") {
+    if !is_wrong_by_itself || !matches!(culprit.f.as_str(), "read" | "dequeue") {
         return None;
     }
     let seen = answer(culprit)?;
@@ -19,7 +21,7 @@ pub(super) fn diagnose(proof: &Proof<'_>, all: &[Operation]) -> Option<Diagnosis
     // For each value that was seen, the keys in which clients stored it.
     let mut keys: HashMap<&Value, Vec<&str>> =
         values.iter().map(|value| (value, Vec::new())).collect();
-    for operation in all {
+    for operation in history {
         if let Some(keys) = stored(operation).and_then(|value| keys.get_mut(value)) {
             keys.extend(operation.key.as_deref());
         }

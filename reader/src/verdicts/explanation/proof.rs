@@ -93,12 +93,15 @@ impl<'a> Proof<'a> {
     }
 
     /// Tells a conflict of two answered operations without repeating their arguments, which the drawing shows.
+    ///
+    /// Replaces the objection and the reasons of the `general` diagnosis. Returns `None` for any other proof.
     pub(super) fn diagnose_pair(&self, general: Diagnosis) -> Option<Diagnosis> {
         let Violation { steps, blocked, .. } = self.violation;
         let ([other], [step], [blocked]) = (&self.others[..], &steps[..], &blocked[..]) else {
             return None;
         };
         answer(other)?;
+        // The text has the form "call → answer". The call is removed wherever the reason quotes it.
         let call = &blocked.text[..blocked.text.rfind("→ ")?];
         let why = blocked.why.replace(&format!("{call}→ "), "");
         let [first, second] = [*other, self.culprit]

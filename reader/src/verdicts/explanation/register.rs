@@ -14,7 +14,7 @@ pub(super) fn diagnose(proof: &Proof<'_>, recording: &Recording<'_>) -> Option<D
     let Some(seen) = observed(proof.culprit) else { return refusal(proof, recording) };
     let node = proof.node();
     let value = shown(seen);
-    let did = match proof.culprit.f.as_str() {
+    let wrong_answer = match proof.culprit.f.as_str() {
         "read" if seen.is_null() => format!("{node} returned no value{}", proof.key(" for ")),
         "read" => format!("{node} returned {value}{}", proof.key(" for ")),
         _ => format!("{node} accepted a compare-and-set{} from {value}", proof.key(" of ")),
@@ -30,56 +30,64 @@ pub(super) fn diagnose(proof: &Proof<'_>, recording: &Recording<'_>) -> Option<D
             true => "which no write explains",
             false => "although the write of that value had failed",
         };
-        return Some(Diagnosis::new(format!("{did}, {why}")));
+        return Some(Diagnosis::new(format!("{wrong_answer}, {why}")));
     }
-    let conflict = if origins == 1 { conflict(proof, seen) } else { None };
-    conflict.or_else(|| stale(proof, seen, &sources, &did, recording))
+    if origins == 1
+        && let Some(diagnosis) = conflict(proof, seen)
+    {
+        return Some(diagnosis);
+    }
+    stale(proof, seen, &sources, &wrong_answer, recording)
 }
 
 /// Recognises a stale read of `seen`, or a lost write. `sources` are the writes of that value.
+///
+/// `wrong_answer` is a clause such as "n2 returned 3". Returns `None` unless an operation before the read wrote or saw another
+/// value.
 fn stale(
     proof: &Proof<'_>,
     seen: &Value,
     sources: &[&Operation],
-    did: &str,
+    wrong_answer: &str,
     recording: &Recording<'_>,
 ) -> Option<Diagnosis> {
-    let (newer, new) = proof.before().find_map(|other| {
+    let (missed, new_value) = proof.before().find_map(|other| {
         let value = written(other).or_else(|| observed(other)).filter(|value| *value != seen)?;
         Some((other, value))
     })?;
-    let value = if new.is_null() { "no value".to_owned() } else { shown(new) };
-    let headline = match newer.f.as_str() {
-        "read" => format!("{did} after an earlier read had returned {value}"),
-        _ if new.is_null() => format!("{did} after its deletion had been acknowledged"),
-        _ => format!("{did} after {value} had been acknowledged"),
+    let value = if new_value.is_null() { "no value".to_owned() } else { shown(new_value) };
+    let headline = match missed.f.as_str() {
+        "read" => format!("{wrong_answer} after an earlier read had returned {value}"),
+        _ if new_value.is_null() => {
+            format!("{wrong_answer} after its deletion had been acknowledged")
+        }
+        _ => format!("{wrong_answer} after {value} had been acknowledged"),
     };
-    let mut diagnosis = Diagnosis { contradicted: Some(newer.index), ..Diagnosis::new(headline) };
-    // The short proof needs all writes of the old value to precede `newer`. Otherwise one of them could have
-    // taken effect after `newer`.
-    if sources.iter().all(|source| precedes(source, newer)) {
+    let mut diagnosis = Diagnosis { contradicted: Some(missed.index), ..Diagnosis::new(headline) };
+    // The short proof needs all writes of the old value to precede `missed`. Otherwise one of them could have
+    // taken effect after `missed`.
+    if sources.iter().all(|source| precedes(source, missed)) {
         let old = shown(seen);
         let (objection, restored) = match seen {
             Value::Null => ("the key had a value by then".to_owned(), "deleted the key".to_owned()),
             _ => (format!("{old} was no longer the value"), format!("wrote {old} again")),
         };
-        let first = sources.last().map(|source| {
-            format!("{} had finished before {} began.", proof.name(source), proof.name(newer))
+        let source_order = sources.last().map(|source| {
+            format!("{} had finished before {} began.", proof.name(source), proof.name(missed))
         });
         let f = &proof.culprit.f;
         let last = format!("Nothing {restored} in between, so the {f} must not find {old}.");
         diagnosis.objection = Some(objection);
-        diagnosis.reasons = first.into_iter().chain([proof.precedence(newer), last]).collect();
-        let is_needed = |other: &&&Operation| {
-            other.index == newer.index || sources.iter().any(|source| source.index == other.index)
-        };
-        diagnosis.unneeded = proof
-            .others
-            .iter()
-            .filter(|other| !is_needed(other))
-            .map(|other| other.index)
-            .collect();
-        loss::tell(&mut diagnosis, proof, newer, did, recording);
+        diagnosis.reasons =
+            source_order.into_iter().chain([proof.precedence(missed), last]).collect();
+        for other in &proof.others {
+            let is_needed = other.index == missed.index
+                || sources.iter().any(|source| source.index == other.index);
+            if !is_needed {
+                diagnosis.unneeded.push(other.index);
+            }
+        }
+        loss::tell(&mut diagnosis, proof, missed, wrong_answer, recording);
     }
     Some(diagnosis)
 }
@@ -92,19 +100,22 @@ fn refusal(proof: &Proof<'_>, recording: &Recording<'_>) -> Option<Diagnosis> {
         return None;
     }
     let expected = culprit.input.get(0)?;
-    let applies =
+    let had_to_match =
         written(write) == Some(expected) && !expected.is_null() && proof.before().next().is_some();
+    if !had_to_match {
+        return None;
+    }
     let value = shown(expected);
-    let did =
+    let wrong_answer =
         format!("{} refused a compare-and-set{} from {value}", proof.node(), proof.key(" of "));
     let unchanged = format!("Nothing changed the key in between, so the cas must find {value}.");
-    let mut diagnosis = applies.then(|| Diagnosis {
+    let mut diagnosis = Diagnosis {
         contradicted: Some(write.index),
         objection: Some(format!("the value had to be {value}")),
         reasons: vec![proof.precedence(write), unchanged],
-        ..Diagnosis::new(format!("{did} after {value} had been acknowledged"))
-    })?;
-    loss::tell(&mut diagnosis, proof, write, &did, recording);
+        ..Diagnosis::new(format!("{wrong_answer} after {value} had been acknowledged"))
+    };
+    loss::tell(&mut diagnosis, proof, write, &wrong_answer, recording);
     Some(diagnosis)
 }
 

@@ -44,6 +44,9 @@ fn scene_start(from: Nanos, failure: Nanos, injections: &[Injection]) -> Nanos {
 }
 
 /// Returns the scene of the failure that the headline names. `None` if nothing failed, or if its time is unknown.
+///
+/// The scene includes the leaders and the targets of faults during the failure. For replicas that differ, it begins
+/// at their last agreement. If the check has a time limit, `until` lies that long after `to`.
 pub fn scene(
     document: &VerdictDocument,
     injections: &[Injection],

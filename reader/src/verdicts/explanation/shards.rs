@@ -54,22 +54,24 @@ fn answer_time(violation: &Violation) -> Option<Nanos> {
 fn home(key: &str, groups: &[GroupHistory], time: Nanos) -> Option<(u64, String)> {
     let stored = String::from_utf8_lossy(&stored_key(key.as_bytes())).into_owned();
     let key = printable(key);
-    let since = |group: &GroupHistory| group.handover.map(|handover| handover.start);
-    let holders =
-        groups.iter().filter(|group| group.shard.contains(&stored) && since(group) <= Some(time));
-    let holder = holders.max_by_key(|group| since(group))?;
-    let name = |group: &GroupHistory, time| {
+    // `None` for a group without a handover, which sorts before every time.
+    let held_since = |group: &GroupHistory| group.handover.map(|handover| handover.start);
+    let holders = groups
+        .iter()
+        .filter(|group| group.shard.contains(&stored) && held_since(group) <= Some(time));
+    let holder = holders.max_by_key(|group| held_since(group))?;
+    let name_with_leader = |group: &GroupHistory, time| {
         let leader = group.leaders.iter().rfind(|(seen, ..)| *seen <= time);
         let leader = leader.map(|(_, node, _)| format!(" (leader {node})"));
         format!("{}{}", group.shard, leader.unwrap_or_default())
     };
-    let to = name(holder, time);
+    let to = name_with_leader(holder, time);
     let Some(handover) = holder.handover else {
         return Some((holder.shard.group, format!("Key {key} was in {to}.")));
     };
     let end = handover.end.filter(|end| *end <= time);
     let source = groups.iter().find(|group| group.shard.group == handover.source)?;
-    let from = name(source, end.unwrap_or(time));
+    let from = name_with_leader(source, end.unwrap_or(time));
     let verb = handover.verb();
     let start = handover.start.as_seconds();
     let sentence = match end.map(|end| end.as_seconds()) {

@@ -45,8 +45,12 @@ pub fn judge_answers(
         writer.flush()
     });
     let proof = check.violations.into_iter().find_map(|violation| violation.explanation);
-    let (what, mut details) =
-        proof.map_or((check.message, Vec::new()), |proof| (proof.headline, proof.reasons));
-    details.extend(written.err().map(|error| format!("The history was not written: {error}.")));
+    let (what, mut details) = match proof {
+        Some(proof) => (proof.headline, proof.reasons),
+        None => (check.message, Vec::new()),
+    };
+    if let Err(error) = written {
+        details.push(format!("The history was not written: {error}."));
+    }
     TrialResult::Invalid(StateFailure { kind: StateFailureKind::WrongAnswer, what, details })
 }

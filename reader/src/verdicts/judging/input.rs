@@ -59,11 +59,14 @@ pub(super) fn read(path: &Path, limits: &ReadLimits<'_>) -> Result<History, Fail
     } else {
         let bytes = read_rest(path, &mut input, Some(format))?;
         let workload = options.workload.as_deref().and_then(workloads::by_name);
-        let is_weak =
+        let has_register_model =
             options.consistency.as_deref().and_then(checker::registers::Model::from_name).is_some();
-        match is_weak || workload.is_some_and(|workload| workload.properties().is_eventual) {
-            true => foreign_options(format, options).read_with_final_reads(&bytes, &stop),
-            false => foreign_options(format, options).read_until(&bytes, &stop),
+        let needs_final_reads = has_register_model
+            || workload.is_some_and(|workload| workload.properties().is_eventual);
+        if needs_final_reads {
+            foreign_options(format, options).read_with_final_reads(&bytes, &stop)
+        } else {
+            foreign_options(format, options).read_until(&bytes, &stop)
         }
     };
     let mut history = read.map_err(|error| malformed(path, &error))?;

@@ -159,6 +159,8 @@ impl CheckInput {
     }
 
     /// Like [`Self::from_folder`], but also fails when reading the history reaches a limit.
+    ///
+    /// A history that is missing or empty counts as one without operations.
     pub(crate) fn from_folder_within(
         folder: &RunFolder,
         limits: &ReadLimits<'_>,
@@ -169,16 +171,22 @@ impl CheckInput {
                 .map_err(|error| malformed(&folder.history(), &error))
         };
         let history = if folder.history().exists() {
-            Record::Present(match open_history(&folder.history(), limits)? {
-                Err(HistoryError::Empty) => empty_history()?,
-                other => other.map_err(|error| malformed(&folder.history(), &error))?,
-            })
+            let parsed = open_history(&folder.history(), limits)?;
+            match parsed {
+                Ok(history) => Record::Present(history),
+                Err(HistoryError::Empty) => Record::Present(empty_history()?),
+                Err(error) => return Err(malformed(&folder.history(), &error)),
+            }
         } else {
             Record::Absent
         };
         let mut loaded = LoadedRecords::default();
         let history = loaded.take(folder.history(), Dependents::All, history, history_entries);
-        let mut recorded = Self::of_history(folder.name(), history.map_or_else(empty_history, Ok)?);
+        let history = match history {
+            Some(history) => history,
+            None => empty_history()?,
+        };
+        let mut recorded = Self::of_history(folder.name(), history);
         recorded.notes.splice(..0, plan.warning.clone());
         recorded.read_records(folder, &plan, &mut loaded);
         recorded.read_figures(folder);

@@ -128,7 +128,8 @@ pub fn judge_file(path: &Path, options: &CheckOptions) -> Result<CheckOutput, Fa
     read_and_judge(path, options, None, &|_| ())
 }
 
-/// Judges a file. If the general reader is needed, calls `on_read` between reading and judging.
+/// Judges a history file. A large file of transactions is judged as it streams in. Any other is read into memory
+/// first, and passed to `on_read` before it is judged.
 pub(crate) fn read_and_judge(
     path: &Path,
     options: &CheckOptions,
@@ -142,6 +143,7 @@ pub(crate) fn read_and_judge(
         return Ok(output);
     }
     let history = input::read(path, &limits);
+    // Reaching a limit while reading gives a verdict, so it takes precedence over the read error.
     if let Some(output) = unread(path, CheckName::History, &limits) {
         return Ok(output);
     }
@@ -268,7 +270,11 @@ pub(crate) fn write_counterexample(
     write_counterexample_of(file, None, history, violation)
 }
 
-/// Like [`write_counterexample`], but `workload` replaces the one that the history names.
+/// Writes the operations of a violation as a history of their own. `workload` replaces the one that the history
+/// names.
+///
+/// The workload may supply the excerpt. Otherwise, if the proof leaves out earlier operations, the header records the
+/// state that they led to.
 fn write_counterexample_of(
     file: impl io::Write,
     workload: Option<&dyn Workload>,
@@ -302,7 +308,8 @@ pub fn judge(
     judge_since(recorded, None, options, Instant::now())
 }
 
-/// Like [`judge`], but the time limit counts from `since`. Some checks need the `folder` of the run.
+/// Runs the workload's check and then all others. Returns the verdict document and the legal orders that were found.
+/// The time limit counts from `since`. Some checks need the `folder` of the run.
 fn judge_since(
     recorded: &CheckInput,
     folder: Option<&RunFolder>,
@@ -323,9 +330,10 @@ fn judge_since(
     let started = Instant::now();
     let main_kind = recorded.plan.as_ref().and_then(|plan| plan.main_kind());
     let observations = &records::Observation::of_kind(facts.observations, main_kind);
-    let of_main = Facts { observations, ..facts };
+    let main_facts = Facts { observations, ..facts };
     let search = || {
-        has_operations.then(|| check_workload(workload, &of_main, options, since, &recorded.name))
+        has_operations
+            .then(|| check_workload(workload, &main_facts, options, since, &recorded.name))
     };
     let count = || (counts(&facts.history.operations), seconds(&facts));
     let (judged, (counts, seconds)) = if facts.history.operations.len() < MANY_OPERATIONS {
@@ -338,20 +346,23 @@ fn judge_since(
     };
 
     // The workload's own check is absent if the run had only programs.
-    let (mut own, orders) = judged.transpose()?.unzip();
-    if let Some(check) = &mut own {
+    let (mut workload_check, orders) = match judged.transpose()? {
+        Some((check, orders)) => (Some(check), orders),
+        None => (None, Vec::new()),
+    };
+    if let Some(check) = &mut workload_check {
         model::review(check, recorded, options);
     }
-    let is_valid = own.as_ref().is_some_and(|check| check.verdict == Verdict::Valid);
+    let is_valid = workload_check.as_ref().is_some_and(|check| check.verdict == Verdict::Valid);
     let planted = (options.prove && is_valid).then(|| {
         let stop = stop(options, Instant::now());
         verdicts::planted(workload, facts.history, &judge_options(options, &stop))
     });
-    if let Some(own) = &mut own {
-        own.warnings.extend(checks::power::unsuccessful(&facts, &counts));
-        note_unseen_answers(own, workload.properties().needed_answers, facts.history, &counts);
+    if let Some(check) = &mut workload_check {
+        check.warnings.extend(checks::power::unsuccessful(&facts, &counts));
+        note_unseen_answers(check, workload.properties().needed_answers, facts.history, &counts);
     }
-    let effects = model::effects(recorded, own.as_ref(), options);
+    let effects = model::effects(recorded, workload_check.as_ref(), options);
     let facts = Facts { effects: effects.as_ref(), ..facts };
     let watched_kind = recorded.plan.as_ref().and_then(|plan| plan.watched_kind());
     let observations = &records::Observation::of_kind(facts.observations, watched_kind);
@@ -359,7 +370,7 @@ fn judge_since(
         watched: Facts { observations, ..facts },
         folder,
         workload: Some(workload),
-        search: own.as_ref(),
+        search: workload_check.as_ref(),
         planted: planted.as_ref(),
         ..recorded.evidence(facts)
     };
@@ -374,7 +385,7 @@ fn judge_since(
     };
     document.checks[0].warnings.extend(recorded.notes.iter().cloned());
     annotations::add(&mut document, &evidence);
-    Ok((document, orders.unwrap_or_default()))
+    Ok((document, orders))
 }
 
 /// Returns the workload of a run, if it is not a built-in one.

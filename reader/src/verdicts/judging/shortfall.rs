@@ -17,29 +17,32 @@ use records::{NO_PEER_TRAFFIC, Observation, Observed, RunFolder};
 /// The files do not say yet since when the next round has waited, and whether the nodes never talk to each other.
 pub fn find(
     folder: &RunFolder,
-    own: OwnWorkload,
+    own_workload: OwnWorkload,
     waiting_since: Option<Nanos>,
     are_links_unused: bool,
 ) -> Vec<Shortfall> {
     let Ok(mut recorded) = CheckInput::from_folder(folder) else { return Vec::new() };
     if let Some(plan) = &mut recorded.plan {
-        plan.own_workload = own;
+        plan.own_workload = own_workload;
     }
     if are_links_unused {
         let what = Observed::Note { text: NO_PEER_TRAFFIC.to_owned() };
         recorded.observations.insert(0, Observation { time: Nanos(0), what });
     }
-    let workload = find_workload(&recorded, &CheckOptions::default());
-    let Ok(workload) = workload else { return Vec::new() };
+    let Ok(workload) = find_workload(&recorded, &CheckOptions::default()) else {
+        return Vec::new();
+    };
     let Some(plan) = &recorded.plan else { return Vec::new() };
-    let ended = injections(&recorded.receipts, &[]);
-    let requested = requested_classes(Some(plan), &ended, &recorded.observations);
+    let ended_faults = injections(&recorded.receipts, &[]);
+    let requested = requested_classes(Some(plan), &ended_faults, &recorded.observations);
     let functions = plan.functions(workload);
     let observations = &Observation::of_kind(&recorded.observations, plan.watched_kind());
     let options = CheckOptions::default();
-    let effects = own.model.map(|model| model::brief_effects(model, &recorded.history, &options));
+    let effects =
+        own_workload.model.map(|model| model::brief_effects(model, &recorded.history, &options));
     let effects = effects.as_ref();
-    let facts = Facts { observations, effects, ..recorded.facts(&requested, &functions, &ended) };
+    let facts =
+        Facts { observations, effects, ..recorded.facts(&requested, &functions, &ended_faults) };
     let evidence = Evidence { workload: Some(workload), ..recorded.evidence(facts) };
     progress::shortfalls(&evidence, waiting_since)
 }

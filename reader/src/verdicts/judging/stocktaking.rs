@@ -70,37 +70,38 @@ impl LoadedRecords {
         /// Stands for a file that had more entries than it has, however many.
         const MORE: u64 = u64::MAX;
         let facts = recorded.facts(&[], &[], &[]);
-        let mut least = Vec::new();
+        let mut lower_bounds = Vec::new();
         if !recorded.history.operations.is_empty() {
-            least.push((folder.cluster(), 1));
+            lower_bounds.push((folder.cluster(), 1));
         }
         if !recorded.history.nemesis.is_empty() {
-            least.push((folder.faults(), MAY_BE_EMPTY));
+            lower_bounds.push((folder.faults(), MAY_BE_EMPTY));
         }
         if facts.phase(Phase::Work).is_some() {
-            least.push((folder.history(), MAY_BE_EMPTY));
+            lower_bounds.push((folder.history(), MAY_BE_EMPTY));
         }
         if let Some(verdict) = verdict.filter(|verdict| verdict.is_final()) {
-            least.extend(counted_by(verdict, folder));
+            lower_bounds.extend(counted_by(verdict, folder));
             if lacks_observations(recorded, verdict) {
-                least.push((folder.cluster(), MORE));
+                lower_bounds.push((folder.cluster(), MORE));
             }
             if lacks_statements(recorded, verdict) {
-                least.push((folder.assertions(), MORE));
+                lower_bounds.push((folder.assertions(), MORE));
             }
             // Only a harness that is killed leaves a torn line, or a healed fault without a receipt.
             if facts.phase(Phase::Stop).is_some() {
                 let healed = verdict.coverage.faults.values().map(|class| class.healed).sum();
-                least.push((folder.faults(), healed));
-                let paths = self.0.iter().map(|(path, ..)| path);
-                least.extend(
-                    paths.filter(|path| has_torn_line(path)).map(|path| (path.clone(), MORE)),
-                );
+                lower_bounds.push((folder.faults(), healed));
+                for (path, ..) in &self.0 {
+                    if has_torn_line(path) {
+                        lower_bounds.push((path.clone(), MORE));
+                    }
+                }
             }
         }
         // Of several bounds for one file, the last and highest counts.
-        least.sort();
-        least.into_iter().map(|(path, entries)| (name(&path), entries)).collect()
+        lower_bounds.sort();
+        lower_bounds.into_iter().map(|(path, entries)| (name(&path), entries)).collect()
     }
 }
 
@@ -113,7 +114,7 @@ pub(super) fn history_entries(history: &History) -> usize {
     2 * history.operations.len() - open.count()
 }
 
-/// Returns the entries that a verdict has counted.
+/// Returns, for each file that a verdict has used, how many entries the file must have had at least.
 fn counted_by(verdict: &VerdictDocument, folder: &RunFolder) -> Vec<(PathBuf, u64)> {
     let totals = verdict.totals();
     let mut counted = Vec::new();

@@ -68,14 +68,13 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check
     let unmatched = meaningless_answers(facts);
     let work = operations_of_work(facts);
     let weakness = weakness(facts, &work, &power.never_ok);
-    let mut verdict = Verdict::Unknown;
-    if unmatched > 0 {
-        message = format!("{unmatched} answers did not match their requests");
+    let (verdict, message) = if unmatched > 0 {
+        (Verdict::Unknown, format!("{unmatched} answers did not match their requests"))
     } else if let Some(weakness) = &weakness {
-        message.clone_from(&weakness.message);
+        (Verdict::Unknown, weakness.message.clone())
     } else {
-        verdict = Verdict::Valid;
-    }
+        (Verdict::Valid, message)
+    };
     let mut check = Check::of(CheckName::Power, verdict, message)
         .fact("concurrency_max", power.concurrency.max)
         .fact("concurrency_mean", power.concurrency.mean)
@@ -101,22 +100,24 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check
     if unmatched == 0
         && let Some(weakness) = weakness
     {
-        let is_short = weakness.hint.is_none() && errors.failed() < ENOUGH_ERRORS;
-        let usual = if is_short { TIME_HINT } else { ERRORS_HINT };
-        check.hints.push(weakness.hint.unwrap_or(usual).to_owned());
-        if is_short {
+        let is_too_short = weakness.hint.is_none() && errors.failed() < ENOUGH_ERRORS;
+        let default_hint = if is_too_short { TIME_HINT } else { ERRORS_HINT };
+        check.hints.push(weakness.hint.unwrap_or(default_hint).to_owned());
+        if is_too_short {
             check.set(fact::TOO_SHORT, true);
         }
     }
-    // Some functions are only invoked in the final reads, which a run that ends early does not reach.
-    let has_ended_early =
-        facts.phase(Phase::Work).is_some() && facts.phase(Phase::FinalReads).is_none();
-    if !has_ended_early {
+    if !has_ended_before_final_reads(facts) {
         for f in &power.never_issued {
             check.warn_of_time(format!("no {f} was issued; try a longer `--time`"));
         }
     }
     check
+}
+
+/// Returns whether the work began but the final reads did not. Some functions are only invoked in the final reads.
+fn has_ended_before_final_reads(facts: &Facts<'_>) -> bool {
+    facts.phase(Phase::Work).is_some() && facts.phase(Phase::FinalReads).is_none()
 }
 
 /// Returns what the clients of a run in progress have yet to see.
@@ -155,12 +156,14 @@ fn is_ok(operation: &Operation) -> bool {
 }
 
 /// Returns the most basic reason why the run could not have found a bug. `never_ok` are the functions without success.
+///
+/// `work` holds the operations of the work phase. The result carries the operations whose errors may explain it.
 fn weakness<'a>(
     facts: &Facts<'a>,
     work: &[&'a Operation],
     never_ok: &[String],
 ) -> Option<Weakness<'a>> {
-    let of_work = |message: &str| {
+    let weak_work = |message: &str| {
         Some(Weakness {
             message: message.to_owned(),
             operations: work.to_vec(),
@@ -169,13 +172,13 @@ fn weakness<'a>(
         })
     };
     if !facts.history.operations.iter().any(is_ok) {
-        return of_work("no operation succeeded, so nothing was observed");
+        return weak_work("no operation succeeded, so nothing was observed");
     }
     if !work.iter().copied().any(is_ok) {
-        return of_work("no operation succeeded while clients worked");
+        return weak_work("no operation succeeded while clients worked");
     }
     if is_idle_until_last_heal(facts, work) {
-        return of_work(
+        return weak_work(
             "no operation succeeded before the last fault ended, so nothing could be lost",
         );
     }
@@ -187,7 +190,7 @@ fn weakness<'a>(
         let hint = Some(unanswered::HINT);
         return Some(Weakness { message, operations: operations.collect(), what, hint });
     }
-    let of_functions = |message: String, operations| {
+    let weak_functions = |message: String, operations| {
         Some(Weakness { message, operations, what: "such operations", hint: None })
     };
     if !never_ok.is_empty() {
@@ -196,23 +199,22 @@ fn weakness<'a>(
             .operations
             .iter()
             .filter(|operation| never_ok.iter().any(|f| operation.f == f.as_str()));
-        return of_functions(
+        return weak_functions(
             format!("no {} ever succeeded", never_ok.join(" and no ")),
             failed.collect(),
         );
     }
     let reads = facts.properties().reads;
-    [("write", false), ("read", true)].into_iter().find_map(|(kind, is_read)| {
-        let tried = work
-            .iter()
-            .copied()
-            .filter(|operation| reads.contains(&operation.f.as_str()) == is_read);
-        let tried: Vec<&Operation> = tried.collect();
-        if tried.is_empty() || tried.iter().copied().any(is_ok) {
-            return None;
+    let (tried_reads, tried_writes): (Vec<&Operation>, Vec<&Operation>) =
+        work.iter().copied().partition(|operation| reads.contains(&operation.f.as_str()));
+    for (kind, tried) in [("write", tried_writes), ("read", tried_reads)] {
+        let has_success = tried.iter().copied().any(is_ok);
+        if tried.is_empty() || has_success {
+            continue;
         }
-        of_functions(format!("no {kind} succeeded while clients worked"), tried)
-    })
+        return weak_functions(format!("no {kind} succeeded while clients worked"), tried);
+    }
+    None
 }
 
 /// Returns whether all faults were over before the first operation of the work succeeded.

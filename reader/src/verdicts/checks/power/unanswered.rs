@@ -52,32 +52,38 @@ const REFUSALS: [&str; 9] = [
 /// Returns `None` if there are none, or if the run ended before every node was asked.
 pub(super) fn describe(facts: &Facts<'_>) -> Option<String> {
     let settle = facts.phase(Phase::Settle)?;
-    let mut heard = BTreeSet::new();
+    let mut ever_answered = BTreeSet::new();
     // For each function and node, whether any operation since the settle phase began was answered.
-    let mut at_end: BTreeMap<(&str, NodeId), bool> = BTreeMap::new();
+    let mut answered_at_end: BTreeMap<(&str, NodeId), bool> = BTreeMap::new();
     for operation in &facts.history.operations {
         let node = if facts.own_clients { operation.node } else { asked(operation) };
         let Some(node) = node else { continue };
         // A client that names another node has followed a redirect, whatever that node said.
-        let is_from_node = facts.own_clients || operation.node != Some(node);
-        let is_answered = is_answer(&operation.outcome, is_from_node);
+        let is_error_from_node = facts.own_clients || operation.node != Some(node);
+        let is_answered = is_answer(&operation.outcome, is_error_from_node);
         if is_answered {
-            heard.insert(node);
-            heard.extend(operation.node);
+            ever_answered.insert(node);
+            ever_answered.extend(operation.node);
         }
         let is_of_recovery =
             operation.key.as_deref().is_some_and(|key| key.starts_with("recovery-"));
-        if operation.invoked >= settle && (is_of_recovery || !facts.may_wait(&operation.f)) {
-            *at_end.entry((&operation.f, node)).or_default() |= is_answered;
+        let needs_answer =
+            operation.invoked >= settle && (is_of_recovery || !facts.may_wait(&operation.f));
+        if needs_answer {
+            *answered_at_end.entry((&operation.f, node)).or_default() |= is_answered;
         }
     }
-    at_end.retain(|_, is_answered| !*is_answered);
-    let (first_function, _) = *at_end.keys().next()?;
-    let mute = listed(at_end.keys().map(|(_, node)| *node).filter(|node| !heard.contains(node)));
-    if !mute.is_empty() {
-        return Some(format!("{mute} never answered a client"));
+    let mut unanswered = answered_at_end;
+    unanswered.retain(|_, is_answered| !*is_answered);
+    let (first_function, _) = *unanswered.keys().next()?;
+    let silent_nodes = listed(
+        unanswered.keys().map(|(_, node)| *node).filter(|node| !ever_answered.contains(node)),
+    );
+    if !silent_nodes.is_empty() {
+        return Some(format!("{silent_nodes} never answered a client"));
     }
-    let nodes = listed(at_end.keys().filter(|(f, _)| *f == first_function).map(|(_, node)| *node));
+    let nodes =
+        listed(unanswered.keys().filter(|(f, _)| *f == first_function).map(|(_, node)| *node));
     Some(format!("{nodes} answered no {first_function} at the end of the run"))
 }
 

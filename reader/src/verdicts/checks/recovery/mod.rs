@@ -13,10 +13,10 @@ pub(super) use replay::asked;
 
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::{Check, CheckName, Verdict, fact};
-use history::NodeId;
+use history::{Nanos, NodeId};
 use records::event::Phase;
 use records::plan::KindProfile;
-use records::recovery::{Access, Claim, Duty, Recovery, Service, Streak, time_between};
+use records::recovery::{Access, Claim, Delay, Duty, Recovery, Service, Streak, time_between};
 use records::shards::ShardRecord;
 use records::values::duration::short;
 use std::collections::BTreeMap;
@@ -28,8 +28,8 @@ pub(crate) fn recovery(facts: &Facts<'_>) -> Check {
     recovery_of(facts, &facts.properties(), &[], &[])
 }
 
-/// Like [`recovery`], for a workload that need not be built in, and with the lines of `shards.jsonl`. `kinds` is
-/// empty if all nodes are alike.
+/// Judges every calm period of the run, and reports the worst. Unlike [`recovery`], this takes the `properties` of
+/// any workload and the lines of `shards.jsonl`. `kinds` is empty if all nodes are alike.
 pub(super) fn recovery_of(
     facts: &Facts<'_>,
     properties: &Properties,
@@ -38,18 +38,7 @@ pub(super) fn recovery_of(
 ) -> Check {
     let machine = replay::replay(facts, claim(facts, properties, kinds), shards);
     let required = required(facts, properties, &machine);
-    // After the work, a node is asked until its limit has passed, even if its client then hangs.
-    let settle = facts.phase(Phase::Settle);
-    let end = facts.end();
-    let asked_since = settle.or(facts.phase(Phase::Work).map(|_| end)).unwrap_or_default();
-    let given_up = machine.services().filter(|(_, streak)| {
-        streak.took().is_none()
-            && streak.wait().length() < facts.recovery_limit
-            && time_between(streak.from.max(asked_since), end) >= facts.recovery_limit
-    });
-    let mut last = machine.delays(true);
-    last.extend(given_up.map(|(service, streak)| streak.delay(Duty::Serve(service))));
-    let last = (machine.period(), last);
+    let last = (machine.period(), final_delays(facts, &machine));
     let periods = machine.earlier_delays().iter().chain([&last]);
     let late = periods
         .clone()
@@ -62,6 +51,29 @@ pub(super) fn recovery_of(
         proof::add_reasons(&mut check, facts, *period, delays);
     }
     check.with(fact::LIMIT_SECONDS, facts.recovery_limit.as_secs_f64())
+}
+
+/// Returns the delays of the last calm period, including the services for which a client hung until the run ended.
+fn final_delays(facts: &Facts<'_>, machine: &Recovery) -> Vec<Delay> {
+    // After the work, a node is asked until its limit has passed, even if its client then hangs.
+    let end = facts.end();
+    let asked_since = match facts.phase(Phase::Settle) {
+        Some(settle) => settle,
+        None if facts.phase(Phase::Work).is_some() => end,
+        None => Nanos(0),
+    };
+    let has_run_ended = true;
+    let mut delays = machine.delays(has_run_ended);
+    for (service, streak) in machine.services() {
+        let is_open_within_limit =
+            streak.took().is_none() && streak.wait().length() < facts.recovery_limit;
+        if is_open_within_limit
+            && time_between(streak.from.max(asked_since), end) >= facts.recovery_limit
+        {
+            delays.push(streak.delay(Duty::Serve(service)));
+        }
+    }
+    delays
 }
 
 /// Returns what the system must do to count as recovered.
@@ -103,7 +115,10 @@ fn required(facts: &Facts<'_>, properties: &Properties, machine: &Recovery) -> V
     services
 }
 
-/// Judges a run without delays.
+/// Judges the time after the last heal, in a run in which no delay exceeded the limit.
+///
+/// The verdict is valid if there was no fault, or if every `required` service was seen to work in time. Otherwise it
+/// is unknown, and the message names the first gap in the evidence.
 fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> Check {
     let check = |verdict, message: String| Check::of(CheckName::Recovery, verdict, message);
     if facts.has_no_work() {
@@ -122,11 +137,11 @@ fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> C
     };
     // A client program may take long to start, also because it waits for the node.
     let settle = if facts.own_clients { None } else { facts.phase(Phase::Settle) };
-    let unseen = services_where(&|streak| {
+    let observed_too_late = services_where(&|streak| {
         let began_late = settle.is_some_and(|settle| time_between(settle, streak.from) > limit);
         began_late || streak.took().is_some_and(|took| took > limit)
     });
-    let open = services_where(&|streak| streak.took().is_none());
+    let never_succeeded = services_where(&|streak| streak.took().is_none());
     let mut untried = required.to_vec();
     if streaks.contains_key(&Service::Anywhere(Access::Write)) {
         untried.push(Service::Change);
@@ -134,17 +149,17 @@ fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> C
     untried.retain(|service| !streaks.contains_key(service));
     let down = Vec::from_iter(machine.left_down().map(|node| node.to_string()));
     let limit = short(limit);
-    let is_unproven = !open.is_empty() || !untried.is_empty();
+    let is_unproven = !never_succeeded.is_empty() || !untried.is_empty();
     let message = if is_unproven && super::coverage::has_ended_in_work(facts) {
         "the run was stopped early, before a recovery could be seen".to_owned()
-    } else if !open.is_empty() {
+    } else if !never_succeeded.is_empty() {
         let watched = short(time_between(healed, facts.end()));
-        let open = proof::list("no", &open);
-        format!("too soon to tell, the run ended {watched} after the last heal ({open})")
+        let never_succeeded = proof::list("no", &never_succeeded);
+        format!("too soon to tell, the run ended {watched} after the last heal ({never_succeeded})")
     } else if !untried.is_empty() {
         format!("{} was tried after the last heal", proof::list("no", &untried))
-    } else if !unseen.is_empty() {
-        let what = proof::list("a", &unseen);
+    } else if !observed_too_late.is_empty() {
+        let what = proof::list("a", &observed_too_late);
         format!("no client was ready to see {what} within {limit} of the last heal")
     } else if !down.is_empty() {
         format!("{} still down at the end, due to an injected fault", down.join(", "))

@@ -13,7 +13,9 @@ use std::collections::BTreeSet;
 /// The maximum length of the keys in a sentence, in characters.
 const KEYS_LIMIT: usize = 60;
 
-/// Returns the check for a period with delays. It has a proof if a delay is a violation.
+/// Judges a calm period by its most convincing delay. Returns `None` if there are no delays.
+///
+/// The check is invalid, with a proof, if nothing excuses that delay. Otherwise it is unknown.
 pub(super) fn judge(
     facts: &Facts<'_>,
     period: CalmPeriod,
@@ -21,11 +23,13 @@ pub(super) fn judge(
     required: &[Service],
 ) -> Option<Check> {
     let limit = facts.recovery_limit;
-    let lost = facts.lost_time();
+    let starved_time = facts.lost_time();
     let is_doubtful = |delay: &&Delay| delay.is_doubtful() || rejoin::doubt(facts, delay).is_some();
     // Of the delays that a starved machine does not explain, prefer one that is beyond doubt.
-    let unexcused =
-        delays.iter().filter(|delay| !lost.explains(delay.wait, limit)).min_by_key(is_doubtful);
+    let unexcused = delays
+        .iter()
+        .filter(|delay| !starved_time.explains(delay.wait, limit))
+        .min_by_key(is_doubtful);
     let delay = unexcused.or(delays.first())?;
     let excuse = if unexcused.is_none() {
         "; but a machine of the run was starved"
@@ -56,8 +60,8 @@ pub(super) fn judge(
         "the system claims to recover within {limit}, and nothing disturbed it {}",
         when(facts, period)
     );
-    let machine = "the machine was not busy enough to explain the delay".to_owned();
-    let sentences = [claim].into_iter().chain(evidence).chain([machine]);
+    let not_starved = "the machine was not busy enough to explain the delay".to_owned();
+    let sentences = [claim].into_iter().chain(evidence).chain([not_starved]);
     let sentences = sentences.map(|text| capitalized(&text) + ".").collect();
     let violation = Violation { exact: true, sentences, ..Violation::default() };
     check.add_violation_at(delay.wait.from, violation);
@@ -108,31 +112,32 @@ fn when(facts: &Facts<'_>, period: CalmPeriod) -> String {
 }
 
 /// Returns the reason, the message, and what was seen as sentences without capitals and full stops.
+///
+/// `within` is a phrase such as "within 5 s of the last heal".
 fn describe(
     facts: &Facts<'_>,
     delay: &Delay,
-    all: &[Delay],
+    all_delays: &[Delay],
     required: &[Service],
     within: &str,
 ) -> (Reason, String, Vec<String>) {
-    let errors = |what: &str| {
-        Vec::from_iter(delay.attempts.as_ref().and_then(|streak| {
-            let from = streak.from.as_seconds();
-            let to = streak.failed_until.as_seconds();
-            let attempts = format!("attempts at a {what} from {from:.1} s to {to:.1} s");
-            ErrorCounts::of_failures(&streak.errors).describe(&attempts)
-        }))
+    let describe_errors = |what: &str| {
+        let Some(streak) = &delay.attempts else { return Vec::new() };
+        let from = streak.from.as_seconds();
+        let to = streak.failed_until.as_seconds();
+        let attempts = format!("attempts at a {what} from {from:.1} s to {to:.1} s");
+        Vec::from_iter(ErrorCounts::of_failures(&streak.errors).describe(&attempts))
     };
     match &delay.duty {
         Duty::Serve(service) => (
             Reason::NotServed,
-            format!("{} {within}", unserved(all, required)),
-            errors(&name(*service)),
+            format!("{} {within}", unserved(all_delays, required)),
+            describe_errors(&name(*service)),
         ),
         Duty::Function { function, .. } => (
             Reason::NotServed,
             format!("no {function} succeeded {within}, although it had worked before"),
-            errors(&function.to_string()),
+            describe_errors(&function.to_string()),
         ),
         Duty::Key(keys, access) => {
             let what = match keys.join(", ") {
@@ -140,9 +145,11 @@ fn describe(
                 keys => format!("{} of key {}", noun(*access), label(&keys, KEYS_LIMIT)),
             };
             let message = format!("no {what} succeeded for {}", short(delay.wait.length()));
-            (Reason::StuckKey, message, errors(&what))
+            (Reason::StuckKey, message, describe_errors(&what))
         }
-        Duty::CatchUp { .. } | Duty::Rejoin(..) => rejoin::describe(facts, delay, all, within),
+        Duty::CatchUp { .. } | Duty::Rejoin(..) => {
+            rejoin::describe(facts, delay, all_delays, within)
+        }
         Duty::Replace(node) => {
             (Reason::StuckChange, format!("{node} could not be replaced {within}"), Vec::new())
         }
@@ -150,6 +157,7 @@ fn describe(
     }
 }
 
+/// Returns the reason, the message and the evidence for a duty that the shards did not fulfil during `wait`.
 fn describe_shards(duty: &ShardDuty, wait: Wait, within: &str) -> (Reason, String, Vec<String>) {
     let from = wait.from.as_seconds();
     let to = wait.to.as_seconds();
@@ -188,27 +196,31 @@ fn describe_shards(duty: &ShardDuty, wait: Wait, within: &str) -> (Reason, Strin
 
 /// Says which operations were late or never succeeded.
 fn unserved(delays: &[Delay], required: &[Service]) -> String {
-    let late = delays.iter().filter_map(|delay| match delay.duty {
-        Duty::Serve(service) => {
-            let attempts = delay.attempts.as_ref()?;
+    // Each late service with the time until its first success, or `None` if it never succeeded.
+    let mut late = Vec::new();
+    for delay in delays {
+        if let Duty::Serve(service) = delay.duty
+            && let Some(attempts) = &delay.attempts
+        {
             let took = if delay.wait.has_ended { attempts.took() } else { None };
-            Some((service, took))
+            late.push((service, took));
         }
-        _ => None,
-    });
-    let late = Vec::from_iter(late);
+    }
     if !required.is_empty() && required.iter().all(|service| late.contains(&(*service, None))) {
         return "nothing was answered".to_owned();
     }
     let services = Vec::from_iter(late.iter().map(|(service, _)| *service));
-    let texts = late.iter().filter(|(service, _)| !is_implied(*service, &services)).map(
-        |(service, took)| {
-            let took =
-                took.map_or(String::new(), |took| format!(" (the first took {})", short(took)));
-            format!("no {}{took}", name(*service))
-        },
-    );
-    Vec::from_iter(texts).join(", ")
+    let mut texts = Vec::new();
+    for (service, took) in late {
+        if is_implied(service, &services) {
+            continue;
+        }
+        texts.push(match took {
+            Some(took) => format!("no {} (the first took {})", name(service), short(took)),
+            None => format!("no {}", name(service)),
+        });
+    }
+    texts.join(", ")
 }
 
 /// Names the services, each after `article`.

@@ -9,56 +9,65 @@ use std::collections::BTreeMap;
 
 /// Returns the state machine after all events. Faults and observations come before operations of the same time.
 pub(super) fn replay(facts: &Facts<'_>, claim: Claim, shards: &[ShardRecord]) -> Recovery {
-    let mut others = faults(facts);
-    others.extend(
+    let mut cluster_inputs = faults(facts);
+    cluster_inputs.extend(
         facts
             .observations
             .iter()
             .map(|observation| (observation.time, Input::Observed(&observation.what))),
     );
-    others.extend(shards.iter().map(|record| (record.time, Input::Shards(&record.what))));
-    others.sort_by_key(|(time, _)| *time);
+    cluster_inputs.extend(shards.iter().map(|record| (record.time, Input::Shards(&record.what))));
+    cluster_inputs.sort_by_key(|(time, _)| *time);
     let operations = facts.history.operations.iter();
     // An event holds the operation that it completes, or `None` if it is an invocation.
-    let mut events = Vec::from_iter(operations.clone().map(|operation| (operation.invoked, None)));
-    events
+    let mut client_events =
+        Vec::from_iter(operations.clone().map(|operation| (operation.invoked, None)));
+    client_events
         .extend(operations.filter_map(|operation| Some((completed(operation)?, Some(operation)))));
-    events.sort_by_key(|(time, _)| *time);
+    client_events.sort_by_key(|(time, _)| *time);
 
     let mut machine = Recovery::new(claim, facts.lost_time());
-    let mut others = others.into_iter().peekable();
-    for (time, ended) in events {
-        while let Some((time, input)) = others.next_if(|(other, _)| *other <= time) {
+    let mut cluster_inputs = cluster_inputs.into_iter().peekable();
+    for (time, ended) in client_events {
+        while let Some((time, input)) = cluster_inputs.next_if(|(other, _)| *other <= time) {
             machine.step(time, input);
         }
-        machine.step(
-            time,
-            ended.map_or(Input::Invoked, |operation| {
-                Input::Completed(attempt(facts, operation, time))
-            }),
-        );
+        let input = match ended {
+            Some(operation) => Input::Completed(attempt(facts, operation, time)),
+            None => Input::Invoked,
+        };
+        machine.step(time, input);
     }
-    others.for_each(|(time, input)| machine.step(time, input));
+    for (time, input) in cluster_inputs {
+        machine.step(time, input);
+    }
     machine
 }
 
 /// Returns the inputs for the beginning and the end of each fault.
 ///
 /// A fault disturbs from its first event in the history, which may be long before it is in effect.
+///
+/// A change of members that never ended and changed nothing counts as given up at the last event of the nemesis.
 fn faults(facts: &Facts<'_>) -> Vec<(Nanos, Input<'static>)> {
     // In reverse, so that the map keeps the first event of each fault.
     let events = facts.history.nemesis.iter().rev();
-    let starts = BTreeMap::from_iter(events.map(|event| (event.value["id"].as_u64(), event.time)));
+    let first_events =
+        BTreeMap::from_iter(events.map(|event| (event.value["id"].as_u64(), event.time)));
     let mut inputs = Vec::new();
     for fault in facts.injections {
         let id = fault.id;
         let is_handover = is_handover(&fault.fault);
-        let start = starts.get(&Some(id)).map_or(fault.start, |start| fault.start.min(*start));
+        let start =
+            first_events.get(&Some(id)).map_or(fault.start, |start| fault.start.min(*start));
         inputs.push((start, Input::Injected { id, is_handover }));
         inputs.extend(fault.end.map(|end| (end.max(start), Input::Healed { id })));
-        if fault.end.is_none() && fault.cause == Some(Cause::MembersUnchanged) {
-            let given_up = facts.history.nemesis.last().zip(fault.nodes.first());
-            inputs.extend(given_up.map(|(last, node)| (last.time, Input::ChangeGivenUp(*node))));
+        if fault.end.is_none()
+            && fault.cause == Some(Cause::MembersUnchanged)
+            && let Some(last_event) = facts.history.nemesis.last()
+            && let Some(node) = fault.nodes.first()
+        {
+            inputs.push((last_event.time, Input::ChangeGivenUp(*node)));
         }
     }
     inputs
@@ -70,16 +79,18 @@ fn faults(facts: &Facts<'_>) -> Vec<(Nanos, Input<'static>)> {
 fn attempt<'a>(facts: &Facts<'_>, operation: &'a Operation, ended: Nanos) -> Attempt<'a> {
     let is_declined =
         facts.effects.is_some_and(|effects| effects.declined.contains(&operation.index));
-    let (kind, error, found_nothing) = match &operation.outcome {
-        Outcome::Ok { value, .. } if is_declined => {
-            (Kind::Fail, Some(error_of_declined(value)), false)
-        }
+    let mut found_nothing = false;
+    let (kind, error) = match &operation.outcome {
+        Outcome::Ok { value, .. } if is_declined => (Kind::Fail, Some(error_of_declined(value))),
         Outcome::Ok { .. } if facts.changed_nothing(operation) => {
-            (Kind::Fail, Some(workloads::MISMATCH), false)
+            (Kind::Fail, Some(workloads::MISMATCH))
         }
-        Outcome::Ok { value, .. } => (Kind::Ok, None, value.is_null()),
-        Outcome::Fail { error, .. } => (Kind::Fail, error.as_deref(), false),
-        Outcome::Info { error, .. } => (Kind::Info, error.as_deref(), false),
+        Outcome::Ok { value, .. } => {
+            found_nothing = value.is_null();
+            (Kind::Ok, None)
+        }
+        Outcome::Fail { error, .. } => (Kind::Fail, error.as_deref()),
+        Outcome::Info { error, .. } => (Kind::Info, error.as_deref()),
     };
     Attempt {
         f: operation.f.as_str(),

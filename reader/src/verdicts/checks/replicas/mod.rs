@@ -30,15 +30,15 @@ pub(crate) struct Replica<'a> {
 /// early.
 #[must_use]
 pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
-    let mut indexes: BTreeMap<u64, Vec<Replica<'_>>> = BTreeMap::new();
+    let mut by_index: BTreeMap<u64, Vec<Replica<'_>>> = BTreeMap::new();
     // The nodes that cannot be compared with another, each with the reason.
-    let mut apart = Vec::new();
+    let mut uncompared = Vec::new();
     let mut equal_indexes = BTreeSet::new();
     for observation in facts.observations {
         match &observation.what {
             Observed::Replica { node, index, digests, differing } => {
                 let replica = Replica { node: *node, digests, differing };
-                indexes.entry(*index).or_default().push(replica);
+                by_index.entry(*index).or_default().push(replica);
             }
             Observed::Unsafe { text } => {
                 let message = format!("{text} (seen at {:.1} s)", observation.time.as_seconds());
@@ -48,39 +48,36 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
             Observed::EqualReplicas { index, .. } => {
                 equal_indexes.insert(index);
             }
-            Observed::ReplicaUnknown { node, text } => apart.push(format!("{node}: {text}")),
+            Observed::ReplicaUnknown { node, text } => uncompared.push(format!("{node}: {text}")),
             _ => {}
         }
     }
-    if indexes.is_empty() && apart.is_empty() {
+    if by_index.is_empty() && uncompared.is_empty() {
         return None;
     }
     let position = facts.position();
     let (compared, alone): (Vec<_>, Vec<_>) =
-        indexes.iter().partition(|(_, replicas)| replicas.len() > 1);
-    let alone = alone.into_iter().flat_map(|(index, replicas)| {
-        replicas.iter().map(move |replica| format!("{} was at {position} {index}", replica.node))
-    });
-    apart.extend(alone);
+        by_index.iter().partition(|(_, replicas)| replicas.len() > 1);
+    for (index, replicas) in alone {
+        uncompared.push(format!("{} was at {position} {index}", replicas[0].node));
+    }
     let (nodes, differences): (Vec<Vec<NodeId>>, Vec<String>) =
         compared.iter().flat_map(|(index, replicas)| differences(facts, **index, replicas)).unzip();
     let (verdict, message) = match (first_of(&differences), compared.last()) {
         (Some(message), _) => (Verdict::Invalid, message),
-        (None, Some((index, replicas))) => (
-            Verdict::Valid,
-            match equal_indexes.len() {
-                0 => format!("{} nodes hold the same state at {position} {index}", replicas.len()),
-                earlier => format!(
-                    "{} nodes hold the same state at {position} {index}, and {earlier} times before",
-                    replicas.len()
-                ),
-            },
-        ),
+        (None, Some((index, replicas))) => {
+            let mut message =
+                format!("{} nodes hold the same state at {position} {index}", replicas.len());
+            if !equal_indexes.is_empty() {
+                message += &format!(", and {} times before", equal_indexes.len());
+            }
+            (Verdict::Valid, message)
+        }
         (None, None) => {
-            let apart = apart.join(", ");
+            let uncompared = uncompared.join(", ");
             (
                 Verdict::Unknown,
-                format!("no two nodes could be compared at the same {position}: {apart}"),
+                format!("no two nodes could be compared at the same {position}: {uncompared}"),
             )
         }
     };
@@ -89,9 +86,9 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
         .with(fact::POSITION, position.to_owned())
         .fact("differences", differences);
     check.set_reason((verdict == Verdict::Invalid).then_some(Reason::DifferentStates));
-    if verdict != Verdict::Unknown && !apart.is_empty() {
-        let apart = apart.join(", ");
-        check.warnings.push(format!("the states of some nodes were not compared: {apart}"));
+    if verdict != Verdict::Unknown && !uncompared.is_empty() {
+        let uncompared = uncompared.join(", ");
+        check.warnings.push(format!("the states of some nodes were not compared: {uncompared}"));
     }
     Some(check)
 }

@@ -111,30 +111,39 @@ fn of_operation(operation: &Operation) -> BTreeMap<String, Access<'_>> {
         _ => None,
     };
     let input = &operation.input;
-    let empty = || Access { operation, found: None, written: None, appended: Vec::new() };
+
     let (found, written) = match &*operation.f {
         "read" => (answer, None),
         "write" => (None, Some(input)),
         "delete" => (None, Some(&Value::Null)),
         // The input is the expected value and the new one.
         "cas" => (answer.and(input.get(0)), input.get(1)),
-        _ => {
-            let mut accesses = BTreeMap::new();
-            for step in answer.unwrap_or(input).as_array().into_iter().flatten() {
-                let [function, key, value] = [&step[0], &step[1], &step[2]];
-                let access = accesses.entry(key.to_string()).or_insert_with(empty);
-                match function.as_str() {
-                    Some("w") => access.written = Some(value),
-                    Some("append") => access.appended.push(value),
-                    _ if answer.is_some() && access.written.is_none() => {
-                        access.found = access.found.or(Some(value));
-                    }
-                    _ => {}
-                }
-            }
-            return accesses;
-        }
+        _ => return of_transaction(operation, answer),
     };
     let key = operation.key.as_deref().unwrap_or_default().to_owned();
-    BTreeMap::from([(key, Access { found, written, ..empty() })])
+    BTreeMap::from([(key, Access { operation, found, written, appended: Vec::new() })])
+}
+
+/// Returns what a transaction did to each key. `answer` is `None` unless the transaction succeeded.
+///
+/// Only the first read of a key counts, and only if the transaction had not overwritten the key before.
+fn of_transaction<'a>(
+    operation: &'a Operation,
+    answer: Option<&'a Value>,
+) -> BTreeMap<String, Access<'a>> {
+    let empty = || Access { operation, found: None, written: None, appended: Vec::new() };
+    let mut accesses = BTreeMap::new();
+    for step in answer.unwrap_or(&operation.input).as_array().into_iter().flatten() {
+        let [function, key, value] = [&step[0], &step[1], &step[2]];
+        let access = accesses.entry(key.to_string()).or_insert_with(empty);
+        match function.as_str() {
+            Some("w") => access.written = Some(value),
+            Some("append") => access.appended.push(value),
+            _ if answer.is_some() && access.written.is_none() => {
+                access.found = access.found.or(Some(value));
+            }
+            _ => {}
+        }
+    }
+    accesses
 }

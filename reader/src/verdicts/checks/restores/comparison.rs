@@ -27,6 +27,9 @@ impl<'a> Comparison<'a> {
 
     /// Judges the state that results from these changes. Keys that no operation names are ignored, because the user's
     /// own programs may write to the store too.
+    ///
+    /// `changes` holds the differences from the previous backup, with `None` for a deleted key. A changed key stays
+    /// pending, and is examined again with each backup, until the transactions of all pending keys pass.
     pub(super) fn next(
         &mut self,
         changes: &BTreeMap<String, Option<String>>,
@@ -34,7 +37,9 @@ impl<'a> Comparison<'a> {
     ) -> Result<(), Objection> {
         let accesses = self.accesses;
         for (key, text) in changes {
-            self.pending.extend(accesses.by_key.get_key_value(key).map(|(key, _)| key.as_str()));
+            if let Some((known_key, _)) = accesses.by_key.get_key_value(key) {
+                self.pending.insert(known_key.as_str());
+            }
             match text {
                 Some(text) => self.texts.insert(key.clone(), text.clone()),
                 None => self.texts.remove(key),
@@ -54,13 +59,16 @@ impl<'a> Comparison<'a> {
     }
 
     /// Moves an instant forward from the start of the interval, until it lies in a window of every key.
+    ///
+    /// A window is a period in which a key can have had its restored value. The check fails if a key has no window
+    /// between the instant and the end of the interval.
     fn check_instant(&self, interval: Interval) -> Result<(), Objection> {
         let mut instant = interval.from;
         // The key and the operation whose window has moved the instant last.
-        let mut newest = None;
+        let mut moved_by = None;
         loop {
             let mut next_instant = instant;
-            let mut next_newest = newest;
+            let mut next_moved_by = moved_by;
             for (&key, evidence) in &self.keys {
                 let windows = &evidence.windows;
                 match windows.iter().find(|window| window.until() >= instant) {
@@ -68,19 +76,19 @@ impl<'a> Comparison<'a> {
                         // An earlier window shows that the value is rather too old than too new.
                         let closed = windows.iter().filter(|window| window.until() < instant);
                         return Err(match closed.max_by_key(|window| window.until()) {
-                            Some(closed) => self.too_old(key, closed.closer, newest, interval),
+                            Some(closed) => self.too_old(key, closed.closer, moved_by, interval),
                             None => self.too_new(key, window.opener),
                         });
                     }
                     Some(window) if window.from() > next_instant => {
                         next_instant = window.from();
-                        next_newest = window.opener.map(|opener| (key, opener));
+                        next_moved_by = window.opener.map(|opener| (key, opener));
                     }
                     Some(_) => {}
                     None => {
                         let last = windows.iter().max_by_key(|window| window.until());
                         let closer = last.and_then(|window| window.closer);
-                        return Err(self.too_old(key, closer, newest, interval));
+                        return Err(self.too_old(key, closer, moved_by, interval));
                     }
                 }
             }
@@ -88,17 +96,18 @@ impl<'a> Comparison<'a> {
                 return Ok(());
             }
             instant = next_instant;
-            newest = next_newest;
+            moved_by = next_moved_by;
         }
     }
 
-    /// Checks the transactions of one key against their other keys, in both directions.
+    /// Checks that each transaction on `key` is restored atomically: if one of its keys shows it, no other may lack
+    /// it.
     fn check_transactions(&self, key: &str) -> Result<(), Objection> {
-        let of_key = self.accesses.by_key[key].iter().map(|access| access.operation.index);
-        for index in of_key {
+        for access in &self.accesses.by_key[key] {
+            let index = access.operation.index;
             let Some(keys) = self.accesses.transactions.get(&index) else { continue };
             let evidence = || keys.iter().map(|key| (key, &self.keys[key.as_str()]));
-            let Some((without, lacking)) =
+            let Some((key_without_write, lacking)) =
                 evidence().find(|(_, of_key)| of_key.excluded.contains(&index))
             else {
                 continue;
@@ -107,19 +116,19 @@ impl<'a> Comparison<'a> {
                 let access = of_key.included.iter().find(|access| access.operation.index == index);
                 access.map(|access| (key, access))
             });
-            if let (Some((with, present)), Some(missing)) =
-                (included, self.accesses.find(without, index))
+            if let (Some((key_with_write, present)), Some(missing)) =
+                (included, self.accesses.find(key_without_write, index))
             {
                 let value = shown(&lacking.value);
                 return Err(Objection {
-                    key: Some(without.clone()),
+                    key: Some(key_without_write.clone()),
                     claim: format!(
-                        "holds a transaction's write to key {with}, but key {without} from before it"
+                        "holds a transaction's write to key {key_with_write}, but key {key_without_write} from before it"
                     ),
                     reasons: vec![
-                        format!("Key {with} shows the {}.", present.describe()),
+                        format!("Key {key_with_write} shows the {}.", present.describe()),
                         format!(
-                            "The same transaction has a {} on key {without}, but the backup holds the older {value}.",
+                            "The same transaction has a {} on key {key_without_write}, but the backup holds the older {value}.",
                             missing.name()
                         ),
                     ],
@@ -130,6 +139,9 @@ impl<'a> Comparison<'a> {
     }
 
     /// Describes a value that was gone before the backup began, or before the `newest` value of another key came.
+    ///
+    /// `closer` is the access after which `key` no longer had the value. `newest` holds the other key, and the access
+    /// before which that key cannot have had its value.
     fn too_old(
         &self,
         key: &str,
@@ -138,14 +150,17 @@ impl<'a> Comparison<'a> {
         interval: Interval,
     ) -> Objection {
         let value = shown(&self.keys[key].value);
-        let (name, closer_text) =
+        let (closer_name, closer_text) =
             closer.map(|closer| (closer.name(), closer.describe())).unwrap_or_default();
         let gone = match self.keys[key].value {
             Value::Null => format!("Key {key} existed after the {closer_text}."),
             _ => format!("Key {key} no longer held {value} after the {closer_text}."),
         };
-        let is_lost = closer.and_then(Access::acknowledged).is_some_and(|at| at < interval.from);
-        let (claim, reasons) = match newest.filter(|(other, _)| !is_lost && *other != key) {
+        let was_gone_before_backup =
+            closer.and_then(Access::acknowledged).is_some_and(|at| at < interval.from);
+        let conflicting =
+            if was_gone_before_backup { None } else { newest.filter(|(other, _)| *other != key) };
+        let (claim, reasons) = match conflicting {
             Some((other, opener)) => {
                 let new = shown(&self.keys[other].value);
                 let came =
@@ -156,7 +171,9 @@ impl<'a> Comparison<'a> {
                 (claim, vec![gone, came])
             }
             None => (
-                format!("holds {value} for key {key}, although the {name} had been acknowledged"),
+                format!(
+                    "holds {value} for key {key}, although the {closer_name} had been acknowledged"
+                ),
                 vec![gone, format!("That was earlier, but the restored cluster holds {value}.")],
             ),
         };

@@ -64,12 +64,12 @@ struct RestoreSummary {
 
 /// Compares the restored states with the history. Returns `None` if the run neither had nor needed the fault `restore`.
 pub(crate) fn restores(facts: &Facts<'_>, receipts: &[Receipt]) -> Option<Check> {
-    let own: Vec<&Receipt> =
+    let restore_receipts: Vec<&Receipt> =
         receipts.iter().filter(|receipt| receipt.fault == Restore.name()).collect();
-    if own.is_empty() && !facts.requested.iter().any(|class| class == Restore.name()) {
+    if restore_receipts.is_empty() && !facts.requested.iter().any(|class| class == Restore.name()) {
         return None;
     }
-    let outcomes = own.iter().copied().flat_map(Restore::outcomes);
+    let outcomes = restore_receipts.iter().copied().flat_map(Restore::outcomes);
     let mut summary = RestoreSummary::default();
     let mut states = BTreeMap::new();
     for outcome in outcomes {
@@ -89,21 +89,24 @@ pub(crate) fn restores(facts: &Facts<'_>, receipts: &[Receipt]) -> Option<Check>
             _ => summary.undecided.push("its receipt cannot be read".to_owned()),
         }
     }
-    let obstacle = why_not_compared(&facts.history.header.workload);
-    let accesses = obstacle.map_or_else(|| Ok(Accesses::new(facts.history)), Err);
+    let accesses = match why_not_compared(&facts.history.header.workload) {
+        Some(obstacle) => Err(obstacle),
+        None => Ok(Accesses::new(facts.history)),
+    };
     let mut comparison = accesses.as_ref().map(Comparison::new);
-    for (expected, (number, (interval, changes))) in (1..).zip(states) {
+    for (expected_number, (number, (interval, changes))) in (1..).zip(states) {
         match &mut comparison {
             Err(obstacle) => summary.undecided.push(obstacle.clone()),
             // A state is recorded as its differences from the previous one.
-            Ok(_) if number != expected => {
+            Ok(_) if number != expected_number => {
                 summary.undecided.push("the receipt of an earlier backup is missing".to_owned());
             }
             Ok(comparison) => {
                 summary.compared += 1;
                 summary.at_revision += usize::from(interval.revision.is_some());
-                let objection = comparison.next(&changes, interval).err();
-                summary.objections.extend(objection.map(|objection| (interval, objection)));
+                if let Err(objection) = comparison.next(&changes, interval) {
+                    summary.objections.push((interval, objection));
+                }
             }
         }
     }
@@ -112,6 +115,8 @@ pub(crate) fn restores(facts: &Facts<'_>, receipts: &[Receipt]) -> Option<Check>
 }
 
 impl RestoreSummary {
+    /// Returns the check: invalid if a backup was wrong, unknown if none was compared, and otherwise valid. It warns
+    /// of backups that failed or went unchecked.
     fn check(&self, facts: &Facts<'_>) -> Check {
         let obstacle = self.undecided.last().or(self.not_taken.last());
         let (verdict, message) = match (&self.objections[..], self.compared) {

@@ -41,7 +41,10 @@ pub(super) struct KeyEvidence<'a> {
     pub(super) excluded: HashSet<u64>,
 }
 
-/// Examines a register.
+/// Finds the windows in which a register can have had the restored `value`. Fails if nothing wrote that value.
+///
+/// If the value has a single origin, the result also says which write the backup includes, and which later operations
+/// it excludes.
 pub(super) fn of_register<'a>(
     key: &str,
     value: Value,
@@ -55,21 +58,25 @@ pub(super) fn of_register<'a>(
     origins.extend(accesses.iter().filter(|access| access.written == Some(&value)).map(Some));
     // A read of the value says when it was written only if the value has a single origin.
     let is_unique = origins.len() == 1;
-    let saw_it = |access: &Access<'_>| is_unique && access.found == Some(&value);
-    let first_seen =
-        accesses.iter().filter(|access| saw_it(access)).filter_map(Access::acknowledged).min();
+    let saw_only_origin = |access: &Access<'_>| is_unique && access.found == Some(&value);
+    let first_seen = accesses
+        .iter()
+        .filter(|access| saw_only_origin(access))
+        .filter_map(Access::acknowledged)
+        .min();
     // Returns the accesses that certainly came after an origin, and left another value.
     let later_than = |origin: Option<&Access<'_>>| -> Vec<&'a Access<'a>> {
-        let in_effect = origin.and_then(Access::acknowledged).into_iter().chain(first_seen).min();
+        let in_effect_by =
+            origin.and_then(Access::acknowledged).into_iter().chain(first_seen).min();
         let is_later = |access: &Access<'_>| {
             origin.is_none()
-                || saw_it(access)
-                || in_effect.is_some_and(|at| at < access.operation.invoked)
+                || saw_only_origin(access)
+                || in_effect_by.is_some_and(|at| at < access.operation.invoked)
         };
-        let differs = |access: &Access<'_>| {
+        let leaves_other_value = |access: &Access<'_>| {
             access.written.or(access.found).is_some_and(|left| *left != value)
         };
-        accesses.iter().filter(|access| differs(access) && is_later(access)).collect()
+        accesses.iter().filter(|access| leaves_other_value(access) && is_later(access)).collect()
     };
     let window = |&opener| Window { opener, closer: first_acknowledged(later_than(opener)) };
     let windows = origins.iter().map(window).collect();
@@ -81,7 +88,8 @@ pub(super) fn of_register<'a>(
     Ok(KeyEvidence { value, windows, included, excluded })
 }
 
-/// Examines a list whose elements are each appended once.
+/// Finds the one window in which a list can have had the restored `value`. Each element is appended only once. Fails
+/// if the appends cannot produce the list, or if a read contradicts it.
 pub(super) fn of_list<'a>(
     key: &str,
     value: Value,
@@ -95,14 +103,16 @@ pub(super) fn of_list<'a>(
     let mut later = Vec::new();
     for access in accesses {
         let found = access.found.and_then(Value::as_array).map(Vec::as_slice);
-        if found.is_some_and(|found| !found.starts_with(list) && !list.starts_with(found)) {
+        let agrees_with_read =
+            found.is_none_or(|found| found.starts_with(list) || list.starts_with(found));
+        if !agrees_with_read {
             let reasons = vec![format!("Neither list continues the other: {}.", access.describe())];
             let claim = format!("holds {} for key {key}, which contradicts a read", shown(&value));
             return Err(Objection { key: Some(key.to_owned()), claim, reasons });
         }
-        if access.appended.iter().any(|element| !present.contains(element))
-            || found.is_some_and(|found| found.len() > list.len())
-        {
+        let appends_missing_element =
+            access.appended.iter().any(|element| !present.contains(element));
+        if appends_missing_element || found.is_some_and(|found| found.len() > list.len()) {
             later.push(access);
         } else if found.is_some_and(|found| found.len() < list.len()) {
             earlier.push(access);
@@ -115,6 +125,8 @@ pub(super) fn of_list<'a>(
 }
 
 /// Returns the append of each element. Their order must agree with real time.
+///
+/// Fails also if an element was never appended, or appears twice.
 fn appends_of<'a>(
     key: &str,
     list: &[Value],
@@ -124,7 +136,7 @@ fn appends_of<'a>(
         |access: &'a Access<'a>| access.appended.iter().map(move |element| (*element, access));
     let mut unused: HashMap<&Value, &Access<'_>> = accesses.iter().flat_map(elements).collect();
     let mut appends = Vec::new();
-    let mut latest = None::<&Access<'_>>;
+    let mut last_invoked = None::<&Access<'_>>;
     for (place, element) in list.iter().enumerate() {
         let Some(append) = unused.remove(element) else {
             if !list[..place].contains(element) {
@@ -133,17 +145,18 @@ fn appends_of<'a>(
             let claim = format!("holds the element {} of key {key} twice", shown(element));
             return Err(Objection { key: Some(key.to_owned()), claim, reasons: Vec::new() });
         };
-        let is_later = |access: &&Access<'_>| {
-            append.acknowledged().is_some_and(|at| at < access.operation.invoked)
-        };
-        if let Some(before) = latest.filter(is_later) {
+        if let Some(before) = last_invoked
+            && append.acknowledged().is_some_and(|at| at < before.operation.invoked)
+        {
             let claim = format!("holds the elements of key {key} in a wrong order");
             let before = before.describe();
             let after = append.describe();
             let reasons = vec![format!("The {before} stands before the {after}.")];
             return Err(Objection { key: Some(key.to_owned()), claim, reasons });
         }
-        latest = latest.into_iter().chain([append]).max_by_key(|access| access.operation.invoked);
+        if last_invoked.is_none_or(|last| last.operation.invoked <= append.operation.invoked) {
+            last_invoked = Some(append);
+        }
         appends.push(append);
     }
     Ok(appends)

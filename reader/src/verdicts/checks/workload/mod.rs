@@ -22,7 +22,9 @@ use workloads::{
 
 /// Checks a history against the specification of its workload. A malformed answer from the system is a violation too,
 /// because no order of the operations explains it. If the checker panics, the verdict is unknown and never valid. The
-/// checker has no clock, so `stopped` provides the reason if the search was stopped.
+/// checker has no clock, so `stop_reason` provides the reason if the search was stopped.
+///
+/// Returns the check, and the legal orders that the checker found.
 ///
 /// # Errors
 /// When an operation does not belong to the workload.
@@ -30,7 +32,7 @@ pub(crate) fn workload(
     workload: &dyn Workload,
     facts: &Facts<'_>,
     options: &JudgeOptions<'_>,
-    stopped: &dyn Fn() -> String,
+    stop_reason: &dyn Fn() -> String,
 ) -> Result<(Check, Vec<checker::Order>), DecodeError> {
     let unknown =
         |message| Ok((Check::new(workload.check(), Verdict::Unknown, message), Vec::new()));
@@ -38,30 +40,32 @@ pub(crate) fn workload(
         return unknown("the history has no operations");
     }
     let judge = || judge_with_notation(workload, facts, options);
-    match catch_unwind(AssertUnwindSafe(judge)) {
-        Ok(judged) => {
-            let mut is_loss = false;
-            let (check, orders) = match judged? {
-                Judged::Undecided(found) => (undecided(workload, found), Vec::new()),
-                Judged::Decided(judgement, advice) => {
-                    let (mut check, orders) = render(workload, facts, judgement, stopped);
-                    let recording = Recording { advice: &advice, ..recording(workload, facts) };
-                    is_loss = explain(&mut check, &recording);
-                    (check, orders)
-                }
-                Judged::Isolation(verdict) => transactions(workload, facts, verdict, stopped),
-            };
-            let check = models::add(check, workload, facts, options, is_loss);
-            let further = workload.facts(facts.history, options).into_iter();
-            let check = further.fold(check, |check, (name, value)| check.fact(name, value));
-            let check = downgrade_if_weak(check, workload, facts);
-            Ok((wrong_answers::invalidate_on_wrong_answer(check, workload, facts), orders))
+    let Ok(judged) = catch_unwind(AssertUnwindSafe(judge)) else {
+        return unknown("the checker itself failed, please report it with this history");
+    };
+    let mut has_lost_write = false;
+    let (check, orders) = match judged? {
+        Judged::Undecided(found) => (undecided(workload, found), Vec::new()),
+        Judged::Decided(judgement, advice) => {
+            let (mut check, orders) = render(workload, facts, judgement, stop_reason);
+            let recording = Recording { advice: &advice, ..recording(workload, facts) };
+            has_lost_write = explain(&mut check, &recording);
+            (check, orders)
         }
-        Err(_) => unknown("the checker itself failed, please report it with this history"),
+        Judged::Isolation(verdict) => transactions(workload, facts, verdict, stop_reason),
+    };
+    let mut check = models::add(check, workload, facts, options, has_lost_write);
+    for (name, value) in workload.facts(facts.history, options) {
+        check = check.fact(name, value);
     }
+    let check = downgrade_if_weak(check, workload, facts);
+    Ok((wrong_answers::invalidate_on_wrong_answer(check, workload, facts), orders))
 }
 
 /// Judges a history, so that the way in which it was recorded neither causes nor hides a violation.
+///
+/// A notation is a way of recording operations that the workload does not expect. The result is undecided if the
+/// verdict depends on it.
 fn judge_with_notation(
     workload: &dyn Workload,
     facts: &Facts<'_>,
@@ -69,13 +73,14 @@ fn judge_with_notation(
 ) -> Result<Judged, DecodeError> {
     let history = facts.history;
     let judged = judge(workload, history, options)?;
+    let has_client_program = facts.nodes > 0 && !facts.own_clients;
     let notation = match judged.verdict() {
         Some(checker::Verdict::Valid) if !facts.own_clients => {
             let hidden = workloads::misspelled_mismatches(workload, history, options);
             return Ok(hidden.map_or(judged, Judged::Undecided));
         }
         Some(checker::Verdict::Valid | checker::Verdict::Unknown) => None,
-        Some(checker::Verdict::Invalid) | None if facts.nodes > 0 && !facts.own_clients => {
+        Some(checker::Verdict::Invalid) | None if has_client_program => {
             workloads::client_notation(workload, history)
         }
         Some(checker::Verdict::Invalid) | None => workloads::notation(workload, history),
@@ -86,9 +91,13 @@ fn judge_with_notation(
         return Ok(Judged::Undecided(found));
     }
     // The history stays invalid only if the part that the notation does not affect is invalid too.
-    let certain = notation.remainder.and_then(|rest| judge(workload, &rest, options).ok());
-    let certain = certain.filter(|rest| rest.verdict() == Some(checker::Verdict::Invalid));
-    Ok(certain.unwrap_or(Judged::Undecided(notation.alternatives)))
+    if let Some(remainder) = notation.remainder
+        && let Ok(certain) = judge(workload, &remainder, options)
+        && certain.verdict() == Some(checker::Verdict::Invalid)
+    {
+        return Ok(certain);
+    }
+    Ok(Judged::Undecided(notation.alternatives))
 }
 
 /// Judges a history. If it is invalid, tries the assumptions that its file leaves open.
@@ -214,27 +223,28 @@ fn render(
     workload: &dyn Workload,
     facts: &Facts<'_>,
     mut judgement: CheckResult,
-    stopped: &dyn Fn() -> String,
+    stop_reason: &dyn Fn() -> String,
 ) -> (Check, Vec<checker::Order>) {
     let orders = std::mem::take(&mut judgement.orders);
-    replace_stop_reason(&mut judgement, stopped);
+    replace_stop_reason(&mut judgement, stop_reason);
     let verdict = convert_verdict(judgement.ruling);
     let hints = hints(&judgement, workload);
     let mut check = Check::new(workload.check(), verdict, judgement.message)
         .with(fact::ALGORITHMS, algorithms(&judgement.algorithms))
         .fact("keys", judgement.partitions as u64)
         .fact("keys_valid", judgement.valid as u64);
+    // A history with a single key also names the one algorithm that checked it.
     if let [(name, 1)] = Vec::from_iter(judgement.algorithms)[..]
         && judgement.partitions == 1
     {
         check = check.with(fact::ALGORITHM, name.to_owned());
     }
     check.hints = hints;
-    let general = check.is(CheckName::Linearizable).then_some(Reason::IllegalOrder);
+    let fallback_reason = check.is(CheckName::Linearizable).then_some(Reason::IllegalOrder);
     for violation in judgement.violations {
-        let broken = Rule::of(&violation).map(Reason::Broken);
+        let broken_rule = Rule::of(&violation).map(Reason::Broken);
         let violation = prove(workload, facts, violation);
-        if let Some(reason) = violation.order_reason().or(broken).or(general) {
+        if let Some(reason) = violation.order_reason().or(broken_rule).or(fallback_reason) {
             check.add_reason(reason);
         }
         check.violations.push(violation);

@@ -27,7 +27,8 @@ pub(super) fn invalidate_on_wrong_answer(
     let Some(first) = wrong.next() else { return check };
     let mut listed = vec![first.clone()];
     listed.extend(wrong.by_ref().take(LISTED - 1));
-    let message = and_more(&first, listed.len() + wrong.count() - 1);
+    let total = listed.len() + wrong.count();
+    let message = and_more(&first, total - 1);
     // A counterexample explains more than a wrong answer, so its message and its reason stay first.
     if check.verdict == Verdict::Invalid {
         check.message += &format!("; {message}");

@@ -12,7 +12,8 @@ use records::Observed;
 use records::event::Phase;
 use records::plan::built_in;
 
-/// Marks the reads of a run.
+/// Separates the sessions of client programs, and marks the final reads and the reads on replicas. If the system has
+/// a primary, the history takes the primary's consistency level.
 pub(super) fn add(recorded: &mut CheckInput, options: &CheckOptions) {
     let settled = settled_since(recorded);
     let Some(plan) = &recorded.plan else { return };
@@ -23,10 +24,10 @@ pub(super) fn add(recorded: &mut CheckInput, options: &CheckOptions) {
         sessions::separate(history);
     }
     // Only a run that promised convergence has waited for it.
-    let is_hasty = options.consistency.as_deref() == Some("eventual")
+    let assumes_unpromised_convergence = options.consistency.as_deref() == Some("eventual")
         && plan.consistency != options.consistency;
     if let Some(from) = settled
-        && !is_hasty
+        && !assumes_unpromised_convergence
     {
         workload.mark_final_reads(history, from, plan.serving_count());
     }
