@@ -103,11 +103,14 @@ impl HandoverSpan {
 }
 
 /// Returns the history of every group that a map has named.
+///
+/// A history holds the group's shard, its leader in each term, and the handover by which it got its keys. The
+/// handover begins with the first map that names the group, and comes from the group that had the keys before.
 pub fn groups(records: &[ShardRecord]) -> BTreeMap<u64, GroupHistory> {
     // Until a map names a group, its history has the default shard.
     let is_unnamed = |history: &GroupHistory| history.shard.group == 0;
     let mut groups: BTreeMap<u64, GroupHistory> = BTreeMap::new();
-    let mut previous = &ShardMap::default();
+    let mut previous_map = &ShardMap::default();
     for ShardRecord { time, what } in records {
         match what {
             ShardEvent::Map { map, .. } => {
@@ -116,7 +119,7 @@ pub fn groups(records: &[ShardRecord]) -> BTreeMap<u64, GroupHistory> {
                     if is_unnamed(group) {
                         group.shard = shard.clone();
                         group.handover =
-                            previous.shard_at(&shard.start).map(|source| HandoverSpan {
+                            previous_map.shard_at(&shard.start).map(|source| HandoverSpan {
                                 source: source.group,
                                 is_split: source.start != shard.start,
                                 start: *time,
@@ -129,7 +132,7 @@ pub fn groups(records: &[ShardRecord]) -> BTreeMap<u64, GroupHistory> {
                         handover.end.get_or_insert(*time);
                     }
                 }
-                previous = map;
+                previous_map = map;
             }
             ShardEvent::Replica { node, replica } if replica.leads => {
                 let leaders = &mut groups.entry(replica.group).or_default().leaders;

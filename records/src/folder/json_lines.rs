@@ -80,6 +80,8 @@ impl std::panic::RefUnwindSafe for JsonLines {}
 /// Reads a file with a header line and one value per line. Drops a torn last line (one without a newline), which a
 /// killed writer can leave.
 ///
+/// Returns `None` if not even the header is complete.
+///
 /// # Errors
 /// When the file cannot be read or a complete line is malformed. The error names the line.
 pub fn read_lines<H: DeserializeOwned, T: DeserializeOwned>(
@@ -94,11 +96,11 @@ pub fn read_lines<H: DeserializeOwned, T: DeserializeOwned>(
         if line.last() != Some(&b'\n') {
             break;
         }
-        let at = |e: serde_json::Error| format!("line {number}: {e}");
+        let with_line_number = |e: serde_json::Error| format!("line {number}: {e}");
         if number == 1 {
-            header = Some(serde_json::from_slice(&line).map_err(at)?);
+            header = Some(serde_json::from_slice(&line).map_err(with_line_number)?);
         } else {
-            values.push(serde_json::from_slice(&line).map_err(at)?);
+            values.push(serde_json::from_slice(&line).map_err(with_line_number)?);
         }
     }
     Ok(header.map(|header| (header, values)))

@@ -59,18 +59,24 @@ pub fn find<T: AsRef<str>>(lines: &[T]) -> Option<FatalError> {
     let panic = lines.iter().position(|line| is_rust_panic(line));
     let (message, first, last) = match panic {
         Some(first) => rust(&lines, first),
-        None => {
-            let uncaught = (0..lines.len()).rev().find_map(|first| other_language(&lines, first));
-            let logged = logged_error::find(&lines).filter(|(_, first, _)| {
-                uncaught.as_ref().is_none_or(|(_, _, last)| *first > last + LINES_AFTER_UNCAUGHT)
-            });
-            logged.or(uncaught)?
-        }
+        None => last_error(&lines)?,
     };
     let mut characters = message.chars();
     let mut message = String::from_iter(characters.by_ref().take(MESSAGE_LIMIT));
-    message.extend(characters.next().map(|_| '…'));
+    if characters.next().is_some() {
+        message.push('…');
+    }
     Some(FatalError { message, first, last })
+}
+
+/// Returns the last uncaught error. A logged error takes its place if there is none, or if it comes well after it.
+fn last_error(lines: &[&str]) -> Option<Found> {
+    let uncaught = (0..lines.len()).rev().find_map(|first| other_language(lines, first));
+    let logged = logged_error::find(lines);
+    let Some((_, _, uncaught_end)) = &uncaught else { return logged };
+    let is_logged_later =
+        logged.as_ref().is_some_and(|(_, start, _)| *start > uncaught_end + LINES_AFTER_UNCAUGHT);
+    if is_logged_later { logged } else { uncaught }
 }
 
 /// Returns whether a line starts a Rust panic message.

@@ -36,22 +36,7 @@ pub(crate) fn find(lines: &[&str]) -> Option<(String, usize, usize)> {
     if let Some(index) = redis_cause(lines) {
         return Some((lines[index].to_owned(), index, index));
     }
-    let records = (0..lines.len()).rev().filter(|index| !is_in_trace(lines, *index));
-    let mut errors = Vec::new();
-    let mut gap = 0;
-    for index in records {
-        match level(lines[index]).filter(|level| *level >= Level::Error) {
-            Some(level) => {
-                errors.push((index, level));
-                gap = 0;
-            }
-            None => gap += 1,
-        }
-        let allowed_gap = if errors.is_empty() { RECORDS_AFTER } else { MAX_GAP };
-        if errors.len() == MAX_ERRORS || gap > allowed_gap {
-            break;
-        }
-    }
+    let errors = last_errors(lines);
     let is_cause = |(index, _): &&(usize, Level)| {
         let line = lines[*index].to_lowercase();
         !CONSEQUENCES.iter().any(|words| line.contains(words))
@@ -65,6 +50,27 @@ pub(crate) fn find(lines: &[&str]) -> Option<(String, usize, usize)> {
         Some((cause, last)) => (format!("{record}: {cause}"), first, last),
         None => (record, first, first),
     })
+}
+
+/// Returns the index and the level of the errors that stand close together at the end of a log, newest first.
+fn last_errors(lines: &[&str]) -> Vec<(usize, Level)> {
+    let records = (0..lines.len()).rev().filter(|index| !is_in_trace(lines, *index));
+    let mut errors = Vec::new();
+    let mut records_without_error = 0;
+    for index in records {
+        match level(lines[index]) {
+            Some(level) if level >= Level::Error => {
+                errors.push((index, level));
+                records_without_error = 0;
+            }
+            _ => records_without_error += 1,
+        }
+        let allowed_gap = if errors.is_empty() { RECORDS_AFTER } else { MAX_GAP };
+        if errors.len() == MAX_ERRORS || records_without_error > allowed_gap {
+            break;
+        }
+    }
+    errors
 }
 
 /// Finds the cause in a bug report of Redis, which has no levels and goes on for hundreds of lines. The signal may be only

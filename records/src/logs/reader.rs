@@ -38,26 +38,30 @@ impl LogReader {
     }
 
     /// Returns the next line, or `None` at the end of the log.
+    ///
+    /// Only the first `kept_bytes` of a line are kept, but its `length` counts all bytes before the newline.
     pub fn next_line(&mut self) -> io::Result<Option<&LogLine>> {
         let line = &mut self.line;
         line.bytes.clear();
-        let mut read = (&mut self.file).take(self.kept_bytes).read_until(b'\n', &mut line.bytes)?;
-        if read == 0 {
+        let mut consumed =
+            (&mut self.file).take(self.kept_bytes).read_until(b'\n', &mut line.bytes)?;
+        if consumed == 0 {
             return Ok(None);
         }
         if line.bytes.pop_if(|byte| *byte == b'\n').is_some() {
             line.length = line.bytes.len() as u64;
         } else {
-            let rest = self.file.skip_until(b'\n')?;
-            line.length = (read + rest.saturating_sub(1)) as u64;
-            read += rest;
+            let skipped = self.file.skip_until(b'\n')?;
+            line.length = (consumed + skipped.saturating_sub(1)) as u64;
+            consumed += skipped;
         }
+        // A stamp is a time and the log's length at that time. The line gets the earliest stamp that covers its start.
         while self.stamps.last().is_some_and(|(_, length)| *length <= self.offset) {
             self.stamps.pop();
         }
         line.time = self.stamps.last().map(|(time, _)| Nanos(*time));
         line.number += 1;
-        self.offset += read as u64;
+        self.offset += consumed as u64;
         Ok(Some(line))
     }
 }

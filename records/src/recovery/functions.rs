@@ -60,7 +60,7 @@ impl FunctionDuties {
     ///
     /// `period` is the time without any fault in which the whole attempt lies.
     pub(super) fn add(&mut self, attempt: &Attempt<'_>, period: Option<CalmPeriod>, claim: &Claim) {
-        let through = |node| Function { name: attempt.f.to_owned(), node };
+        let function_via = |node| Function { name: attempt.f.to_owned(), node };
         let access =
             Access::new(attempt.only_reads(claim) || claim.subscriptions.contains(&attempt.f));
         if attempt.is_ok() && period.is_some() {
@@ -70,25 +70,32 @@ impl FunctionDuties {
             claim.waiting.is_none() && attempt.found_nothing && NULL_IF_IDLE.contains(&attempt.f);
         if is_idle || attempt.error == MISMATCH {
             for node in [None, attempt.node, attempt.asked] {
-                self.end_row(&through(node));
+                self.end_row(&function_via(node));
             }
             return;
         }
         if attempt.is_ok() {
-            self.worked.extend([None, attempt.node].map(through));
+            self.worked.extend([None, attempt.node].map(function_via));
             for node in BTreeSet::from([None, attempt.node, attempt.asked]) {
-                self.succeed(through(node), attempt, period.is_some());
+                self.succeed(function_via(node), attempt, period.is_some());
             }
             return;
         }
         if attempt.was_redirected() && attempt.node.is_some() {
-            self.succeed(through(attempt.node), attempt, period.is_some());
+            self.succeed(function_via(attempt.node), attempt, period.is_some());
         }
-        let Some(period) = period else { return };
         // A failure counts against the function only while its node serves other operations of this access.
-        if !self.serving.contains(&(attempt.node, access)) {
-            return;
+        if let Some(period) = period
+            && self.serving.contains(&(attempt.node, access))
+        {
+            self.add_calm_failure(attempt, period, claim);
         }
+    }
+
+    /// Counts a failure against a function that has worked before and has not yet recovered.
+    ///
+    /// Before the first fault, this only notes the error as usual for the function.
+    fn add_calm_failure(&mut self, attempt: &Attempt<'_>, period: CalmPeriod, claim: &Claim) {
         let error = (attempt.f.to_owned(), attempt.error.to_owned());
         let is_before_first_fault = period.after.is_none();
         if is_before_first_fault {
@@ -96,7 +103,8 @@ impl FunctionDuties {
             return;
         }
         let is_explained = self.usual_errors.contains(&error) || may_be_right(attempt, claim);
-        for function in BTreeSet::from([None, attempt.node].map(through)) {
+        let function_via = |node| Function { name: attempt.f.to_owned(), node };
+        for function in BTreeSet::from([None, attempt.node].map(function_via)) {
             if self.worked.contains(&function) && !self.recovered.contains(&function) {
                 self.fail((function, is_explained), attempt, claim.limit);
             }

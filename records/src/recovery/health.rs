@@ -65,25 +65,28 @@ impl Health {
 
     /// Sets the index that replicas must reach once clients are served again, and recomputes `is_restored`.
     pub(super) fn update(&mut self, now: Nanos, claim: &Claim, service: &ServiceDuties) {
-        let replicas = || claim.replicas.iter().map(|node| self.statuses.get(node));
-        let commit = replicas().flatten().map(|status| status.commit).max().unwrap_or(0);
+        let replica_statuses = || claim.replicas.iter().map(|node| self.statuses.get(node));
+        let commit = replica_statuses().flatten().map(|status| status.commit).max().unwrap_or(0);
         // After all nodes have restarted, their last status may be older than the first commit.
-        let is_stale = commit == 0 && replicas().flatten().any(|status| status.last > 0);
+        let is_stale = commit == 0 && replica_statuses().flatten().any(|status| status.last > 0);
         if self.target.is_none() && !is_stale && self.serves_again(claim, service) {
             self.target = Some((now, commit));
         }
         // A restore from a backup sets the indexes back.
-        if let Some((_, index)) = &mut self.target
+        if let Some((_, target_index)) = &mut self.target
             && commit > 0
         {
-            *index = commit.min(*index);
+            *target_index = commit.min(*target_index);
         }
-        let has_caught_up = self.target.is_some_and(|(since, index)| match index {
-            // The system reports no indexes.
-            0 => self.has_its_roles() || time_between(since, now) >= ROLES_LIMIT,
-            _ => replicas().all(|replica| replica.is_some_and(|status| status.applied >= index)),
-        });
-        self.is_restored = has_caught_up && self.are_shards_settled != Some(false);
+        let has_caught_up =
+            self.target.is_some_and(|(served_since, target_index)| match target_index {
+                // The system reports no indexes.
+                0 => self.has_its_roles() || time_between(served_since, now) >= ROLES_LIMIT,
+                _ => replica_statuses()
+                    .all(|replica| replica.is_some_and(|status| status.applied >= target_index)),
+            });
+        let are_shards_settled = self.are_shards_settled.unwrap_or(true);
+        self.is_restored = has_caught_up && are_shards_settled;
     }
 
     /// Returns whether clients are served as they were before the faults.

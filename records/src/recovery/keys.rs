@@ -41,30 +41,36 @@ impl KeyDuties {
     pub(super) fn add(&mut self, attempt: &Attempt<'_>, period: Option<CalmPeriod>, claim: &Claim) {
         let is_read = attempt.only_reads(claim);
         let subject = Subject { keys: keys_of(attempt), access: Access::new(is_read) };
+        // Unless the system reads a missing key as null, a read of a deleted key may rightly fail.
         if attempt.f == "delete" && !self.reads_null {
             self.deleted.extend(subject.keys.iter().cloned());
         }
         if attempt.is_ok() || [workloads::MISMATCH, DECLINED].contains(&attempt.error) {
             return self.succeed(attempt, subject, claim.limit);
         }
-        let may_be_gone = |key| is_read && !self.reads_null && self.deleted.contains(key);
-        let exists =
-            subject.keys.iter().any(|key| self.successes.contains_key(key) && !may_be_gone(key));
+        let may_be_deleted = |key| is_read && !self.reads_null && self.deleted.contains(key);
+        let has_served_key =
+            subject.keys.iter().any(|key| self.successes.contains_key(key) && !may_be_deleted(key));
         // Other functions, such as a compare-and-set or an acquire, may rightly fail for ever.
-        let must_succeed = exists && (is_read || attempt.f == "write" && self.can_write);
+        let must_succeed = has_served_key && (is_read || attempt.f == "write" && self.can_write);
         let Some(period) = period else { return };
         if !must_succeed || attempt.was_redirected() {
             return;
         }
         let has_lapsed = |streak: &Streak| streak.has_lapsed(attempt.invoked, claim.limit);
-        if self.streaks.get(&subject).is_none_or(|(streak, _)| has_lapsed(streak)) {
+        let needs_new_streak =
+            self.streaks.get(&subject).is_none_or(|(streak, _)| has_lapsed(streak));
+        if needs_new_streak {
             if self.streaks.len().is_multiple_of(PRUNE_EVERY) {
                 self.streaks.retain(|_, (streak, _)| !has_lapsed(streak));
             }
             let is_relapse = period.after.is_none() || self.is_served(&subject, period.from);
             self.streaks.insert(subject.clone(), (Streak::new(attempt.invoked), is_relapse));
         }
-        self.streaks.entry(subject).and_modify(|(streak, _)| streak.add(attempt, false));
+        if let Some((streak, _)) = self.streaks.get_mut(&subject) {
+            let is_success = false;
+            streak.add(attempt, is_success);
+        }
     }
 
     /// Notes that the keys were served, and keeps their streak if it is the longest delay of this period.

@@ -62,6 +62,9 @@ impl LostTime {
     }
 
     /// Estimates the losses of a run without `waits.jsonl` from its late timers, as the release that recorded it did.
+    ///
+    /// Each starved interval loses its longest stall and a share of its length. The share grows with the lateness of
+    /// the timers and with stolen CPU time.
     pub fn estimated(observations: &[Observation]) -> Self {
         const SHARE_PER_MS: f64 = 0.005;
         let mut losses = Vec::new();
@@ -73,13 +76,13 @@ impl LostTime {
                 continue;
             };
             let is_late = starved && stall_p99_ms / 1000.0 >= STARVED_P99.as_secs_f64();
-            let share = stall_p99_ms * SHARE_PER_MS + cpu_steal.unwrap_or(0.0);
+            let lost_share = stall_p99_ms * SHARE_PER_MS + cpu_steal.unwrap_or(0.0);
             // The whole interval between two late observations is lost.
-            let share = if was_late && is_late { 1.0 } else { share };
+            let lost_share = if was_late && is_late { 1.0 } else { lost_share };
             if starved {
                 let interval_ns = to.0.saturating_sub(from.0) as f64;
                 let longest_stall_ns = stall_max_ms * 1e6;
-                let lost_ns = share * interval_ns + longest_stall_ns;
+                let lost_ns = lost_share * interval_ns + longest_stall_ns;
                 losses.push(Loss { from, to: *to, lost: Nanos(lost_ns as u64) });
             }
             from = *to;

@@ -227,6 +227,8 @@ impl Recovery {
         Self { claim, lost, replicas, ..Self::default() }
     }
 
+    /// Advances the state machine by one input that happened at `time`. Each injection and each heal begins a new
+    /// period.
     #[doc(hidden)]
     pub fn step(&mut self, time: Nanos, input: Input<'_>) {
         self.now = self.now.max(time);
@@ -299,8 +301,10 @@ impl Recovery {
         }
     }
 
+    /// Applies an observation: the phase of the run, which nodes are down, and which have failed to catch up.
     fn observe(&mut self, time: Nanos, what: &Observed) {
-        self.replicas.observe(time, what, self.is_healed() && self.down.is_empty());
+        let is_undisturbed = self.is_healed() && self.down.is_empty();
+        self.replicas.observe(time, what, is_undisturbed);
         match what {
             Observed::Phase { phase: Phase::Work } if self.period.after.is_none() => {
                 self.is_working = true;
@@ -310,7 +314,9 @@ impl Recovery {
                 self.is_working = false;
                 self.service.forget_lapsed(time, self.claim.limit);
             }
-            Observed::Ready { node } => drop(self.down.remove(node)),
+            Observed::Ready { node } => {
+                self.down.remove(node);
+            }
             Observed::Exit { node, cause, .. } if *cause != ExitCause::Stop => {
                 self.down.insert(*node, cause.clone());
             }

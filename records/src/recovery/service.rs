@@ -27,56 +27,72 @@ pub(super) struct ServiceDuties {
 
 impl ServiceDuties {
     /// Counts an attempt for its nodes, and then for the cluster as a whole.
+    ///
+    /// `is_working` says that the run is in its work phase, where not every failure counts.
     pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_working: bool, claim: &Claim) {
         let access = Access::new(claim.reads.contains(&attempt.f));
         let only_reads = attempt.only_reads(claim);
         let is_redirect = attempt.was_redirected();
-        // An error that plain writes get too is no answer to the condition of a change.
-        let streak =
-            attempt.node.and_then(|node| self.streaks.get(&Service::Through(node, access)));
-        let is_known_error = streak.is_some_and(|streak| streak.errors.contains_key(attempt.error));
-        let must_succeed = only_reads || is_known_error || UNCONDITIONAL.contains(&attempt.f);
-        let is_refused = must_succeed && is_refusal(attempt.error) && !is_redirect;
-        let is_outage = attempt.kind == Kind::Info || is_refused;
-        let limit = is_working.then_some(claim.limit);
+        let is_outage = self.shows_outage(attempt, access, only_reads, is_redirect);
+        let pause_limit = is_working.then_some(claim.limit);
         // The attempt counts for the node that answered, and for a node that redirected it there.
         let has_changed_node = claim.may_redirect && attempt.asked != attempt.node;
-        let asked = if has_changed_node { attempt.asked } else { None };
-        for node in attempt.node.into_iter().chain(asked) {
+        let redirecting_node = if has_changed_node { attempt.asked } else { None };
+        for node in attempt.node.into_iter().chain(redirecting_node) {
             let has_failed_elsewhere = attempt.kind == Kind::Fail && attempt.node != Some(node);
             let redirects = is_redirect || has_failed_elsewhere;
             let serves = attempt.is_ok() || claim.may_redirect && redirects;
             if serves || is_outage || !is_working {
-                self.count(Service::Through(node, access), attempt, serves, limit);
+                self.count(Service::Through(node, access), attempt, serves, pause_limit);
             }
             if !attempt.is_ok() && (is_outage || is_redirect) {
                 self.last_failures.insert((node, access), attempt.ended);
             }
         }
         // Clients that only ask followers do not show that there is no leader.
-        let fails_too = |node: &NodeId| {
+        let has_failed_lately = |node: &NodeId| {
             let last = self.last_failures.get(&(*node, access));
             last.is_some_and(|last| !is_long_pause(*last, attempt.invoked, claim.limit))
         };
-        let is_cluster_outage = is_outage || is_redirect && claim.serving.iter().all(fails_too);
+        let is_cluster_outage =
+            is_outage || is_redirect && claim.serving.iter().all(has_failed_lately);
         let is_change = !only_reads && !claim.subscriptions.contains(&attempt.f);
         if is_change && !is_redirect && attempt.error != workloads::MISMATCH {
-            self.count(Service::ConditionalChange, attempt, attempt.is_ok(), limit);
+            self.count(Service::ConditionalChange, attempt, attempt.is_ok(), pause_limit);
         }
         if attempt.is_ok() || is_cluster_outage || !is_working {
-            self.count(Service::Anywhere(access), attempt, attempt.is_ok(), limit);
+            self.count(Service::Anywhere(access), attempt, attempt.is_ok(), pause_limit);
             if is_change {
-                self.count(Service::Change, attempt, attempt.is_ok(), limit);
+                self.count(Service::Change, attempt, attempt.is_ok(), pause_limit);
             }
         }
     }
 
+    /// Returns whether the attempt's outcome is unknown, or is a refusal that a healthy system would not give.
+    fn shows_outage(
+        &self,
+        attempt: &Attempt<'_>,
+        access: Access,
+        only_reads: bool,
+        is_redirect: bool,
+    ) -> bool {
+        // An error that plain writes get too is no answer to the condition of a change.
+        let streak =
+            attempt.node.and_then(|node| self.streaks.get(&Service::Through(node, access)));
+        let is_known_error = streak.is_some_and(|streak| streak.errors.contains_key(attempt.error));
+        let must_succeed = only_reads || is_known_error || UNCONDITIONAL.contains(&attempt.f);
+        let is_refused = must_succeed && is_refusal(attempt.error) && !is_redirect;
+        attempt.kind == Kind::Info || is_refused
+    }
+
     /// Adds an attempt to a streak. With a `limit`, a long pause begins the streak anew.
+    ///
+    /// Until the streak has a success, the attempt also keeps the streak of the opposite access from lapsing.
     fn count(
         &mut self,
         service: Service,
         attempt: &Attempt<'_>,
-        serves: bool,
+        is_success: bool,
         limit: Option<Duration>,
     ) {
         let has_lapsed =
@@ -85,13 +101,15 @@ impl ServiceDuties {
         if has_lapsed(streak) {
             streak.restart(attempt.invoked);
         }
-        streak.add(attempt, serves);
+        streak.add(attempt, is_success);
+        if streak.took().is_some() {
+            return;
+        }
         // A client that hangs in a read cannot write meanwhile, so that is no pause.
-        let other = |access| Access::new(access == Access::Write);
+        let opposite = |access| if access == Access::Write { Access::Read } else { Access::Write };
         let sibling = match service {
-            _ if streak.took().is_some() => return,
-            Service::Through(node, access) => Service::Through(node, other(access)),
-            Service::Anywhere(access) => Service::Anywhere(other(access)),
+            Service::Through(node, access) => Service::Through(node, opposite(access)),
+            Service::Anywhere(access) => Service::Anywhere(opposite(access)),
             Service::Change | Service::ConditionalChange => return,
         };
         if let Some(sibling) = self.streaks.get_mut(&sibling).filter(|streak| !has_lapsed(streak)) {

@@ -60,12 +60,14 @@ impl ShardDuties {
 
     /// Notes a delay if the event shows a transaction, a handover or the final wait that has taken the limit.
     ///
-    /// `calm` is the start of the calm period, if the event lies in one.
+    /// `calm_since` is the start of the calm period, if the event lies in one.
+    ///
+    /// An open transaction counts only if the clients were idle for `IDLE_TIME` during the wait.
     pub(super) fn add(
         &mut self,
         time: Nanos,
         event: &ShardEvent,
-        calm: Option<Nanos>,
+        calm_since: Option<Nanos>,
         limit: Duration,
         lost: &LostTime,
     ) {
@@ -73,15 +75,15 @@ impl ShardDuties {
         if let ShardEvent::Map { .. } = event {
             self.maps.push(ShardRecord { time, what: event.clone() });
         }
-        let Some(calm) = calm else { return };
-        let long_wait = |since: Nanos| {
-            let wait = Wait { from: since.max(calm), to: time, has_ended: false };
+        let Some(calm_since) = calm_since else { return };
+        let overdue_wait = |since: Nanos| {
+            let wait = Wait { from: since.max(calm_since), to: time, has_ended: false };
             (wait.length() >= limit).then_some(wait)
         };
         let delay = |duty, wait| Delay { duty: Duty::Shard(duty), wait, attempts: None };
         match event {
             ShardEvent::Replica { node, replica } => {
-                let Some(wait) = replica.busy_since.and_then(long_wait) else { return };
+                let Some(wait) = replica.busy_since.and_then(overdue_wait) else { return };
                 let (idle_from, idle_to) = self.last_idle;
                 let idle = time_between(idle_from.max(wait.from), idle_to);
                 if idle >= IDLE_TIME {
@@ -91,18 +93,18 @@ impl ShardDuties {
                 }
             }
             ShardEvent::Map { node, map } => {
-                if long_wait(calm).is_some()
+                if overdue_wait(calm_since).is_some()
                     && let Some(target) = map.in_transit.clone()
                     && let Some(group) = groups(&self.maps).get(&target.group)
                     && let Some(span) = group.handover
-                    && let Some(wait) = long_wait(span.start)
+                    && let Some(wait) = overdue_wait(span.start)
                 {
                     let duty = ShardDuty::Handover { node: *node, span, target };
                     self.handover_delay = Some(delay(duty, wait));
                 }
             }
             ShardEvent::End { unfinished: Some(what), is_stuck: true } => {
-                let wait = lost.given_up(calm, time, limit);
+                let wait = lost.given_up(calm_since, time, limit);
                 self.rest_delay = Some(delay(ShardDuty::Rest(what.clone()), wait));
             }
             ShardEvent::End { .. } | ShardEvent::Fault { .. } => {}

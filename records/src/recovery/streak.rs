@@ -151,8 +151,10 @@ impl Streak {
         self.failed_until = self.failed_until.max(attempt.ended);
         self.asked_until = self.asked_until.max(attempt.ended);
         if self.success.is_none() {
-            let (from, count) =
-                self.scattered.map_or((self.from, 0), |(span, count)| (span.from, count));
+            let (from, count) = match self.scattered {
+                Some((span, count)) => (span.from, count),
+                None => (self.from, 0),
+            };
             self.scattered =
                 Some((Wait { from, to: self.failed_until, has_ended: false }, count + 1));
         }

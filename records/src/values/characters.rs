@@ -11,6 +11,7 @@ pub struct Lookalike {
 }
 
 impl Lookalike {
+    /// Recognises a character that is invisible or looks like another. `meant` says what the user probably wanted.
     pub(crate) fn of(character: char) -> Option<Self> {
         const SPACE: Option<&str> = Some("a plain space");
         let (name, meant) = match character {

@@ -123,25 +123,31 @@ pub fn convert_times(folder: &Path, mut convert: impl FnMut(u64) -> u64) -> io::
 }
 
 /// Reads a ring from its oldest record to its newest, and returns the periods for which it lacks records.
-pub fn read(folder: &Path, mut take: impl FnMut(Record<'_>)) -> Vec<(u64, u64)> {
+///
+/// Each period is a pair of times. The last one ends at `u64::MAX` if the newest records are missing.
+pub fn read(folder: &Path, mut on_record: impl FnMut(Record<'_>)) -> Vec<(u64, u64)> {
     let mut gaps = Vec::new();
-    let mut last = 0;
+    let mut last_time = 0;
     let mut is_after_gap = false;
+    // A ring without a readable segment counts as failed.
     let mut has_recording_failed = true;
-    let mut expected = 0;
+    let mut next_number = 0;
     for number in numbers(folder) {
         let Ok(segment) = fs::read(folder.join(number.to_string())) else { continue };
-        is_after_gap |= number != expected;
+        is_after_gap |= number != next_number;
         for record in records(&segment) {
-            if std::mem::take(&mut is_after_gap) {
-                gaps.push((last, record.time));
+            if is_after_gap {
+                is_after_gap = false;
+                gaps.push((last_time, record.time));
             }
-            last = record.time;
-            take(record);
+            last_time = record.time;
+            on_record(record);
         }
-        expected = number + 1;
+        next_number = number + 1;
         has_recording_failed = is_broken(&segment);
     }
-    gaps.extend((has_recording_failed || is_after_gap).then_some((last, u64::MAX)));
+    if has_recording_failed || is_after_gap {
+        gaps.push((last_time, u64::MAX));
+    }
     gaps
 }

@@ -102,29 +102,31 @@ impl Node {
     }
 
     /// Extends or begins a wait for each of `deficits`. Returns the waits that have ended.
+    ///
+    /// `deficits` are the ways in which the node falls short now. A new wait begins only after a grace period.
     fn track(&mut self, now: Nanos, deficits: &[Deficit]) -> Vec<(Deficit, Wait)> {
-        let mut others = std::mem::take(&mut self.open);
+        let mut unmatched = std::mem::take(&mut self.open);
         for &deficit in deficits {
-            let delay = if deficit == Deficit::Silent { PROBE_START_DELAY } else { ANSWER_DELAY };
-            let from = match others.iter().position(|(other, _)| other.is_like(deficit)) {
+            let grace = if deficit == Deficit::Silent { PROBE_START_DELAY } else { ANSWER_DELAY };
+            let from = match unmatched.iter().position(|(other, _)| other.is_like(deficit)) {
                 Some(place) => {
-                    let (_, wait) = others.remove(place);
+                    let (_, wait) = unmatched.remove(place);
                     wait.from
                 }
-                None => Nanos(now.0.saturating_add(delay.as_nanos() as u64)),
+                None => Nanos(now.0.saturating_add(grace.as_nanos() as u64)),
             };
             self.open.push((deficit, Wait { from, to: now, has_ended: false }));
         }
         // Silence neither ends nor extends what the node last reported.
         if deficits.contains(&Deficit::Silent) {
-            self.open.append(&mut others);
+            self.open.append(&mut unmatched);
         }
         // The same holds for an answer without an index.
         if !self.has_index {
-            self.open.extend(others.iter().filter(|(deficit, _)| deficit.is_of_index()));
-            others.retain(|(deficit, _)| !deficit.is_of_index());
+            self.open.extend(unmatched.iter().filter(|(deficit, _)| deficit.is_of_index()));
+            unmatched.retain(|(deficit, _)| !deficit.is_of_index());
         }
-        others
+        unmatched
     }
 }
 
@@ -245,8 +247,11 @@ impl ReplicaDuties {
         }
     }
 
-    /// Takes an observation. `is_due` says that all faults are healed and all nodes run.
-    pub(super) fn observe(&mut self, time: Nanos, what: &Observed, is_due: bool) {
+    /// Records a node's answer to a probe, or its silence, and updates the waits of all nodes of its group. A wait
+    /// that ends after the limit is recorded as late, unless its deficit is doubtful.
+    ///
+    /// `is_undisturbed` says that all faults are healed and all nodes run. Otherwise every open wait of the group ends.
+    pub(super) fn observe(&mut self, time: Nanos, what: &Observed, is_undisturbed: bool) {
         self.have_writes_ended |= *what == Observed::Phase { phase: Phase::FinalReads };
         let (Observed::Status { node: id, .. } | Observed::Silent { node: id }) = what else {
             return;
@@ -264,7 +269,7 @@ impl ReplicaDuties {
             let deficits = |node| group.deficits(node, self.have_writes_ended);
             let deficits = Vec::from_iter(group.nodes.values().map(deficits));
             for ((id, node), deficits) in group.nodes.iter_mut().zip(deficits) {
-                let ended = if is_due {
+                let ended = if is_undisturbed {
                     node.track(time, &deficits)
                 } else {
                     std::mem::take(&mut node.open)

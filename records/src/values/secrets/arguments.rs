@@ -34,11 +34,14 @@ pub fn find(words: &[String]) -> Secrets {
     Finder::of_variables(settings(words).filter(|(_, value)| !value.starts_with(MARK)))
 }
 
-/// Returns the words as they may be recorded. A value that comes from the environment keeps its name there.
+/// Returns the words with each secret replaced by `[masked NAME]`.
+///
+/// If an environment variable has exactly that value, `NAME` is that variable. Otherwise it is `prefix` followed by
+/// the name of the setting.
 pub fn hide(words: &[String], prefix: &str) -> Vec<String> {
     let environment = environment();
     let inherited = Finder::of_variables(&environment);
-    let mut taken = BTreeSet::new();
+    let mut used_names = BTreeSet::new();
     let mut hidden = words.to_vec();
     for (position, (name, value)) in settings(words).enumerate() {
         let mut sources = inherited.find(value.as_bytes()).map(|found| &found.secret.name);
@@ -47,12 +50,15 @@ pub fn hide(words: &[String], prefix: &str) -> Vec<String> {
         if !is_secret || value.starts_with(MARK) {
             continue;
         }
-        let mut own = format!("{prefix}{}", name.to_uppercase().replace(['-', '.'], "_"));
+        let mut derived_name = format!("{prefix}{}", name.to_uppercase().replace(['-', '.'], "_"));
         // The position tells apart words without a name, or with the same name.
-        if name.is_empty() || !taken.insert(own.clone()) {
-            own += &(position + 1).to_string();
+        if name.is_empty() || !used_names.insert(derived_name.clone()) {
+            derived_name += &(position + 1).to_string();
         }
-        let variable = source.filter(|source| environment[*source] == value).unwrap_or(&own);
+        let variable = match source {
+            Some(source) if environment[source] == value => source,
+            _ => &derived_name,
+        };
         let start = words[position].len() - value.len();
         hidden[position].replace_range(start.., &format!("{MARK}{variable}]"));
     }

@@ -63,10 +63,13 @@ impl Finder {
             };
             let is_setting =
                 || is_common_setting(name, value) || !is_password(name) && finder.is_setting(value);
-            if is_confidential(name) && !is_existing_path() && !is_setting() {
-                finder.add(name, value, true);
+            let is_secret = is_confidential(name) && !is_existing_path() && !is_setting();
+            if is_secret {
+                finder.add(name, value, is_secret);
             } else {
-                value.split_whitespace().for_each(|word| finder.add_logins(name, word));
+                for word in value.split_whitespace() {
+                    finder.add_logins(name, word);
+                }
             }
         }
         Secrets::new(finder.finish())

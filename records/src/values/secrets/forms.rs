@@ -35,17 +35,17 @@ pub(super) fn common_start(value: &str, text: &[u8]) -> (usize, usize) {
     (value.len(), length)
 }
 
-/// Returns the length of the spelling of a character with which a text begins.
+/// If `text` begins with `character`, plain or escaped, returns how many bytes that takes.
 fn spelling(character: char, text: &[u8]) -> Option<usize> {
     let mut buffer = [0; 4];
-    let own = character.encode_utf8(&mut buffer).as_bytes();
-    let plain = |text: &[u8]| text.starts_with(own).then_some(own.len());
+    let utf8 = character.encode_utf8(&mut buffer).as_bytes();
+    let unescaped_length = |text: &[u8]| text.starts_with(utf8).then_some(utf8.len());
     if character.is_ascii_alphanumeric() {
-        return plain(text);
+        return unescaped_length(text);
     }
     let mut units = [0; 2];
     let units = character.encode_utf16(&mut units).iter().copied();
-    let bytes = || own.iter().copied().map(u16::from);
+    let bytes = || utf8.iter().copied().map(u16::from);
     // Numeric escapes: `%2F`, `\x2f` and `\u002f`.
     let numeric = hexadecimal(bytes(), b'%', 2, text)
         .or_else(|| hexadecimal(bytes(), b'x', 2, text))
@@ -65,7 +65,7 @@ fn spelling(character: char, text: &[u8]) -> Option<usize> {
         ('\\', _) if slashes > 0 => Some(slashes),
         ('\t', [b't', ..]) if slashes > 0 => Some(slashes + 1),
         (' ', [b'+', ..]) => Some(slashes + 1),
-        (_, rest) => plain(rest).map(|length| slashes + length),
+        (_, rest) => unescaped_length(rest).map(|length| slashes + length),
     }
 }
 
