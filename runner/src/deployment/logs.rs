@@ -135,8 +135,8 @@ pub(super) fn panics(
     let mut lines = BufReader::new((&file).take(length)).split(b'\n').map_while(Result::ok);
     let mut found = Vec::new();
     // The lines of a Go trace so far. Only the whole trace shows whether it has ended the program.
-    let mut go_panic = None::<Vec<String>>;
-    let judge = |trace: Vec<String>| {
+    let mut go_trace = None::<Vec<String>>;
+    let panic_if_fatal = |trace: Vec<String>| {
         fatal_error::ends_go_program(&trace).then(|| Panic { node, lines: trace[..1].to_vec() })
     };
     while let Some(line) = lines.next() {
@@ -144,15 +144,18 @@ pub(super) fn panics(
             break;
         }
         let text = plain(&line);
-        let is_go =
+        let starts_go_trace =
             GO_STARTS.iter().any(|start| text.starts_with(start)) && !is_panic(&text, marks);
-        let complete = go_panic.take_if(|trace| is_go || trace.len() == GO_TRACE_LINES);
-        found.extend(complete.and_then(judge));
-        if let Some(trace) = &mut go_panic {
+        let is_trace_complete =
+            go_trace.as_ref().is_some_and(|trace| starts_go_trace || trace.len() == GO_TRACE_LINES);
+        if is_trace_complete {
+            found.extend(go_trace.take().and_then(panic_if_fatal));
+        }
+        if let Some(trace) = &mut go_trace {
             trace.push(shorten(&text));
         }
-        if is_go {
-            go_panic = if may_abort { None } else { Some(vec![shorten(&text)]) };
+        if starts_go_trace {
+            go_trace = if may_abort { None } else { Some(vec![shorten(&text)]) };
         } else if is_sanitizer_report(&text) {
             found.push(sanitizer_report(node, &text, &mut lines));
         } else if is_panic(&text, marks) || !may_abort && fatal_error::is_abort(&text) {
@@ -163,7 +166,7 @@ pub(super) fn panics(
             found.push(Panic { node, lines });
         }
     }
-    found.extend(go_panic.and_then(judge));
+    found.extend(go_trace.and_then(panic_if_fatal));
     if found.is_empty() {
         // The file's offset is now past the first `length` bytes.
         let mut rest = BufReader::new(&file).split(b'\n').map_while(Result::ok);
@@ -188,10 +191,9 @@ fn sanitizer_report(node: NodeId, heading: &str, rest: impl Iterator<Item = Vec<
 pub(super) fn protocol_report(path: &Path, marks: &ProtocolMarks) -> ProtocolReport {
     let unread = LostOutput { end: true, ..LostOutput::default() };
     let mut report = ProtocolReport { unread, ..ProtocolReport::default() };
-    // `open`: the last start marker has no end marker yet. `marked`: the number of violations
-    // logged since that start marker.
-    let mut open = false;
-    let mut marked = 0;
+
+    let mut awaits_end_marker = false;
+    let mut logged_since_start = 0;
     let Ok(file) = File::open(path) else { return report };
     for line in BufReader::new(file).split(b'\n') {
         let Ok(line) = line else {
@@ -199,27 +201,27 @@ pub(super) fn protocol_report(path: &Path, marks: &ProtocolMarks) -> ProtocolRep
             return report;
         };
         let text = String::from_utf8_lossy(&line);
-        if let Some((_, words)) = text.split_once(&marks.broken) {
+        if let Some((_, violation)) = text.split_once(&marks.broken) {
             report.broken += 1;
-            marked += 1;
+            logged_since_start += 1;
             if report.lines.len() < VIOLATION_LIMIT
-                && !report.lines.iter().any(|reported| reported == words)
+                && !report.lines.iter().any(|reported| reported == violation)
             {
-                report.lines.push(shorten(words));
+                report.lines.push(shorten(violation));
             }
         } else if text.contains(&marks.begun) {
-            report.unread.killed_lives += u64::from(open);
+            report.unread.killed_lives += u64::from(awaits_end_marker);
             report.unread.end = true;
-            open = true;
-            marked = 0;
+            awaits_end_marker = true;
+            logged_since_start = 0;
         } else if let Some((_, counts)) = text.split_once(&marks.ended) {
             // An incomplete end marker does not count.
             let Ok(counts) = serde_json::from_str::<OutputTotals>(counts) else { continue };
-            report.broken += counts.broken.saturating_sub(marked);
+            report.broken += counts.broken.saturating_sub(logged_since_start);
             report.unread.too_long += counts.too_long;
             report.unread.dropped += counts.dropped;
             report.unread.end = false;
-            open = false;
+            awaits_end_marker = false;
         }
     }
     report

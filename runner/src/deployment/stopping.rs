@@ -45,6 +45,8 @@ impl Deployment {
     }
 
     /// Stops one node while the run goes on, and kills it if it has not ended after `limit`.
+    ///
+    /// The system may use half of `limit` to prepare a ready node, before the node gets the signal to terminate.
     pub(super) fn shut_down(
         &self,
         node: NodeId,
@@ -61,17 +63,18 @@ impl Deployment {
         }
         // A signal fails if the node has just ended.
         let _ = self.inner.signal(node, NodeSignal::Terminate);
-        let left = deadline.saturating_duration_since(Instant::now());
-        let status = self.launcher().await_exit(process, left).or_else(|_| {
+        let time_left = deadline.saturating_duration_since(Instant::now());
+        let status = self.launcher().await_exit(process, time_left).or_else(|_| {
             let _ = self.inner.signal(node, NodeSignal::Kill);
             self.launcher().await_exit(process, KILL_LIMIT)
         })?;
         self.inner.await_closed_ports(node)?;
-        let kills = [ExitStatus::Signal(libc::SIGKILL), ExitStatus::Code(128 + libc::SIGKILL)];
+        let kill_statuses =
+            [ExitStatus::Signal(libc::SIGKILL), ExitStatus::Code(128 + libc::SIGKILL)];
         Ok(ObservedShutdown {
             process: sighting(node, process.pid, ProcessState::Gone),
             was_ready: address.is_some(),
-            was_killed: kills.contains(&status),
+            was_killed: kill_statuses.contains(&status),
         })
     }
 

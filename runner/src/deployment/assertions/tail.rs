@@ -69,9 +69,12 @@ impl Tail {
         }
     }
 
-    /// Reads the rest and removes the file, because its writers have ended. If they ended by themselves (`is_whole`),
+    /// Reads the rest and removes the file, because its writers have ended. If they ended by themselves (`have_writers_flushed`),
     /// they have written all that they had buffered.
-    pub fn finish(&mut self, is_whole: bool, on_line: &mut dyn FnMut(&[u8])) {
+    ///
+    /// If lines may have been lost, `on_line` receives a line that says so. Afterwards the tail is ready for a new
+    /// file.
+    pub fn finish(&mut self, have_writers_flushed: bool, on_line: &mut dyn FnMut(&[u8])) {
         self.read(on_line);
         if self.has_changed() {
             self.start_over(on_line);
@@ -80,7 +83,7 @@ impl Tail {
         let partial = &self.progress.partial;
         if self.file.is_none() && self.path.symlink_metadata().is_ok() {
             on_line(&gap_line(UNREADABLE));
-        } else if !is_whole && self.seems_buffered() {
+        } else if !have_writers_flushed && self.seems_buffered() {
             on_line(&gap_line(BUFFERED));
         } else if !partial.is_empty() {
             on_line(partial);
@@ -89,7 +92,8 @@ impl Tail {
             self.read_neighbours(on_line);
         }
         // The file may never have existed.
-        let _ = Confined::new(&self.path, 2).remove();
+        let confined_names = 2;
+        let _ = Confined::new(&self.path, confined_names).remove();
         *self = Self::new(std::mem::take(&mut self.path));
     }
 

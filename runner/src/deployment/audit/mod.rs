@@ -69,34 +69,37 @@ const USUAL_DEVICES: [&str; 11] = [
 /// The initial backoff between the checks of an audit. It doubles after each check.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Returns the number of sockets that the `running` nodes hold, or else their leaks. All nodes are
+/// Returns the number of sockets that the `running_nodes` nodes hold, or else their leaks. All nodes are
 /// descendants of the `supervisor`, if there is one.
+///
+/// A definite leak fails at once. A socket that cannot be attributed is looked at again after growing pauses, and
+/// counts as a leak only if it stays so.
 pub(super) fn audit(
-    running: impl Fn() -> BTreeMap<NodeId, i32>,
+    running_nodes: impl Fn() -> BTreeMap<NodeId, i32>,
     namespaces: Option<&Namespaces>,
     supervisor: Option<i32>,
 ) -> Result<usize, DeployError> {
     // The suspected leaks that every snapshot so far has shown, by inode.
-    let mut unheld: Option<BTreeMap<u64, Leak>> = None;
+    let mut suspects: Option<BTreeMap<u64, Leak>> = None;
     let mut snapshots = 0;
     let mut read_error = String::new();
     let mut pause = PAUSE;
     for check in 1..=MAX_CHECKS {
-        match snapshot::read(&running(), namespaces, supervisor) {
+        match snapshot::read(&running_nodes(), namespaces, supervisor) {
             Err(why) => read_error = why,
             Ok(snapshot) => {
                 let found = leaks(&snapshot);
                 if !found.is_empty() {
                     return Err(DeployError::Bypassed(found.into_iter().collect()));
                 }
-                let mut now = unattributed_sockets(&snapshot);
-                if let Some(before) = &unheld {
-                    now.retain(|inode, _| before.contains_key(inode));
+                let mut current_suspects = unattributed_sockets(&snapshot);
+                if let Some(before) = &suspects {
+                    current_suspects.retain(|inode, _| before.contains_key(inode));
                 }
-                if now.is_empty() {
+                if current_suspects.is_empty() {
                     return Ok(snapshot.held_by_nodes());
                 }
-                unheld = Some(now);
+                suspects = Some(current_suspects);
                 snapshots += 1;
             }
         }
@@ -105,7 +108,7 @@ pub(super) fn audit(
             pause *= 2;
         }
     }
-    match unheld {
+    match suspects {
         // A suspicion counts only if most of the checks could read a snapshot.
         Some(leaks) if snapshots > MAX_CHECKS / 2 => {
             Err(DeployError::Bypassed(leaks.into_values().collect()))
@@ -140,34 +143,35 @@ fn leaks(snapshot: &SocketSnapshot) -> BTreeSet<Leak> {
 }
 
 /// Returns connections whose two ends are held by two nodes.
-fn direct_connections<'a>(
-    snapshot: &'a SocketSnapshot,
+fn direct_connections(
+    snapshot: &SocketSnapshot,
     network: Network,
-    table: &'a [SocketEntry],
-) -> impl Iterator<Item = Leak> + 'a {
+    table: &[SocketEntry],
+) -> Vec<Leak> {
     let ends: BTreeMap<[SocketAddr; 2], &SocketEntry> =
         table.iter().map(|entry| ([entry.local, entry.remote], entry)).collect();
-    let calling = table.iter().filter(|entry| entry.state == SocketState::Connected);
-    calling.flat_map(move |entry| {
+    let mut found = Vec::new();
+    for entry in table.iter().filter(|entry| entry.state == SocketState::Connected) {
         // A connection has no inode until it is accepted, so the listener's holders stand in for that end.
         let accepted = ends.get(&[entry.remote, entry.local]).filter(|other| other.inode != 0);
         let other = accepted.copied().or_else(|| listener(table, entry.remote));
         let others = other.map(|other| snapshot.nodes_with(other.inode)).unwrap_or_default();
-        let pairs = snapshot
-            .nodes_with(entry.inode)
-            .into_iter()
-            .flat_map(move |holder| others.clone().into_iter().map(move |other| [holder, other]));
-        let leak = move |mut between: [NodeProcess; 2]| {
-            let mut ends = [entry.local, entry.remote];
-            // Sort the ends, so that a connection seen from both ends is reported once.
-            if between[0] > between[1] {
-                between.reverse();
-                ends.reverse();
+        for holder in snapshot.nodes_with(entry.inode) {
+            for &peer in &others {
+                if holder.node == peer.node {
+                    continue;
+                }
+                // Sort the ends, so that a connection seen from both ends is reported once.
+                let (between, ends) = if holder > peer {
+                    ([peer, holder], [entry.remote, entry.local])
+                } else {
+                    ([holder, peer], [entry.local, entry.remote])
+                };
+                found.push(Leak::Direct { between, ends, network: snapshot.name(network) });
             }
-            Leak::Direct { between, ends, network: snapshot.name(network) }
-        };
-        pairs.filter(|[a, b]| a.node != b.node).map(leak)
-    })
+        }
+    }
+    found
 }
 
 /// Returns the socket that accepts connections at this address.
@@ -220,32 +224,30 @@ fn shared_sockets<'a>(
 /// closed since, or belong to a process that was just forked or is not part of this run. The second
 /// kind is a socket of a process that cannot be assigned to a node.
 fn unattributed_sockets(snapshot: &SocketSnapshot) -> BTreeMap<u64, Leak> {
-    let own_networks =
-        snapshot.tables.iter().filter(|(network, _)| snapshot.owner(*network).is_some());
-    let entries =
-        own_networks.flat_map(|(network, table)| table.iter().map(move |e| (*network, e)));
-    let unheld = entries.filter(|(_, entry)| {
-        let connected = entry.state == SocketState::Connected && entry.inode != 0;
-        connected && !snapshot.holders.contains_key(&entry.inode)
-    });
-    let leak = |(network, entry): (Network, &SocketEntry)| {
-        let ends = [entry.local, entry.remote];
-        (entry.inode, Leak::UnknownPeer { ends, network: snapshot.name(network) })
+    let unassigned_pid = |holder: &Holder| match holder {
+        Holder::Unassigned(pid) => Some(*pid),
+        Holder::Harness | Holder::Node(_) => None,
     };
-    let entries = snapshot
-        .tables
-        .iter()
-        .flat_map(|(network, table)| table.iter().map(move |e| (*network, e)));
-    let strays = entries.filter_map(|(network, entry)| {
-        let holders = snapshot.holders.get(&entry.inode)?;
-        let pid = holders.iter().find_map(|holder| match holder {
-            Holder::Unassigned(pid) => Some(*pid),
-            Holder::Harness | Holder::Node(_) => None,
-        })?;
-        let ends = [entry.local, entry.remote];
-        Some((entry.inode, Leak::UnassignedProcess { pid, ends, network: snapshot.name(network) }))
-    });
-    unheld.map(leak).chain(strays).collect()
+    let mut suspects = BTreeMap::new();
+    for (network, table) in &snapshot.tables {
+        let is_node_network = snapshot.owner(*network).is_some();
+        for entry in table {
+            let ends = [entry.local, entry.remote];
+            let is_connected = entry.state == SocketState::Connected && entry.inode != 0;
+            let leak = match snapshot.holders.get(&entry.inode) {
+                Some(holders) => {
+                    let Some(pid) = holders.iter().find_map(unassigned_pid) else { continue };
+                    Leak::UnassignedProcess { pid, ends, network: snapshot.name(*network) }
+                }
+                None if is_node_network && is_connected => {
+                    Leak::UnknownPeer { ends, network: snapshot.name(*network) }
+                }
+                None => continue,
+            };
+            suspects.insert(entry.inode, leak);
+        }
+    }
+    suspects
 }
 
 impl SocketSnapshot {

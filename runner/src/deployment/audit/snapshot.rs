@@ -159,13 +159,14 @@ fn read_holders(
     // These are the harness's clients, probes and helpers. A probe runs in the network of its node, and holds copies of
     // the harness's sockets between fork and exec. Their sockets count as held by the harness.
     let helpers = helpers(&processes, supervisor);
+    // The first search ignores networks, so that a probe is not taken for a part of its node.
     let mut node_processes = find_node_processes(nodes, &BTreeMap::new(), &processes);
-    let is_other =
+    let is_outside_nodes =
         |process: &ProcessInfo| node_processes.iter().all(|node| node.pid != process.pid);
     let (helpers, strangers): (Vec<_>, Vec<_>) = processes
         .iter()
         .copied()
-        .filter(is_other)
+        .filter(is_outside_nodes)
         .partition(|process| helpers.contains(&process.pid));
     // Any other process belongs to the node in whose network it runs.
     node_processes.extend(find_node_processes(

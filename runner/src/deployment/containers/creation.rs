@@ -21,11 +21,13 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 /// What the engine says if the parent device of a network is not in its own network namespace.
 const NO_PARENT: [&str; 3] = ["invalid subinterface vlan name", "parent interface", "parent link"];
 
-/// Runs Compose under the supervisor, so that it creates nothing more once the harness is gone.
+/// Creates the containers with `compose up --no-start` and the further `options`, and waits for that.
+///
+/// Compose runs under the supervisor, so that it creates nothing more once the harness is gone.
 pub(super) fn compose_up(
     supervisor: &ProjectSupervisor,
     project: &Project,
-    name: &str,
+    project_name: &str,
     folder: &RunFolder,
     options: &[&str],
     on_wait: OnWait<'_>,
@@ -33,7 +35,7 @@ pub(super) fn compose_up(
     let mut command = project.compose.command();
     command.arg("-f").arg(folder.compose_override()).args([
         "-p",
-        name,
+        project_name,
         "up",
         "--no-start",
         "--no-build",
@@ -53,7 +55,7 @@ pub(super) fn compose_up(
     };
     let pid = supervisor.process.spawn(spawn).map_err(failed)?;
     let deadline = Instant::now() + CREATION_LIMIT;
-    let what = loop {
+    let problem = loop {
         match supervisor.process.await_exit(pid, REPORT_INTERVAL) {
             Ok(exit) if exit.status.is_success() => return Ok(()),
             Ok(exit) => break format!("could not create the project ({})", exit.status),
@@ -67,7 +69,7 @@ pub(super) fn compose_up(
         }
     };
     let lines = last_lines(&log);
-    let mut failure = Failure::environment(format!("Compose {what}"));
+    let mut failure = Failure::environment(format!("Compose {problem}"));
     if lines.iter().any(|line| NO_PARENT.iter().any(|text| line.contains(text))) {
         failure = failure.hint(
             "the engine does not see the network devices of the harness; use a local engine that runs as root, and \
@@ -172,8 +174,8 @@ pub(super) fn adjust(
     }
     let replicas =
         found.iter().filter(|(container, _)| project.services[&container.service].replicas > 1);
-    let connect = |(container, inspected): (&Container, &Inspected)| {
-        layout.addresses[container].keys().try_for_each(|key| {
+    let reconnect = |(container, inspected): (&Container, &Inspected)| -> Result<(), String> {
+        for key in layout.addresses[container].keys() {
             let network = layout.name_of(key);
             docker.call(&["network", "disconnect", &network, &inspected.id])?;
             let endpoint =
@@ -183,8 +185,9 @@ pub(super) fn adjust(
             args.extend(links.flat_map(|link| ["--link", link]));
             let options = layout.endpoint_options(project, container, key, "--alias");
             args.extend(options.iter().map(String::as_str));
-            docker.call(&[&args[..], &[&network, &inspected.id]].concat()).map(drop)
-        })
+            docker.call(&[&args[..], &[&network, &inspected.id]].concat())?;
+        }
+        Ok(())
     };
-    super::side_by_side(replicas, connect).into_iter().collect()
+    super::side_by_side(replicas, reconnect).into_iter().collect()
 }

@@ -34,18 +34,22 @@ impl Recreation {
         image: &str,
     ) -> Result<(), Failure> {
         let path = self.folder.compose_override();
-        let text = std::fs::read_to_string(&path).map_err(|error| error.to_string());
-        let mut file = text
-            .and_then(|text| {
-                serde_json::from_str::<Value>(&text).map_err(|error| error.to_string())
-            })
-            .map_err(|why| {
-                Failure::environment(format!("cannot read {}: {why}", path.display()))
-            })?;
+        let unreadable =
+            |why: String| Failure::environment(format!("cannot read {}: {why}", path.display()));
+        let text = std::fs::read_to_string(&path).map_err(|error| unreadable(error.to_string()))?;
+        let mut file: Value =
+            serde_json::from_str(&text).map_err(|error| unreadable(error.to_string()))?;
         file["services"][service]["image"] = image.into();
         write_text(&path, &format!("{file:#}\n"))?;
-        let only = ["--no-deps", "--force-recreate", service];
-        creation::compose_up(supervisor, project, &self.name, &self.folder, &only, &drop)?;
+        let only_this_service = ["--no-deps", "--force-recreate", service];
+        creation::compose_up(
+            supervisor,
+            project,
+            &self.name,
+            &self.folder,
+            &only_this_service,
+            &drop,
+        )?;
         supervisor
             .docker
             .call(&["update", "--restart=no", id])

@@ -170,8 +170,11 @@ impl ContainerLauncher {
     }
 
     /// Starts a container, and returns once it runs or has ended. Its `post_start` hooks may still be running then.
+    ///
+    /// Returns the ID of the `docker start` process that stands for the container.
     pub(super) fn start_container(&self, index: usize) -> Result<i32, LaunchError> {
         let container = &self.exits.containers[index];
+        // The replicas of a service mount the same link. The lock keeps it at this replica's folder during the start.
         let link = self.wiring[index].link.as_deref().map(Mutex::lock);
         if let Some(link) = &link {
             let _ = Confined::entry(link).remove();
@@ -298,8 +301,10 @@ impl ExitTracker {
         };
         self.ended.lock().insert((index, exit.pid), ended.clone());
         // A failure of the engine is not reported as an exit, because the verdict would blame the node for it.
-        if let (Ok(status), Some(_), Some(hook)) =
-            (ended, self.containers[index].node, &*self.hook.lock())
+        let is_node = self.containers[index].node.is_some();
+        if let Some(hook) = &*self.hook.lock()
+            && is_node
+            && let Ok(status) = ended
         {
             hook(ProcessExit { status, ..exit });
         }
@@ -369,6 +374,7 @@ impl Launcher for Arc<ContainerLauncher> {
         }
     }
 
+    /// Creates the node's container again if the `new` specification gives it another image than the `old` one.
     fn change_variant(
         &self,
         system: &dyn System,
@@ -390,11 +396,10 @@ impl Launcher for Arc<ContainerLauncher> {
         if old == new {
             return Ok(());
         }
-        let replaced = recreation.replace(&self.supervisor, project, (service, id), new);
-        replaced
-            .map_err(|failure| failure.message)
-            .and_then(|()| self.hooks(index).copy_files())
-            .map_err(LaunchError::Refused)
+        recreation
+            .replace(&self.supervisor, project, (service, id), new)
+            .map_err(|failure| LaunchError::Refused(failure.message))?;
+        self.hooks(index).copy_files().map_err(LaunchError::Refused)
     }
 
     fn program(&self, process: NodeProcess) -> Option<String> {
@@ -402,6 +407,8 @@ impl Launcher for Arc<ContainerLauncher> {
         Some(self.docker().inspect(&[id]).ok()?.pop()?.image)
     }
 
+    /// Carries out a signal through the engine, and returns the process ID that stands for the container. A server
+    /// behind a shell gets the stop signal directly.
     fn signal(&self, node: NodeId, signal: NodeSignal) -> Result<i32, LaunchError> {
         let index = self.index(node)?;
         let life = self.update(index, |life| life.is_killed |= signal == NodeSignal::Kill);
@@ -410,11 +417,16 @@ impl Launcher for Arc<ContainerLauncher> {
         let stop_signal = self.wiring[index].stop_signal.as_deref().unwrap_or("SIGTERM");
         let docker = self.docker();
         let id = self.containers()[index].id.as_str();
-        let is_sent = || signal_behind_shell(docker, id, stop_signal);
+
         let command = match signal {
             NodeSignal::Kill => vec!["kill"],
-            NodeSignal::Terminate if is_sent() => return Ok(life.pid),
-            NodeSignal::Terminate => vec!["kill", "--signal", stop_signal],
+            NodeSignal::Terminate => {
+                let is_delivered = signal_behind_shell(docker, id, stop_signal);
+                if is_delivered {
+                    return Ok(life.pid);
+                }
+                vec!["kill", "--signal", stop_signal]
+            }
             NodeSignal::Stop if !life.is_paused => vec!["pause"],
             NodeSignal::Continue if life.is_paused => vec!["unpause"],
             NodeSignal::Stop | NodeSignal::Continue => return Ok(life.pid),
@@ -555,17 +567,16 @@ impl Launcher for Arc<ContainerLauncher> {
         _: Option<&Namespaces>,
     ) -> Result<usize, DeployError> {
         let containers = &self.exits.containers;
-        let lost = self
-            .exits
-            .ended
-            .lock()
-            .iter()
-            .find_map(|((index, _), ended)| containers[*index].node.and(ended.clone().err()));
-        if let Some(why) = lost {
-            return Err(LaunchError::Refused(why).into());
+        for ((index, _), ended) in self.exits.ended.lock().iter() {
+            if containers[*index].node.is_some()
+                && let Err(why) = ended
+            {
+                return Err(LaunchError::Refused(why.clone()).into());
+            }
         }
         let ids: Vec<&str> = containers.iter().map(|container| container.id.as_str()).collect();
-        let _unreplaced = self.recreation.lock();
+        // No upgrade may replace a container while it is inspected.
+        let _recreation_guard = self.recreation.lock();
         let inspected = self.docker().inspect(&ids).map_err(LaunchError::Refused)?;
         for ((container, wiring), seen) in containers.iter().zip(&self.wiring).zip(&inspected) {
             if let Some(stray) = seen.stray_address(&wiring.addresses) {

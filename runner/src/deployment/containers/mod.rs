@@ -69,6 +69,7 @@ pub(super) fn start(
     on_wait: OnWait<'_>,
 ) -> Result<Deployment, Failure> {
     let limit = settings.system.profile().nodes.ready_limit.unwrap_or_default().max(STEP_LIMIT);
+    // `Inner` keeps the launcher only as a trait object, so the closure also leaves the concrete one here.
     let mut created = None;
     let inner = Inner::new(settings, clock, |settings, _| {
         let setup::Created { launcher, traffic, policies } =

@@ -66,7 +66,8 @@ impl Override<'_> {
         for (variable, value) in assertions::variables(&Path::new(SHARED_FOLDER).join(SDK_FILE)) {
             entry["environment"][variable] = json!(value);
         }
-        if let Some((path, mounts)) = self.libraries.get(name).zip(entry["volumes"].as_array_mut())
+        if let Some(path) = self.libraries.get(name)
+            && let Some(mounts) = entry["volumes"].as_array_mut()
         {
             let path = path.to_string_lossy();
             mounts.push(

@@ -65,13 +65,10 @@ fn behind_shell(tree: Vec<i32>, signal: Signal) -> Vec<i32> {
         let status = read(pid, "status");
         let name =
             command.split('\0').next().and_then(|path| path.rsplit('/').next()).unwrap_or_default();
-        let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
-        let caught = caught.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0);
-        // Shells catch SIGINT even without a `trap`.
-        let has_trap = signal != Signal::SIGINT && caught & (1 << (signal as i32 - 1)) != 0;
+
         if covered.contains(&pid) || INITS.contains(&name) {
             continue;
-        } else if SHELLS.contains(&name) && !has_trap {
+        } else if SHELLS.contains(&name) && !has_trap(&status, signal) {
             has_shell = true;
         } else {
             servers.push(pid);
@@ -79,6 +76,14 @@ fn behind_shell(tree: Vec<i32>, signal: Signal) -> Vec<i32> {
         }
     }
     if has_shell { servers } else { Vec::new() }
+}
+
+/// Returns whether a shell has a `trap` for `signal`. `status` is the text of its `/proc/PID/status`.
+fn has_trap(status: &str, signal: Signal) -> bool {
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
+    let caught = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0);
+    // Shells catch SIGINT even without a `trap`.
+    signal != Signal::SIGINT && caught & (1 << (signal as i32 - 1)) != 0
 }
 
 #[cfg(test)]

@@ -89,7 +89,12 @@ impl Removal {
         arguments
     }
 
-    /// Removes everything, and returns what that was. Ends when the engine lists nothing more.
+    /// Removes the project's objects until the engine lists none, and then unmounts its dead disks. Returns what was
+    /// removed.
+    ///
+    /// If requests of Compose may still be under way (`is_unsettled`), an empty list counts only after
+    /// `SETTLING_TIME`. Errors are retried for `REMOVAL_LIMIT`, and removals that succeed may go on for twice as
+    /// long.
     pub fn execute(&self, docker: &Docker) -> Result<BTreeSet<(Kind, String)>, String> {
         let mut removed = BTreeSet::new();
         let Some(project) = &self.project else { return Ok(removed) };
@@ -108,6 +113,7 @@ impl Removal {
                 Ok(0) | Err(_) => std::thread::sleep(PAUSE),
             }
         };
+        // Every disk is tried, and the first error is kept.
         let unmounted =
             self.disks.iter().map(|disk| unmount_if_dead(disk)).fold(Ok(()), Result::and);
         unmounted.and(result)
@@ -159,19 +165,19 @@ pub enum Leftover {
 
 /// Returns the runs that have something in the engine, by the names of their projects.
 pub fn leftovers(docker: &Docker) -> Result<BTreeMap<String, Leftover>, String> {
-    let own =
+    let this_process =
         Owner::current().map_err(|error| format!("this process cannot be identified: {error}"))?;
     let format = format!(r#"{{{{.Label "{}"}}}} {{{{.Label "{}"}}}}"#, labels::RUN, labels::OWNER);
     let mut owners = BTreeMap::new();
     for kind in Kind::ALL {
         for line in kind.list(docker, labels::RUN, &format)? {
-            owners.extend(
-                line.split_once(' ').map(|(run, owner)| (run.to_owned(), owner.to_owned())),
-            );
+            if let Some((run, owner)) = line.split_once(' ') {
+                owners.insert(run.to_owned(), owner.to_owned());
+            }
         }
     }
     let judge = |(project, owner): (String, String)| {
-        let leftover = match own.liveness_of(&owner) {
+        let leftover = match this_process.liveness_of(&owner) {
             Liveness::Alive => Leftover::Kept("its run is alive"),
             Liveness::Unknown => {
                 Leftover::Kept("its run may be alive, in a place that cannot be seen from here")

@@ -252,6 +252,9 @@ impl Setup<'_> {
     }
 
     /// Creates the folders of the nodes' volumes, if the engine can use them.
+    ///
+    /// Returns the folder of each volume. A run with simulated disks fails if the engine cannot use such folders, or
+    /// if a node has no volume of its own.
     fn volume_folders(
         &self,
         supervisor: &ProjectSupervisor,
@@ -260,14 +263,14 @@ impl Setup<'_> {
         let owners = volumes::of_nodes(self.project);
         let obstacle = disk_obstacle();
         if supervisor.process.disks().is_some() {
-            let bare = self
+            let without_volume = self
                 .project
                 .nodes
                 .iter()
                 .find(|(node, _)| !owners.values().any(|owner| owner == *node));
-            let bare =
-                bare.map(|(_, container)| format!("{container} has no named volume of its own"));
-            if let Some(why) = obstacle.clone().or(bare) {
+            let without_volume = without_volume
+                .map(|(_, container)| format!("{container} has no named volume of its own"));
+            if let Some(why) = obstacle.clone().or(without_volume) {
                 return Err(Failure::environment(format!("disk faults are not possible: {why}"))
                     .hint("choose other faults with `--faults`"));
             }
@@ -307,8 +310,9 @@ impl Setup<'_> {
         let mut provisions = service.provisions.clone();
         provisions.pre_start.retain(|hook| hook.is_per_replica || container.replica == 1);
         let mut options = self.labels().to_vec();
-        let mut keys = layout.addresses[container].keys();
-        match keys.next() {
+        // The hook's container is created in the first network, and connected to the others afterwards.
+        let mut network_keys = layout.addresses[container].keys();
+        match network_keys.next() {
             Some(key) => {
                 options.push(format!("--network={}", layout.name_of(key)));
                 options.extend(layout.endpoint_options(project, container, key, "--network-alias"));
@@ -321,7 +325,7 @@ impl Setup<'_> {
             }
             None => options.push("--network=none".to_owned()),
         }
-        let further = |key: &String| {
+        let connect_arguments = |key: &String| {
             [layout.endpoint_options(project, container, key, "--alias"), vec![layout.name_of(key)]]
                 .concat()
         };
@@ -331,7 +335,7 @@ impl Setup<'_> {
             provisions,
             image: service.image.clone(),
             options,
-            networks: keys.map(further).collect(),
+            networks: network_keys.map(connect_arguments).collect(),
             log: self.folder.container_log(&format!("{container}.hooks")),
             secrets: project.secrets.clone(),
             limit: self.hook_limit,

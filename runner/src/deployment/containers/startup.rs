@@ -103,13 +103,10 @@ impl<'a> Startup<'a> {
         containers: &'a [Container],
         policies: &[RestartPolicy],
     ) -> Self {
-        let retries = containers.iter().zip(policies);
-        let retries =
-            retries.map(
-                |(container, policy)| {
-                    if policy.restarts() && container.node.is_none() { RETRIES } else { 0 }
-                },
-            );
+        let retries = containers.iter().zip(policies).map(|(container, policy)| {
+            let may_retry = policy.restarts() && container.node.is_none();
+            if may_retry { RETRIES } else { 0 }
+        });
         Self {
             project,
             containers,
@@ -124,26 +121,29 @@ impl<'a> Startup<'a> {
     /// Returns the containers that can be prepared or started now.
     pub(super) fn due(&self, now: Instant) -> Vec<usize> {
         let is_due = |index: &usize| match self.stages[*index] {
-            Stage::Created | Stage::Prepared => {
-                let name = &self.containers[*index].service;
-                let service = &self.project.services[name];
-                let network =
-                    service.shares_network_of.iter().map(|name| (name, &Condition::Started));
-                // The first replica runs the hooks that are for the whole service.
-                let first = self.replicas(name).next().unwrap_or(*index);
-                let is_prepared = service.provisions.pre_start.is_empty()
-                    || first == *index
-                    || self.stages[first].has_started();
-                let mut dependencies = service.depends_on.iter().chain(network);
-                is_prepared
-                    && dependencies.all(|(other, condition)| {
-                        self.is_met(other, *condition, service.optional.contains(other))
-                    })
-            }
+            Stage::Created | Stage::Prepared => self.has_prerequisites(*index),
             Stage::Retrying(at) => at <= now,
             _ => false,
         };
         (0..self.stages.len()).filter(|index| self.tasks[*index].is_none()).filter(is_due).collect()
+    }
+
+    /// Returns whether all that a container waits for is ready: its dependencies, the service whose network it
+    /// shares, and the `pre_start` hooks of its own service.
+    fn has_prerequisites(&self, index: usize) -> bool {
+        let name = &self.containers[index].service;
+        let service = &self.project.services[name];
+        // The first replica runs the hooks that are for the whole service.
+        let first = self.replicas(name).next().unwrap_or(index);
+        let is_prepared = service.provisions.pre_start.is_empty()
+            || first == index
+            || self.stages[first].has_started();
+        let network = service.shares_network_of.iter().map(|name| (name, &Condition::Started));
+        let mut dependencies = service.depends_on.iter().chain(network);
+        is_prepared
+            && dependencies.all(|(other, condition)| {
+                self.is_met(other, *condition, service.optional.contains(other))
+            })
     }
 
     fn replicas(&self, service: &str) -> impl Iterator<Item = usize> {
@@ -219,29 +219,36 @@ impl<'a> Startup<'a> {
     /// Returns the containers that the start is waiting for, each with what it has yet to do. Containers that only wait
     /// for others come last.
     pub(super) fn awaited(&self, now: Instant) -> Vec<(usize, &'static str)> {
-        let task = |index: usize| {
-            let service = &self.containers[index].service;
-            let is_recent = self.started[index].is_none_or(|at| now < at + JOB_PATIENCE);
-            let is_job = is_recent && self.project.jobs.contains(service);
-            let task = match self.stages[index] {
-                _ if self.tasks[index].is_some() => "finish the hooks",
-                Stage::Completed | Stage::Failed => return None,
-                Stage::Unhealthy if self.is_optional(index) => return None,
-                Stage::Created | Stage::Prepared => "start",
-                Stage::Retrying(_) => "succeed",
-                _ if is_job || self.project.services[service].is_one_shot => "complete",
-                Stage::Checking | Stage::Unhealthy
-                    if !self.project.has_setup || self.is_health_needed(service) =>
-                {
-                    "become healthy"
-                }
-                Stage::Checking | Stage::Unhealthy | Stage::Running => return None,
-            };
-            Some((index, task))
-        };
-        let mut awaited: Vec<_> = (0..self.stages.len()).filter_map(task).collect();
-        awaited.sort_by_key(|(_, task)| *task == "start");
+        let mut awaited = Vec::new();
+        for index in 0..self.stages.len() {
+            if let Some(step) = self.remaining_step(index, now) {
+                awaited.push((index, step));
+            }
+        }
+        awaited.sort_by_key(|(_, step)| *step == "start");
         awaited
+    }
+
+    /// Returns what a container has yet to do, as the end of "waiting for NAME to …". `None` if it is not awaited.
+    fn remaining_step(&self, index: usize, now: Instant) -> Option<&'static str> {
+        if self.tasks[index].is_some() {
+            return Some("finish the hooks");
+        }
+        let service = &self.containers[index].service;
+        let is_recent = self.started[index].is_none_or(|at| now < at + JOB_PATIENCE);
+        let is_recent_job = is_recent && self.project.jobs.contains(service);
+        match self.stages[index] {
+            Stage::Completed | Stage::Failed => None,
+            Stage::Unhealthy if self.is_optional(index) => None,
+            Stage::Created | Stage::Prepared => Some("start"),
+            Stage::Retrying(_) => Some("succeed"),
+            _ if is_recent_job || self.project.services[service].is_one_shot => Some("complete"),
+            Stage::Checking | Stage::Unhealthy => {
+                let must_be_healthy = !self.project.has_setup || self.is_health_needed(service);
+                must_be_healthy.then_some("become healthy")
+            }
+            Stage::Running => None,
+        }
     }
 
     /// Starts everything, and returns the processes of the nodes. Fails if no container makes progress for `limit`.
@@ -256,13 +263,13 @@ impl<'a> Startup<'a> {
         let mut deadline = Instant::now() + limit;
         loop {
             let awaited = self.awaited(Instant::now());
-            let Some(&(first, task)) = awaited.first() else { break };
-            let alike = awaited.iter().filter(|(_, other)| *other == task);
+            let Some(&(first, step)) = awaited.first() else { break };
+            let alike = awaited.iter().filter(|(_, other)| *other == step);
             let names: Vec<&str> =
                 alike.map(|(index, _)| self.containers[*index].name.as_str()).collect();
-            on_wait(format!("for {} to {task}", names.join(" ")));
+            on_wait(format!("for {} to {step}", names.join(" ")));
             if Instant::now() >= deadline {
-                let what = format!("did not {task} in {} s{}", limit.as_secs(), self.checks[first]);
+                let what = format!("did not {step} in {} s{}", limit.as_secs(), self.checks[first]);
                 let late = self.failure(first, &what, &self.containers[first].log);
                 return Err(late.hint("`start_limit` says how long that may take"));
             }
@@ -295,16 +302,22 @@ impl<'a> Startup<'a> {
             }
             self.look(launcher)?;
         }
-        let unhealthy = (0..self.stages.len())
-            .filter(|index| self.stages[*index] == Stage::Unhealthy && self.is_optional(*index));
-        launcher.warnings.lock().extend(unhealthy.map(|index| {
-            let name = &self.containers[index].name;
-            let check = &self.checks[index];
-            format!(
-                "the run began without the optional container {name}, which was unhealthy{check}"
-            )
-        }));
+        self.warn_of_unhealthy(launcher);
         Ok(processes)
+    }
+
+    /// Adds a warning for each optional container that is unhealthy.
+    fn warn_of_unhealthy(&self, launcher: &ContainerLauncher) {
+        let mut warnings = launcher.warnings.lock();
+        for (index, stage) in self.stages.iter().enumerate() {
+            if *stage == Stage::Unhealthy && self.is_optional(index) {
+                let name = &self.containers[index].name;
+                let check = &self.checks[index];
+                warnings.insert(format!(
+                    "the run began without the optional container {name}, which was unhealthy{check}"
+                ));
+            }
+        }
     }
 
     /// Begins the hooks of `pre_start` if a container still needs them, and returns whether it does.

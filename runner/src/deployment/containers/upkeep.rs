@@ -63,7 +63,8 @@ pub(super) fn start(
     policies: Vec<RestartPolicy>,
 ) -> std::io::Result<()> {
     let containers = launcher.containers();
-    let keep = |(index, policy): (usize, RestartPolicy)| {
+    let initial_state = |(index, policy): (usize, RestartPolicy)| {
+        // The host of a running sidecar is the container whose network it uses.
         let shared = project.services[&containers[index].service].shares_network_of.as_ref();
         let host = containers.iter().position(|container| Some(&container.service) == shared);
         let host = match host {
@@ -74,15 +75,18 @@ pub(super) fn start(
         };
         Kept { index, policy, host, ended_at: None }
     };
-    let others =
+    let non_nodes =
         policies.into_iter().enumerate().filter(|(index, _)| containers[*index].node.is_none());
-    let mut all: Vec<Kept> = others.map(keep).collect();
+    let mut tended: Vec<Kept> = non_nodes.map(initial_state).collect();
     let launcher = Arc::downgrade(launcher);
     let watch = move || {
-        while let Some(launcher) =
-            launcher.upgrade().filter(|launcher| launcher.owner_pid().is_some() && !all.is_empty())
-        {
-            all.iter_mut().for_each(|kept| attend(&launcher, kept));
+        while let Some(launcher) = launcher.upgrade() {
+            if launcher.owner_pid().is_none() || tended.is_empty() {
+                break;
+            }
+            for kept in &mut tended {
+                attend(&launcher, kept);
+            }
             drop(launcher);
             std::thread::sleep(INTERVAL);
         }

@@ -232,17 +232,20 @@ impl<W: RunObserver> RealEnvironment<W> {
     }
 
     /// Proposes membership changes to the leader, one at a time, until the committed configuration
-    /// satisfies `reached`. `next` chooses each change.
+    /// satisfies `is_reached`. `next_change` chooses each change.
+    ///
+    /// `next_change` returns `None` while a change is under way. If `limit` passes, the affected `nodes` are noted as timed
+    /// out.
     async fn change_members(
         &self,
         nodes: &[NodeId],
         limit: Duration,
-        reached: impl Fn(&Members) -> bool + Send,
-        next: impl Fn(&Members) -> Option<Change> + Send,
+        is_reached: impl Fn(&Members) -> bool + Send,
+        next_change: impl Fn(&Members) -> Option<Change> + Send,
     ) -> Result<Members, EnvironmentError> {
         let administrator = self.administrator()?;
         let mut newest = self.latest_members.lock().await;
-        let end = Instant::now() + limit;
+        let deadline = Instant::now() + limit;
         // The term of the leader that was asked last.
         let mut asked_term = None;
         loop {
@@ -250,25 +253,29 @@ impl<W: RunObserver> RealEnvironment<W> {
             let members =
                 latest_configuration(&views).filter(|members| is_current(members, &newest));
             let why = match (members, leader(&views)) {
-                (Some(members), _) if reached(&members) => {
+                (Some(members), _) if is_reached(&members) => {
                     newest.clone_from(&members);
                     return Ok(members);
                 }
                 (None, _) => "no node reports a settled configuration".to_owned(),
                 (_, None) => "no node leads".to_owned(),
-                (Some(members), Some((address, view))) => match next(&members) {
+                (Some(members), Some((address, view))) => match next_change(&members) {
                     None => "a change is under way".to_owned(),
-                    Some(_) if hesitates(asked_term.replace(view.term), view.term) => {
-                        sleep(HESITATION).await;
-                        "the leader has changed".to_owned()
-                    }
                     Some(change) => {
-                        let asked = administrator.change(*address, change, CALL_LIMIT).await;
-                        asked.err().unwrap_or_else(|| "the change is not visible yet".to_owned())
+                        let previous_term = asked_term.replace(view.term);
+                        if hesitates(previous_term, view.term) {
+                            sleep(HESITATION).await;
+                            "the leader has changed".to_owned()
+                        } else {
+                            let asked = administrator.change(*address, change, CALL_LIMIT).await;
+                            asked
+                                .err()
+                                .unwrap_or_else(|| "the change is not visible yet".to_owned())
+                        }
                     }
                 },
             };
-            if Instant::now() >= end {
+            if Instant::now() >= deadline {
                 let seconds = limit.as_secs();
                 self.timed_out.lock().extend(nodes);
                 return Err(failed(format!("the members did not change in {seconds} s: {why}")));
@@ -303,9 +310,10 @@ impl<W: RunObserver> RealEnvironment<W> {
     async fn add_and_start(&self, node: NodeId) -> Result<ObservedProcess, EnvironmentError> {
         let process_log = &self.deployment.inner.process_log;
         let is_dead = || process_log.lock().pid(node).is_none();
-        let end = Instant::now() + ADMIT_LIMIT;
-        while Instant::now() < end {
-            if self.join(node, JoinAs::Learner).await?.voter(node).is_none() && is_dead() {
+        let deadline = Instant::now() + ADMIT_LIMIT;
+        while Instant::now() < deadline {
+            let is_voter = self.join(node, JoinAs::Learner).await?.voter(node).is_some();
+            if !is_voter && is_dead() {
                 self.run_blocking(move |deployment| deployment.inner.wipe(node)).await?;
             }
             let started = self.run_blocking(move |deployment| deployment.restart(node)).await;
@@ -319,7 +327,8 @@ impl<W: RunObserver> RealEnvironment<W> {
                 () = ended => sleep(HESITATION).await,
                 joined = self.join(node, JoinAs::Voter) => {
                     joined?;
-                    process_log.lock().permit_exit(node, false);
+                    let may_exit = false;
+                    process_log.lock().permit_exit(node, may_exit);
                     return started;
                 }
             }
@@ -368,6 +377,7 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
         Box::pin(async move { self.remove_all(&[node]).await })
     }
 
+    /// Removes `nodes` from the cluster's members. The intent is recorded first, because a removed node may exit.
     fn remove_all<'a>(
         &'a self,
         nodes: &'a [NodeId],
@@ -378,22 +388,22 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
             }
             let leaving: Vec<Member> =
                 nodes.iter().map(|node| self.deployment.member(*node)).collect();
-            let asked = AtomicBool::new(false);
-            let next = |members: &Members| {
-                asked.store(true, Ordering::Relaxed);
+            let was_requested = AtomicBool::new(false);
+            let next_change = |members: &Members| {
+                was_requested.store(true, Ordering::Relaxed);
                 removal(members, &leaving)
             };
             let has_left = |members: &Members| removal(members, &leaving).is_none();
-            let left = self.change_members(nodes, REMOVE_LIMIT, has_left, next).await;
+            let result = self.change_members(nodes, REMOVE_LIMIT, has_left, next_change).await;
             for &node in nodes {
-                match left {
+                match result {
                     Ok(_) => self.deployment.mark_removed(node),
                     // The removal was requested and may still take effect, so keep the intent.
-                    Err(_) if asked.load(Ordering::Relaxed) => {}
+                    Err(_) if was_requested.load(Ordering::Relaxed) => {}
                     Err(_) => self.deployment.cancel_removal(node),
                 }
             }
-            left
+            result
         })
     }
 

@@ -39,28 +39,31 @@ impl Deployment {
         }
     }
 
-    /// Runs a command until it succeeds, its time is up, or `is_dropped` returns true. `inject` gets one attempt, because
+    /// Runs a command until it succeeds, its time is up, or `is_cancelled` returns true. `inject` gets one attempt, because
     /// it need not be safe to repeat.
+    ///
+    /// Returns what the command printed, or an empty text if the system has no such command.
     fn run_command(
         &self,
         node: NodeId,
         call: &CommandCall,
         leader: Option<NodeId>,
-        is_dropped: &dyn Fn() -> bool,
+        is_cancelled: &dyn Fn() -> bool,
     ) -> Result<String, String> {
         let Some(lifecycle) = self.tested_system().lifecycle() else { return Ok(String::new()) };
         let Some(limit) = lifecycle.limit_of(call) else { return Ok(String::new()) };
         let spec = self.inner.spec(node).map_err(|error| error.to_string())?;
         let deadline = Instant::now() + limit;
-        let is_over = || is_dropped() || Instant::now() >= deadline;
-        let mut failure = None;
+        let is_over = || is_cancelled() || Instant::now() >= deadline;
+        let mut last_failure = None;
         for attempt in 0.. {
             let peer = self.peer_of(node, leader, attempt).and_then(|peer| spec.peers.get(&peer));
             let peer: Option<IpAddr> = peer.map(std::net::SocketAddr::ip);
             match self.launcher().run_fault_command(lifecycle, &spec, call, peer, &is_over) {
                 Ok(Some(printed)) => return Ok(printed),
+                // The attempt was cancelled, or its time ran out.
                 Ok(None) => break,
-                Err(how) => failure = Some(how),
+                Err(how) => last_failure = Some(how),
             }
             if call.step == CommandStep::Inject || Instant::now() + PAUSE >= deadline {
                 break;
@@ -68,7 +71,7 @@ impl Deployment {
             std::thread::sleep(PAUSE);
         }
         let how =
-            failure.unwrap_or_else(|| format!("did not end within {}", duration::text(limit)));
+            last_failure.unwrap_or_else(|| format!("did not end within {}", duration::text(limit)));
         Err(format!("`{}` for {node} {how}", call.step.name()))
     }
 
@@ -87,6 +90,7 @@ impl Deployment {
 }
 
 impl<W: RunObserver> Commands for RealEnvironment<W> {
+    /// Runs a step of a system's own fault on `node`. Dropping the future cancels the command.
     fn run(
         &self,
         node: NodeId,
@@ -96,7 +100,10 @@ impl<W: RunObserver> Commands for RealEnvironment<W> {
             return Box::pin(self.deployment.maintain(node, call));
         }
         let kind = self.kinds().iter().find(|kind| kind.nodes.contains(&node));
-        let leader = kind.map_or_else(|| Environment::leader(self), |kind| self.leader_of(kind));
+        let leader = match kind {
+            Some(kind) => self.leader_of(kind),
+            None => Environment::leader(self),
+        };
         // The future owns `waiting`, so the blocking thread sees when the future is dropped.
         let waiting = Arc::new(());
         let caller = Arc::downgrade(&waiting);

@@ -86,6 +86,8 @@ impl<W: RunObserver> Upgrades for RealEnvironment<W> {
         self.run_blocking(move |deployment| deployment.switch(node, is_upgraded))
     }
 
+    /// Returns the version that a node reports and the program that it runs. The version is asked for again until a
+    /// deadline, and is absent if no attempt succeeds.
     fn observe(&self, node: NodeId) -> BoxFuture<'_, ObservedVersion> {
         Box::pin(async move {
             let deadline =

@@ -107,12 +107,15 @@ pub(super) fn pack_folder(
             let name = folder.join(entry.file_name());
             let kind = entry.file_type()?;
             if (kind.is_file() || kind.is_dir() || kind.is_symlink()) && is_wanted(&entry.path()) {
-                folders.extend(kind.is_dir().then(|| name.clone()));
+                if kind.is_dir() {
+                    folders.push(name.clone());
+                }
                 entries.push(name);
             }
         }
     }
-    pack(root, &entries, false, out)
+    let follows_links = false;
+    pack(root, &entries, follows_links, out)
 }
 
 fn pack(root: &Path, names: &[PathBuf], follows_links: bool, out: impl Write) -> io::Result<()> {

@@ -73,7 +73,7 @@ pub(super) struct Call<'a> {
 }
 
 impl Connection {
-    /// Starts the agent of a host.
+    /// Starts the agent of a host, a thread that reads its messages, and a thread that keeps sampling its clock.
     pub(super) fn open(host: &str) -> Result<Arc<Self>, Failure> {
         let (ssh, mut to_agent, mut from_agent) = Ssh::start(host)?;
         to_agent.limit = HOST_SILENCE_LIMIT;
@@ -91,18 +91,20 @@ impl Connection {
         });
         let thread = |name: &str| std::thread::Builder::new().name(name.to_owned());
         let reader = Arc::clone(&connection);
-        let asker = Arc::clone(&connection);
+        let sampler = Arc::clone(&connection);
         let no_thread =
             |error| Failure::environment(format!("a thread cannot be started: {error}"));
         thread("host").spawn(move || reader.read(from_agent)).map_err(no_thread)?;
-        (0..FIRST_SAMPLES).for_each(|_| connection.sample_clock(CALL_LIMIT));
-        let ask = move || {
-            while asker.ended().is_none() {
+        for _ in 0..FIRST_SAMPLES {
+            connection.sample_clock(CALL_LIMIT);
+        }
+        let keep_sampling = move || {
+            while sampler.ended().is_none() {
                 std::thread::sleep(CLOCK_INTERVAL);
-                asker.sample_clock(5 * CLOCK_INTERVAL);
+                sampler.sample_clock(5 * CLOCK_INTERVAL);
             }
         };
-        thread("host-clock").spawn(ask).map_err(no_thread)?;
+        thread("host-clock").spawn(keep_sampling).map_err(no_thread)?;
         Ok(connection)
     }
 

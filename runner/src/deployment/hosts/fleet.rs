@@ -79,6 +79,8 @@ impl Host {
 }
 
 impl Fleet {
+    /// Places the nodes on the connected hosts, creates their logs in the run folder, and begins to listen to the
+    /// agents.
     pub(super) fn new(
         connections: Vec<Arc<Connection>>,
         settings: &StartSettings,
@@ -88,12 +90,12 @@ impl Fleet {
             settings.folder.clone().ok_or_else(|| Failure::usage("hosts need a run folder"))?;
         let unwritable =
             |error| Failure::environment(format!("the run folder cannot be written: {error}"));
-        let count = connections.len();
+        let host_count = connections.len();
         let nodes = settings.nodes.len() as u16;
         let mut hosts = Vec::new();
         for (index, connection) in connections.into_iter().enumerate() {
             let spool = Spool::create(&folder.transfer()).map_err(unwritable)?;
-            let nodes = placement(index, count, nodes);
+            let nodes = placement(index, host_count, nodes);
             let dropped = AtomicU64::new(0);
             hosts.push(Host { connection, nodes, spool, dropped });
         }
@@ -119,7 +121,10 @@ impl Fleet {
         for (index, host) in fleet.hosts.iter().enumerate() {
             let inbox = Inbox { fleet: Arc::downgrade(&fleet), index };
             let listener = host.connection.listener.get_or_init(|| Box::new(inbox));
-            host.connection.ended().inspect(|_| listener.lost());
+            // The connection may have ended before it had a listener.
+            if host.connection.ended().is_some() {
+                listener.lost();
+            }
         }
         Ok(fleet)
     }
@@ -302,6 +307,7 @@ struct Inbox {
 }
 
 impl Listener for Inbox {
+    /// Handles a message of an agent: stores its output or archive `bytes`, or announces the exit of a node.
     fn take(&self, message: FromAgent, bytes: &[u8]) -> io::Result<()> {
         let Some(fleet) = self.fleet.upgrade() else { return Ok(()) };
         let host = &fleet.hosts[self.index];
@@ -312,7 +318,9 @@ impl Listener for Inbox {
             }
             FromAgent::Archive => host.spool.append(bytes),
             FromAgent::Exited { node, pid, status } => {
-                fleet.on_exit.get().inspect(|hook| hook(ProcessExit { node, pid, status }));
+                if let Some(hook) = fleet.on_exit.get() {
+                    hook(ProcessExit { node, pid, status });
+                }
                 fleet.exits.lock().insert(NodeProcess { node, pid }, status);
                 fleet.changed.notify_all();
                 Ok(())

@@ -59,6 +59,8 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
 /// Starts the nodes on the hosts, and waits until they are ready.
+///
+/// If the start fails, this fetches the nodes' files and leaves the hosts.
 pub(super) fn start(
     setup: &HostSetup,
     settings: StartSettings,
@@ -76,16 +78,7 @@ pub(super) fn start(
                 traffic::hosts::start(Arc::clone(&network), settings, Box::new(is_listening))?;
             Ok((Box::new(HostLauncher::new(Arc::clone(&fleet), network, settings)), traffic))
         });
-        started.map_err(|error| {
-            let host = match &error {
-                DeployError::NotReady { node, .. } => fleet.host_of(*node),
-                _ => None,
-            };
-            let hint = host.map(|host| {
-                format!("it ran on the host {host}, which has only the files that `harness help hosts` lists as copied")
-            });
-            hint.into_iter().fold(Failure::from(error), Failure::hint)
-        })
+        started.map_err(|error| failure_with_host(&fleet, error))
     });
     started.map_err(|failure| {
         let failure = fleet.loss().unwrap_or(failure);
@@ -94,6 +87,19 @@ pub(super) fn start(
         fleet.leave();
         failure
     })
+}
+
+/// Converts an error of the start. If a node did not become ready, a hint names its host.
+fn failure_with_host(fleet: &Fleet, error: DeployError) -> Failure {
+    if let DeployError::NotReady { node, .. } = &error
+        && let Some(host) = fleet.host_of(*node)
+    {
+        let hint = format!(
+            "it ran on the host {host}, which has only the files that `harness help hosts` lists as copied"
+        );
+        return Failure::from(error).hint(hint);
+    }
+    Failure::from(error)
 }
 
 /// Joins all machines by one packet network, and lets the agents prepare for their nodes.

@@ -116,8 +116,15 @@ fn await_open(
     }
 }
 
-/// Returns the paths on which nothing has arrived within `time`, and notes delays and dropped datagrams.
-fn silent(fleet: &Fleet, network: &PacketNetwork, time: Duration) -> Result<Vec<Path>, Failure> {
+/// Returns the paths on which nothing has arrived within `max_silence`, and notes delays and dropped datagrams.
+///
+/// Each machine reports a reception, which says for each sender how long it has been silent, or `None` if nothing has
+/// ever arrived from it.
+fn silent(
+    fleet: &Fleet,
+    network: &PacketNetwork,
+    max_silence: Duration,
+) -> Result<Vec<Path>, Failure> {
     let receptions = network.receptions().map_err(|error| Failure::environment(error.0))?;
     // The first reception is that of this machine, and those of the hosts follow.
     for (host, reception) in fleet.hosts.iter().zip(receptions.iter().skip(1)) {
@@ -136,7 +143,7 @@ fn silent(fleet: &Fleet, network: &PacketNetwork, time: Duration) -> Result<Vec<
     let mut paths = Vec::new();
     for reception in &receptions {
         for (from, silence) in &reception.silences {
-            if silence.is_none_or(|duration| duration > time) {
+            if silence.is_none_or(|duration| duration > max_silence) {
                 paths.push(Path { from: *from, to: reception.part });
             }
         }

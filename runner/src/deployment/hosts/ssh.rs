@@ -58,29 +58,30 @@ impl Ssh {
     pub(super) fn start(host: &str) -> Result<(Self, Pipe, BufReader<Pipe>), Failure> {
         static NAME: LazyLock<io::Result<String>> =
             LazyLock::new(|| Ok(Bundle::of_file(Path::new(OWN_PROGRAM))?.name));
-        let unread =
+        let unreadable =
             |error: &io::Error| Failure::environment(format!("cannot read this program: {error}"));
-        let program = File::open(OWN_PROGRAM).map_err(|error| unread(&error))?;
-        let size = program.metadata().map_err(|error| unread(&error))?.len().to_string();
-        let script = SCRIPT.replace("NAME", NAME.as_ref().map_err(unread)?).replace("SIZE", &size);
-        let (ssh, mut to, mut from) =
-            Self::spawn(host, &script.replace('\n', "; ")).map_err(|error| {
+        let program = File::open(OWN_PROGRAM).map_err(|error| unreadable(&error))?;
+        let size = program.metadata().map_err(|error| unreadable(&error))?.len().to_string();
+        let script =
+            SCRIPT.replace("NAME", NAME.as_ref().map_err(unreadable)?).replace("SIZE", &size);
+        let (ssh, mut to_agent, mut from_agent) = Self::spawn(host, &script.replace('\n', "; "))
+            .map_err(|error| {
                 Failure::usage(format!(
                     "`--hosts` needs the program `ssh`, which cannot be started: {error}"
                 ))
                 .hint("install the package `openssh-client`")
             })?;
-        let failure = match next_mark(&mut from) {
+        let failure = match next_mark(&mut from_agent) {
             Err(error) => ssh.unreachable(host, &error),
             Ok(machine) => match check_machine(host, &machine) {
                 Err(failure) => failure,
-                Ok(()) => match start_agent(program, &mut to, &mut from) {
-                    Ok(()) => return Ok((ssh, to, from)),
+                Ok(()) => match start_agent(program, &mut to_agent, &mut from_agent) {
+                    Ok(()) => return Ok((ssh, to_agent, from_agent)),
                     Err(error) => ssh.unstarted(host, &machine, &error),
                 },
             },
         };
-        drop(to);
+        drop(to_agent);
         ssh.end(END_LIMIT);
         Err(failure)
     }

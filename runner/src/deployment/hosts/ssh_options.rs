@@ -44,19 +44,24 @@ fn configured_jumps(destination: &[String]) -> Option<String> {
     (!has_master).then(|| jumps.to_owned())
 }
 
-/// Puts the options before a destination. `jumps` are the hosts before it in a list, which override its own.
-/// `depth` is how many more jump hosts get the options too.
+/// Returns the arguments with which `ssh` reaches `destination`: the options, a proxy if needed, and the destination.
+///
+/// `jumps` is a comma-separated list of jump hosts. Without it, `configured_jumps` looks them up. The proxy is an `ssh` to
+/// the last jump host, built in the same way. After `depth` such levels, the rest is passed by a plain `-J`.
 fn with_options(
     destination: &[String],
     jumps: Option<&str>,
     depth: usize,
-    jumps_of: &dyn Fn(&[String]) -> Option<String>,
+    configured_jumps: &dyn Fn(&[String]) -> Option<String>,
 ) -> Vec<String> {
-    let jumps = jumps.map(str::to_owned).or_else(|| jumps_of(destination));
+    let jumps = jumps.map(str::to_owned).or_else(|| configured_jumps(destination));
     let proxy = jumps.map(|jumps| {
         let Some(depth) = depth.checked_sub(1) else { return format!("-J{jumps}") };
-        let (earlier, last) = jumps.rsplit_once(',').unzip();
-        let words = with_options(&jump_host(last.unwrap_or(&jumps)), earlier, depth, jumps_of);
+        let (earlier, last) = match jumps.rsplit_once(',') {
+            Some((earlier, last)) => (Some(earlier), last),
+            None => (None, jumps.as_str()),
+        };
+        let words = with_options(&jump_host(last), earlier, depth, configured_jumps);
         // `ssh` expands each `%` in the command, but those of an inner command are meant for the inner `ssh`.
         let quote = |word: &String| {
             let word = if word.starts_with("-o") { word.replace('%', "%%") } else { word.clone() };

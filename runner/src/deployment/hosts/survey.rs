@@ -51,6 +51,7 @@ pub(super) fn take_connections(setup: &HostSetup) -> Result<Vec<Arc<Connection>>
 /// Connects to all hosts in parallel, and examines them. If any fails, all connections are closed.
 fn connect_all(setup: &HostSetup) -> Result<Vec<(Arc<Connection>, HostFacts)>, Failure> {
     let (system, bundles) = &copy_of(setup)?;
+    // The outer result is that of connecting. A host that fails its examination still has a connection to close.
     let connect = |host: &String| {
         let connection = Connection::open(host)?;
         let facts = examine(&connection, system, bundles);
@@ -59,16 +60,16 @@ fn connect_all(setup: &HostSetup) -> Result<Vec<(Arc<Connection>, HostFacts)>, F
     let results: Vec<Result<_, Failure>> = side_by_side(setup.hosts.iter(), connect);
     let connections: Vec<_> =
         results.iter().flatten().map(|(connection, _)| Arc::clone(connection)).collect();
-    let mut fit = Vec::new();
+    let mut usable = Vec::new();
     let mut failures = Vec::new();
     for result in results {
-        match result.and_then(|(connection, facts)| Ok((connection, facts?))) {
-            Ok(surveyed) => fit.push(surveyed),
-            Err(failure) => failures.push(failure),
+        match result {
+            Ok((connection, Ok(facts))) => usable.push((connection, facts)),
+            Ok((_, Err(failure))) | Err(failure) => failures.push(failure),
         }
     }
     let mut failures = failures.into_iter();
-    let Some(first) = failures.next() else { return Ok(fit) };
+    let Some(first) = failures.next() else { return Ok(usable) };
     connections.iter().for_each(|connection| connection.close());
     connections.iter().for_each(|connection| connection.ssh.end(LEAVE_LIMIT));
     Err(first.details(failures.map(|other| format!("also: {}", other.message))))

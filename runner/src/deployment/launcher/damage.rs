@@ -168,28 +168,30 @@ pub(super) fn wipe(folder: &Confined, since: SystemTime) -> Result<bool> {
 }
 
 /// Returns whether a link leads out of the node's folder, to a file that has changed `since` or to too many to tell.
+///
+/// `data` is the data folder, whose parent is the node's folder.
 fn leads_to_data(link: &Path, data: &Path, since: SystemTime) -> bool {
-    let node = data.parent().and_then(|node| node.canonicalize().ok());
+    let node_folder = data.parent().and_then(|node_folder| node_folder.canonicalize().ok());
     // `canonicalize` leaves the namespace of a simulated disk, and so would not find the link itself.
     let Ok(target) = fs::read_link(link).and_then(|to| link.with_file_name(to).canonicalize())
     else {
         return false;
     };
-    if node.is_some_and(|folder| target.starts_with(folder)) {
+    if node_folder.is_some_and(|folder| target.starts_with(folder)) {
         return false;
     }
-    let mut next = vec![target];
+    let mut unvisited = vec![target];
     for _ in 0..MAX_LINKED_FILES {
-        let Some(path) = next.pop() else { break };
-        let Ok(about) = path.symlink_metadata() else { continue };
-        if about.is_dir() {
+        let Some(path) = unvisited.pop() else { break };
+        let Ok(metadata) = path.symlink_metadata() else { continue };
+        if metadata.is_dir() {
             let Ok(entries) = fs::read_dir(path) else { continue };
-            next.extend(entries.flatten().map(|entry| entry.path()));
-        } else if about.is_file() && about.modified().is_ok_and(|time| time >= since) {
+            unvisited.extend(entries.flatten().map(|entry| entry.path()));
+        } else if metadata.is_file() && metadata.modified().is_ok_and(|time| time >= since) {
             return true;
         }
     }
-    !next.is_empty()
+    !unvisited.is_empty()
 }
 
 /// Returns `None` in place of the error by which [`Confined`] refuses a link or a mount.
@@ -209,6 +211,9 @@ pub(super) fn walk(folder: &Path) -> Result<Vec<(PathBuf, fs::Metadata)>> {
 }
 
 /// Returns the non-empty files within `reach`, in the order in which they are tried.
+///
+/// The `LIVE_FILES` most recently modified files count as live, and the others as at rest. With `AtRestBeside`, the
+/// files with the prefix and those without it each have their own live files.
 fn candidates(folder: &Confined, reach: Reach, random: &mut Random) -> Result<Vec<PathBuf>> {
     let entries = folder.walk()?.into_iter().filter_map(|(path, about)| Some((path, about.ok()?)));
     let files = entries.filter(|(_, file)| file.is_file() && file.len() > 0);
@@ -216,13 +221,13 @@ fn candidates(folder: &Confined, reach: Reach, random: &mut Random) -> Result<Ve
     files.sort();
     let mut older: Vec<PathBuf> = files.into_iter().map(|(_, path)| path).collect();
     if let Reach::AtRestBeside(prefix) = reach {
-        let is_second = |path: &PathBuf| {
+        let has_prefix = |path: &PathBuf| {
             path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(prefix))
         };
-        let mut logs =
-            <[Vec<PathBuf>; 2]>::from(older.into_iter().partition::<Vec<_>, _>(is_second));
-        logs.iter_mut().for_each(|log| log.truncate(log.len().saturating_sub(LIVE_FILES)));
-        let mut older = logs.concat();
+        let (mut prefixed, mut others): (Vec<_>, Vec<_>) = older.into_iter().partition(has_prefix);
+        prefixed.truncate(prefixed.len().saturating_sub(LIVE_FILES));
+        others.truncate(others.len().saturating_sub(LIVE_FILES));
+        let mut older = [prefixed, others].concat();
         random.shuffle(&mut older);
         return Ok(older);
     }

@@ -81,10 +81,10 @@ pub fn execute(args: Args) -> std::result::Result<Exit, Failure> {
 fn serve(socket: &UnixDatagram) -> Result<()> {
     let mut disks: Vec<JoinHandle<Result<()>>> = Vec::new();
     let input = std::io::stdin();
-    let listeners = getsockopt(&input, sockopt::SockType).is_ok().then(|| input.as_fd());
+    let listener_source = getsockopt(&input, sockopt::SockType).is_ok().then(|| input.as_fd());
     let mut inboxes = BTreeMap::<Vec<u8>, UnixDatagram>::new();
     loop {
-        let watched = listeners.into_iter().chain([socket.as_fd()]);
+        let watched = listener_source.into_iter().chain([socket.as_fd()]);
         let mut watched: Vec<_> = watched.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
         match poll(&mut watched, PollTimeout::from(TICK_MS)) {
             Ok(_) | Err(Errno::EINTR) => {}
@@ -93,20 +93,23 @@ fn serve(socket: &UnixDatagram) -> Result<()> {
         if let Some(ended) = disks.extract_if(.., |disk| disk.is_finished()).next() {
             return ended.join().unwrap_or_else(|_| Err(Error::other("its thread panicked")));
         }
-        for source in listeners.into_iter().chain([socket.as_fd()]) {
-            let Some((text, line)) = receive_descriptor(source)? else { continue };
+        for source in listener_source.into_iter().chain([socket.as_fd()]) {
+            let Some((text, descriptor)) = receive_descriptor(source)? else { continue };
             // A listener comes with the folder of its disk. Any other datagram is a mount request.
             if let Some(inbox) = inboxes.get(&text) {
-                send_descriptor(inbox.as_raw_fd(), &[], line.as_fd())?;
+                send_descriptor(inbox.as_raw_fd(), &[], descriptor.as_fd())?;
                 continue;
             }
             let request: MountRequest = serde_json::from_slice(&text)?;
-            let (sender, inbox) = listeners.map(|_| UnixDatagram::pair()).transpose()?.unzip();
-            inboxes.extend(
-                sender.map(|sender| (request.folder.as_os_str().as_bytes().to_vec(), sender)),
-            );
+            let inbox = if listener_source.is_some() {
+                let (sender, inbox) = UnixDatagram::pair()?;
+                inboxes.insert(request.folder.as_os_str().as_bytes().to_vec(), sender);
+                Some(inbox)
+            } else {
+                None
+            };
             let thread = std::thread::Builder::new().name("disk".to_owned());
-            disks.push(thread.spawn(move || serve_disk(&request, line.into(), inbox))?);
+            disks.push(thread.spawn(move || serve_disk(&request, descriptor.into(), inbox))?);
         }
     }
 }

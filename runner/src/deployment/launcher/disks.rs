@@ -179,24 +179,25 @@ impl DiskSet {
 }
 
 impl NodeDisks for DiskSet {
-    /// If the command simulates data loss, also reads the files back as an independent check.
-    fn request(&self, node: NodeId, order: DiskCommand) -> Result<DiskReply, String> {
+    /// Sends a command to a node's disk, and returns the reply, which counts only the node's own syncs. If the
+    /// command simulates data loss, this also reads the files back as an independent check.
+    fn request(&self, node: NodeId, command: DiskCommand) -> Result<DiskReply, String> {
         let fail = |why: String| format!("the disk of {node}: {why}");
         let Some(connection) = self.connections.get(&node) else {
             return Err(fail("it is not a simulated disk".to_owned()));
         };
         let mut connection = connection.lock();
-        let mut answer: DiskReply = connection.request(order).map_err(fail)?;
-        let syncs = answer.figures.syncs;
-        let others = self.other_syncs.lock().get(&node).copied().unwrap_or(0);
-        answer.figures.syncs = syncs.saturating_sub(others);
+        let mut answer: DiskReply = connection.request(command).map_err(fail)?;
+        let total_syncs = answer.figures.syncs;
+        let ignored_syncs = self.other_syncs.lock().get(&node).copied().unwrap_or(0);
+        answer.figures.syncs = total_syncs.saturating_sub(ignored_syncs);
         if answer.lost.is_some()
             && let Some(folder) = &self.folders.get(&node).map(Confined::path)
         {
             // This syncs every file, which must not count as the node's work.
             forget_errors(folder).map_err(|error| fail(error.to_string()))?;
-            let looked: DiskReply = connection.request(DiskCommand::Look).map_err(fail)?;
-            self.ignore_syncs(node, looked.figures.syncs.saturating_sub(syncs));
+            let after_sync: DiskReply = connection.request(DiskCommand::Look).map_err(fail)?;
+            self.ignore_syncs(node, after_sync.figures.syncs.saturating_sub(total_syncs));
             let image = Image::of(folder).map_err(|error| fail(error.to_string()))?;
             answer.read_back = Some(image.digest());
         }

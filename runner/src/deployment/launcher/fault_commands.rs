@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 pub struct FaultCommands(Mutex<BTreeMap<(NodeId, String), Background>>);
 
 impl FaultCommands {
-    /// Does the work of `Launcher::run_fault_command`. A step without a command succeeds.
+    /// Makes one attempt at a step of a fault. Returns the last line that the command printed, or `None` if `is_over`
+    /// cancelled it. A step without a command succeeds with an empty line.
     pub(super) fn run(
         &self,
         node: NodeId,
@@ -30,16 +31,18 @@ impl FaultCommands {
             }
             command => command.map(|command| command.attempt(is_over)),
         };
-        match output {
-            Some(output) if output.is_cancelled() => Ok(None),
-            Some(output) if !output.is_success() => Err(output.failure()),
-            output => {
-                if call.step == CommandStep::Heal {
-                    self.0.lock().remove(&key());
-                }
-                Ok(Some(output.map(|output| output.last_line()).unwrap_or_default()))
+        if let Some(output) = &output {
+            if output.is_cancelled() {
+                return Ok(None);
+            }
+            if !output.is_success() {
+                return Err(output.failure());
             }
         }
+        if call.step == CommandStep::Heal {
+            self.0.lock().remove(&key());
+        }
+        Ok(Some(output.map(|output| output.last_line()).unwrap_or_default()))
     }
 
     /// Kills the background processes beside a node, or beside all nodes.

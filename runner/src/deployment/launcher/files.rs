@@ -9,8 +9,11 @@ use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::Path;
 
-/// Writes a node's files in its data folder, or else creates its own folder with the other files. `data` is the path by
-/// which this process reaches the data folder.
+/// Writes a node's configuration files: with `in_data` those in its data folder, and otherwise those in its work
+/// folder.
+///
+/// Without `in_data`, this first creates the node's folders and empties the work folder, except for the assertions.
+/// `data` is the path by which this process reaches the data folder.
 pub(super) fn write_all(
     lifecycle: &Lifecycle,
     spec: &NodeSpec,
@@ -42,9 +45,10 @@ pub(super) fn write_all(
     }
     let folder = if in_data { data } else { &work };
     let files = lifecycle.files(spec);
-    files.iter().filter(|file| file.is_data == in_data).try_for_each(|file| {
-        write(folder, file, account).map(drop).map_err(|error| failed(&file.path, error))
-    })
+    for file in files.iter().filter(|file| file.is_data == in_data) {
+        write(folder, file, account).map_err(|error| failed(&file.path, error))?;
+    }
+    Ok(())
 }
 
 /// Writes certificates and keys that only their user can read. Some servers refuse any other key.

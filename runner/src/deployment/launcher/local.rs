@@ -95,12 +95,14 @@ impl Launcher for LocalLauncher {
         if in_data { self.disks.write_back_node(spec.node) } else { Ok(()) }
     }
 
+    /// Spawns the node's command for `step` with the node's network, disk and clocks. Returns its process ID.
     fn start(&self, system: &dyn System, spec: &NodeSpec, step: Step) -> Result<i32, LaunchError> {
         let node = spec.node;
-        let missing = || LaunchError::Refused(DeployError::NoSuchNode(node).to_string());
-        let log = self.logs.get(&node).ok_or_else(missing)?.clone();
-        let nothing = || LaunchError::Refused(format!("{node} has no `prepare`"));
-        let NodeCommand { program, args, env } = step.command(system, spec).ok_or_else(nothing)?;
+        let no_such_node = || LaunchError::Refused(DeployError::NoSuchNode(node).to_string());
+        let log = self.logs.get(&node).ok_or_else(no_such_node)?.clone();
+        let no_command = || LaunchError::Refused(format!("{node} has no `prepare`"));
+        let NodeCommand { program, args, env } =
+            step.command(system, spec).ok_or_else(no_command)?;
         // The values of the variables are left out, because they may be passwords.
         let variables: Vec<&String> = env.iter().map(|(name, _)| name).collect();
         tracing::debug!(%node, ?program, ?args, ?variables, ?log, "starting a node");

@@ -310,12 +310,13 @@ impl ProcessLog {
         if self.is_restart_code(node, status) {
             state.intents.push(Intent::Restart);
         }
-        let is_ours =
+        let was_kill_intended =
             state.intents.iter().any(|intent| matches!(intent, Intent::Kill | Intent::Force));
-        let is_killed = is_ours && status == ExitStatus::Signal(libc::SIGKILL);
-        let log = if is_killed { Vec::new() } else { self.exit_lines(node, LOG_LINES) };
+        let is_killed_by_harness = was_kill_intended && status == ExitStatus::Signal(libc::SIGKILL);
+        let log = if is_killed_by_harness { Vec::new() } else { self.exit_lines(node, LOG_LINES) };
         let cause = cause(&state.intents, status, uncaught(&log));
         tracing::debug!(%node, pid, %status, ?cause, intents = ?state.intents, "a node exited");
+        // A command that succeeds during the start and leaves processes has put its server into the background.
         let is_starting =
             state.ready_at.is_none_or(|ready| at.0.saturating_sub(ready.0) < BACKGROUND_NANOS);
         if is_starting
@@ -411,38 +412,41 @@ fn cause(intents: &[Intent], status: ExitStatus, error: Option<Uncaught>) -> Exi
     let is_signal = |signal: i32| {
         [ExitStatus::Signal(signal), ExitStatus::Code(128 + signal)].contains(&status)
     };
-    let trapped = [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGTRAP]
-        .into_iter()
-        .any(is_signal);
+    let hit_processor_fault =
+        [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGTRAP]
+            .into_iter()
+            .any(is_signal);
     // A Rust program that panics ends with code 101.
-    let crashed = trapped || status == ExitStatus::Code(101);
-    let obeyed = status == ExitStatus::Code(0)
+    let crashed = hit_processor_fault || status == ExitStatus::Code(101);
+    let stopped_as_told = status == ExitStatus::Code(0)
         || [libc::SIGTERM, libc::SIGINT, libc::SIGKILL].into_iter().any(is_signal);
-    let logged_panic = !obeyed && error == Some(Uncaught::Panic);
+    let logged_panic = !stopped_as_told && error == Some(Uncaught::Panic);
     let panicked = crashed || is_signal(libc::SIGABRT) || logged_panic;
-    let gave_up = !crashed && matches!(status, ExitStatus::Code(code) if code != 0);
-    let aborted =
-        !trapped && matches!(status, ExitStatus::Code(_) | ExitStatus::Signal(libc::SIGABRT));
+    let exited_with_error = !crashed && matches!(status, ExitStatus::Code(code) if code != 0);
+    let aborted = !hit_processor_fault
+        && matches!(status, ExitStatus::Code(_) | ExitStatus::Signal(libc::SIGABRT));
     // With damaged files, a node may also hang during its start.
-    let permitted = intents.contains(&Intent::PermitExit) || intents.contains(&Intent::Leave);
-    let stopped = intents.contains(&Intent::Stop);
+    let may_exit = intents.contains(&Intent::PermitExit) || intents.contains(&Intent::Leave);
+    let is_run_stopping = intents.contains(&Intent::Stop);
     // The first intent that explains the exit decides.
     let explained = intents.iter().find_map(|intent| match intent {
         Intent::Kill if killed => Some(ExitCause::Fault),
-        Intent::Remove if panicked && gave_up && permitted => Some(ExitCause::Permitted),
+        Intent::Remove if panicked && exited_with_error && may_exit => Some(ExitCause::Permitted),
         Intent::Shutdown | Intent::Remove | Intent::Leave if panicked => None,
         Intent::Restart if !panicked => Some(ExitCause::Permitted),
         Intent::Shutdown => Some(ExitCause::Fault),
         Intent::Remove if REMOVED_EXIT_CODES.map(ExitStatus::Code).contains(&status) => {
             Some(ExitCause::Fault)
         }
-        Intent::KillUnready if killed && permitted => Some(ExitCause::Permitted),
+        Intent::KillUnready if killed && may_exit => Some(ExitCause::Permitted),
         Intent::KillUnready if killed => Some(ExitCause::NotReady),
-        Intent::Leave if obeyed && !stopped => Some(ExitCause::Fault),
+        Intent::Leave if stopped_as_told && !is_run_stopping => Some(ExitCause::Fault),
         Intent::Stop => Some(ExitCause::Stop),
         Intent::Force if killed => Some(ExitCause::Stop),
-        Intent::PermitExit | Intent::Leave if gave_up && !stopped => Some(ExitCause::Permitted),
-        Intent::PermitAbort if aborted && !stopped => Some(ExitCause::Permitted),
+        Intent::PermitExit | Intent::Leave if exited_with_error && !is_run_stopping => {
+            Some(ExitCause::Permitted)
+        }
+        Intent::PermitAbort if aborted && !is_run_stopping => Some(ExitCause::Permitted),
         _ => None,
     });
     explained.unwrap_or(ExitCause::Unexplained)

@@ -168,7 +168,7 @@ impl Deployment {
             paths.extend(entries.into_iter().map(|(path, _)| folder.join(path)));
         }
         let records = ["log", "log.times", "marks", "clock"].map(|name| data.with_file_name(name));
-        // The time of access does not show who has read a file.
+        // Polled files are left out, because the time of access does not show who has read a file.
         let polled = match (self.tested_system().lifecycle(), self.inner.spec(node)) {
             (Some(lifecycle), Ok(spec)) => lifecycle.polled_names(&spec),
             _ => Vec::new(),

@@ -63,25 +63,29 @@ impl Deployment {
 
 impl Inner {
     /// Joins the launcher and the traffic that `create` returns. No node runs yet.
+    ///
+    /// `create` receives a function that lists the running nodes. Each exit is recorded in the process log, and
+    /// removes the node's address from the traffic.
     pub(super) fn new<E>(
         settings: StartSettings,
         clock: Clock,
         create: impl FnOnce(&StartSettings, Running) -> Result<Parts, E>,
     ) -> Result<Self, E> {
         let process_log = Arc::new(Mutex::new(ProcessLog::new(settings.node.token.clone(), clock)));
-        let known = Arc::clone(&process_log);
-        let running = Box::new(move || known.lock().running().into_iter().collect());
-        let (launcher, traffic) = create(&settings, running)?;
+        let log_for_traffic = Arc::clone(&process_log);
+        let running_nodes =
+            Box::new(move || log_for_traffic.lock().running().into_iter().collect());
+        let (launcher, traffic) = create(&settings, running_nodes)?;
         // The reference is weak, because a thread of the launcher may keep the hook for longer than
         // the network may exist.
-        let heard = Arc::clone(&process_log);
-        let carrier = Arc::downgrade(&traffic);
+        let log_for_hook = Arc::clone(&process_log);
+        let weak_traffic = Arc::downgrade(&traffic);
         launcher.on_exit(Box::new(move |exit| {
             // Hold the lock until the traffic has forgotten the address. Otherwise `connect` could
             // register the address of a process that has already ended.
-            let mut process_log = heard.lock();
+            let mut process_log = log_for_hook.lock();
             if process_log.exited(exit)
-                && let Some(traffic) = carrier.upgrade()
+                && let Some(traffic) = weak_traffic.upgrade()
             {
                 traffic.set_upstream(exit.node, None);
             }

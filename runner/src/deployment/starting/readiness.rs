@@ -65,8 +65,9 @@ impl Inner {
         })
     }
 
-    /// Collects the results of all nodes. Returns at once if a node has ended, and otherwise the error of the first
-    /// node that was late.
+    /// Waits for the result of each node in `missing`, and meanwhile tells `on_wait` what the nodes still lack.
+    ///
+    /// Fails at once if a node exits. If nodes were only late, returns the error of the lowest of them at the end.
     fn collect(
         &self,
         results: &Receiver<(NodeProcess, Result<(), DeployError>)>,
@@ -81,7 +82,9 @@ impl Inner {
                 match result {
                     Ok(()) => ready.push(process),
                     Err(error) if self.has_ended(process) => return Err(error),
-                    Err(error) => drop(late.insert(process.node, error)),
+                    Err(error) => {
+                        late.insert(process.node, error);
+                    }
                 }
                 continue;
             }
@@ -93,7 +96,10 @@ impl Inner {
             }
             on_wait(describe(&missing.lock()));
         }
-        late.into_values().next().map_or(Ok(()), Err)
+        match late.into_values().next() {
+            Some(error) => Err(error),
+            None => Ok(()),
+        }
     }
 
     /// Waits until one node is ready or `is_over` returns true, and then lets traffic reach the node. `limit` only

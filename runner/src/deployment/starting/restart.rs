@@ -163,7 +163,8 @@ impl Inner {
     ) -> Result<NodeProcess, DeployError> {
         let limit = self.restart_limit(lifecycle);
         let is_dead = self.process_log.lock().pid(node).is_none();
-        // The verdict is settled, and each further attempt would take as long.
+        // A node that was killed for not becoming ready is not started again: the verdict is settled, and each further
+        // attempt would take as long.
         if is_dead && self.process_log.lock().last_cause(node) == Some(ExitCause::NotReady) {
             return Err(self.not_ready(node, super::not_ready_in(limit)));
         }
@@ -174,16 +175,17 @@ impl Inner {
             }
         }
         let began = if is_dead { Instant::now() } else { self.active_faults.lock().calm_since };
-        let is_over = || self.is_overdue(lifecycle, began);
+        let is_overdue = || self.is_overdue(lifecycle, began);
         loop {
             let process = self.spawn_if_dead(node, requester)?;
-            if self.process_log.lock().addresses(node).is_some() {
+            let is_ready = self.process_log.lock().addresses(node).is_some();
+            if is_ready {
                 return Ok(process);
             }
-            let Err(error) = self.connect_fixed(process, limit, &is_over, &drop) else {
+            let Err(error) = self.connect_fixed(process, limit, &is_overdue, &drop) else {
                 return Ok(process);
             };
-            if is_over() {
+            if is_overdue() {
                 self.give_up(node, lifecycle);
                 return Err(error);
             }
@@ -206,8 +208,10 @@ impl Inner {
         }
         self.await_closed_ports(node)?;
         let faults = self.active_faults.lock();
+        if faults.is_stopping {
+            return Err(DeployError::NotRunning(node));
+        }
         match requester {
-            _ if faults.is_stopping => return Err(DeployError::NotRunning(node)),
             Requester::ServiceManager if faults.holds(node) => {
                 return Err(DeployError::NotRunning(node));
             }

@@ -153,7 +153,10 @@ impl Sandbox {
         let ports = system.profile().nodes.ports(node);
         let ready = system.lifecycle().and_then(|lifecycle| lifecycle.ready_port(spec));
         let port = ready.or(ports.client).or(ports.peers.first().copied());
-        let port = own.zip(port).map(|(own, port)| SocketAddr::new(own.client.ip(), port));
+        let port = match (own, port) {
+            (Some(own), Some(port)) => Some(SocketAddr::new(own.client.ip(), port)),
+            _ => None,
+        };
         Ok(SandboxServer {
             sandbox: self,
             process: NodeProcess { node, pid },
@@ -301,16 +304,19 @@ fn has_changed(path: &Path, since: SystemTime) -> bool {
 
 impl LaterChanges {
     /// Copies a folder with its owners, modes and modification times, and notes the entries that have changed `since`.
+    ///
+    /// A file that has changed is copied only up to `CHANGED_LIMIT_BYTES`. Where possible its copy stays open, so
+    /// that its access time can later show whether the server has read it.
     fn copy(&mut self, from: &Path, to: &Confined, since: SystemTime) -> io::Result<()> {
         let entries = Confined::entry(from).walk()?;
-        let mut copied = 0;
-        for (path, about) in [(PathBuf::new(), fs::metadata(from))].into_iter().chain(entries) {
-            let about = about?;
+        let mut copied_bytes = 0;
+        for (path, metadata) in [(PathBuf::new(), fs::metadata(from))].into_iter().chain(entries) {
+            let metadata = metadata?;
             let source = from.join(&path);
             let target = to.join(&path);
-            let copy = if about.is_dir() {
+            let copy = if metadata.is_dir() {
                 target.create_folder()?
-            } else if about.is_file() {
+            } else if metadata.is_file() {
                 let limit = if has_changed(&source, since) {
                     CHANGED_LIMIT_BYTES
                 } else {
@@ -318,9 +324,10 @@ impl LaterChanges {
                 };
                 let mut copy = target.create()?;
                 // This read must not look like one of the live node.
-                let unseen = File::options().read(true).custom_flags(libc::O_NOATIME).open(&source);
-                if let Ok(file) = unseen.or_else(|_| File::open(&source)) {
-                    copied += io::copy(&mut file.take(limit), &mut copy)?;
+                let without_atime =
+                    File::options().read(true).custom_flags(libc::O_NOATIME).open(&source);
+                if let Ok(file) = without_atime.or_else(|_| File::open(&source)) {
+                    copied_bytes += io::copy(&mut file.take(limit), &mut copy)?;
                 }
                 copy
             } else {
@@ -329,18 +336,18 @@ impl LaterChanges {
                 }
                 continue;
             };
-            if copied >= COPY_LIMIT_BYTES {
+            if copied_bytes >= COPY_LIMIT_BYTES {
                 return Err(Error::other(format!("{} is too large to copy", from.display())));
             }
-            fchown(&copy, Some(about.uid()), Some(about.gid()))?;
-            copy.set_permissions(Permissions::from_mode(about.mode() & 0o777))?;
+            fchown(&copy, Some(metadata.uid()), Some(metadata.gid()))?;
+            copy.set_permissions(Permissions::from_mode(metadata.mode() & 0o777))?;
             // The first read of the copy updates its access time, which `used` looks at.
             copy.set_times(
-                FileTimes::new().set_accessed(UNIX_EPOCH).set_modified(about.modified()?),
+                FileTimes::new().set_accessed(UNIX_EPOCH).set_modified(metadata.modified()?),
             )?;
             if has_changed(&source, since) {
                 let shows_reads =
-                    about.is_file() && !fstatvfs(&copy)?.flags().contains(FsFlags::ST_NOATIME);
+                    metadata.is_file() && !fstatvfs(&copy)?.flags().contains(FsFlags::ST_NOATIME);
                 let is_watched = shows_reads && self.0.len() < WATCHED_LIMIT;
                 let watched_copy = if is_watched { Some(File::open(target.path())?) } else { None };
                 self.0.push((source, watched_copy));

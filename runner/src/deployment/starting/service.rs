@@ -126,6 +126,9 @@ impl Inner {
     }
 
     /// Starts a node if it has exited on purpose, and notes whether it stays up.
+    ///
+    /// A series of restarts shares one time limit, which counts from `began`. The series ends once the node has
+    /// stayed up for `STEADY`. If the limit passes first, the node is given up.
     fn tend(&self, node: NodeId) {
         let Some(lifecycle) = self.settings.system.lifecycle() else { return };
         if self.active_faults.lock().holds(node) {

@@ -82,18 +82,7 @@ fn serve(folder: &Path) -> io::Result<()> {
     let _ = faults::disk::namespace::IdMaps::new().gain_capabilities();
     writeln!(output, "{MARK}ready")?;
     let outbox = Arc::new(Outbox::new(output));
-    let heart = Arc::clone(&outbox);
-    let mut monitor = StallMonitor::start()?;
-    std::thread::Builder::new().name("heartbeat".to_owned()).spawn(move || {
-        let mut meter = WaitMeter::start();
-        let mut heartbeat = || {
-            let stalls = monitor.sample();
-            FromAgent::Heartbeat(stalls, meter.sample(&[], &stalls).lost)
-        };
-        while heart.send(&heartbeat(), &[]).is_ok() {
-            std::thread::sleep(HEARTBEAT_INTERVAL);
-        }
-    })?;
+    start_heartbeat(Arc::clone(&outbox))?;
     let agent = Agent {
         folder,
         cache,
@@ -109,7 +98,9 @@ fn serve(folder: &Path) -> io::Result<()> {
         match protocol::receive(&mut input) {
             Ok((ToAgent::Call(id, request), _)) => agent.begin(id, request)?,
             Ok((ToAgent::Cancel(id), _)) => {
-                agent.calls.lock().get(&id).inspect(|call| call.store(true, Ordering::Relaxed));
+                if let Some(is_cancelled) = agent.calls.lock().get(&id) {
+                    is_cancelled.store(true, Ordering::Relaxed);
+                }
             }
             Ok((ToAgent::Archive, bytes)) => agent.cache.spool.append(&bytes)?,
             Err(_) if agent.nodes.get().is_none() || agent.is_closed.load(Ordering::Relaxed) => {
@@ -118,6 +109,22 @@ fn serve(folder: &Path) -> io::Result<()> {
             Err(error) => return Err(error),
         }
     }
+}
+
+/// Starts a thread that reports this host's stalls and lost time at intervals, until the harness is gone.
+fn start_heartbeat(outbox: Arc<Outbox>) -> io::Result<()> {
+    let mut monitor = StallMonitor::start()?;
+    std::thread::Builder::new().name("heartbeat".to_owned()).spawn(move || {
+        let mut meter = WaitMeter::start();
+        let mut heartbeat = || {
+            let stalls = monitor.sample();
+            FromAgent::Heartbeat(stalls, meter.sample(&[], &stalls).lost)
+        };
+        while outbox.send(&heartbeat(), &[]).is_ok() {
+            std::thread::sleep(HEARTBEAT_INTERVAL);
+        }
+    })?;
+    Ok(())
 }
 
 impl Agent {
@@ -138,6 +145,8 @@ impl Agent {
         std::thread::Builder::new().name("request".to_owned()).spawn(handle).map(drop)
     }
 
+    /// Carries out a request of the harness. `Survey` and `Listen` must precede `Deploy`, which must precede the
+    /// requests about nodes, their disks and their network.
     fn handle(&'static self, request: Request, is_cancelled: &dyn Fn() -> bool) -> Reply {
         let too_early = || Refusal::Broken("a request has come too early".to_owned());
         let nodes = || self.nodes.get().ok_or_else(too_early);

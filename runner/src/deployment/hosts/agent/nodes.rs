@@ -65,7 +65,8 @@ impl Nodes {
             .iter()
             .map(|(&node, paths)| (node, paths.log.clone(), assertion_file(system, &paths.data)));
         let tails = Tails::start(files, Arc::clone(outbox))?;
-        let supervisor = Supervisor::start_own(false, has_disks.then_some(Mounts::Private))?;
+        let is_embedded = false;
+        let supervisor = Supervisor::start_own(is_embedded, has_disks.then_some(Mounts::Private))?;
         Secrets::new(secrets).make_known();
         supervisor.mask(&system.secrets())?;
         let launcher = LocalLauncher::new(supervisor, system, &paths)?;
@@ -94,6 +95,8 @@ impl Nodes {
         })
     }
 
+    /// Carries out a request about one node of this host. A command that it runs ends early once `is_cancelled`
+    /// holds.
     pub(super) fn handle(
         &self,
         node: NodeId,

@@ -135,31 +135,33 @@ impl Tails {
         sent.and_then(|()| send(&lines))
     }
 
-    /// Sends what one node, or else every node, has logged so far. Returns whether more is left of a very long backlog.
+    /// Sends the new bytes in the log of the node `only`, or in all logs if that is `None`.
+    ///
+    /// Each log gets at most `TURN_BYTES` in one call. Returns whether that has left bytes to send.
     fn send(&self, only: Option<NodeId>) -> io::Result<bool> {
         let file = OutputFile::Log;
         let mut has_more = false;
-        for (&node, (path, sent)) in &self.logs {
+        for (&node, (path, sent_bytes)) in &self.logs {
             if only.is_some_and(|only| only != node) {
                 continue;
             }
-            let mut sent = sent.lock();
-            let length = fs::metadata(path).map_or(*sent, |about| about.len());
+            let mut sent_bytes = sent_bytes.lock();
+            let length = fs::metadata(path).map_or(*sent_bytes, |metadata| metadata.len());
             // The clock is read after the length, so that the stamp is not early.
             let time = machine_time();
             // A shell's `>/dev/stderr` empties the log.
-            if length < *sent {
-                *sent = 0;
+            if length < *sent_bytes {
+                *sent_bytes = 0;
             }
-            let end = length.min(*sent + TURN_BYTES);
-            while *sent < end {
-                let mut bytes = vec![0; CHUNK_BYTES.min((end - *sent) as usize)];
-                let read = File::open(path).and_then(|file| file.read_at(&mut bytes, *sent));
+            let turn_end = length.min(*sent_bytes + TURN_BYTES);
+            while *sent_bytes < turn_end {
+                let mut bytes = vec![0; CHUNK_BYTES.min((turn_end - *sent_bytes) as usize)];
+                let read = File::open(path).and_then(|file| file.read_at(&mut bytes, *sent_bytes));
                 let Ok(count @ 1..) = read else { break };
                 self.outbox.send(&FromAgent::Output { node, file, time }, &bytes[..count])?;
-                *sent += count as u64;
+                *sent_bytes += count as u64;
             }
-            has_more |= *sent == end && end < length;
+            has_more |= *sent_bytes == turn_end && turn_end < length;
         }
         Ok(has_more)
     }

@@ -39,6 +39,7 @@ pub(super) fn survey(
         |fault: &&dyn Fault| Some((fault.name().to_owned(), fault.check_prerequisites().err()?));
     let obstacles = faults::registry::all().iter().filter_map(obstacle).collect();
     let cache = cache.root.clone();
+    // The harness measures the round trip and fills it in.
     let round_trip = Duration::ZERO;
     Ok((system, HostFacts { version, warning, obstacles, cache, round_trip }))
 }
