@@ -49,27 +49,30 @@ pub(super) fn find_faults(
     machines: &Machines,
     nodes: u16,
     seed: Seed,
-    is_fast: bool,
+    has_fast_rounds: bool,
 ) -> Result<SelectedFaults, Failure> {
     let text = request.faults.as_deref().unwrap_or(choice::default_faults(system, nodes));
     let kinds = kinds::chosen(request, system, nodes)?;
     // A schedule file replaces the default faults, so the system need not allow them.
-    if text == "none" || request.faults.is_none() && request.schedule.is_some() {
+    let has_only_schedule = request.faults.is_none() && request.schedule.is_some();
+    if text == "none" || has_only_schedule {
         return Ok(SelectedFaults::default());
     }
-    let mut chosen = BTreeSet::new();
-    let mut omitted = Vec::new();
-    let applicable = |fault| {
+    let applicable = |fault: &'static dyn Fault| {
         check_applicable(fault, system, machines, &kinds)?;
         check_workload(fault, workload.name()).map_err(UnusableClass::Ineffective)
     };
     if is_drawn(request) {
-        let has_layers = |fault: &&&dyn Fault| scaling::check_fault(**fault, system).is_ok();
+        let mut usable = BTreeSet::new();
+        let mut omitted = Vec::new();
         let known = faults::registry::in_scope();
-        let classes = known.iter().filter(|class| class.name() != faults::Upgrade.name());
-        for fault in classes.filter(has_layers) {
+        for fault in known.iter().filter(|class| class.name() != faults::Upgrade.name()) {
+            let has_needed_layers = scaling::check_fault(*fault, system).is_ok();
+            if !has_needed_layers {
+                continue;
+            }
             // Fast rounds ignore `left_out_of_all`. A system that does not expect message faults is ruled out below.
-            let reason_to_omit = if !is_fast && let Some(why) = fault.left_out_of_all() {
+            let reason_to_omit = if !has_fast_rounds && let Some(why) = fault.left_out_of_all() {
                 Some(why.to_owned())
             } else if let Err(why) = applicable(*fault) {
                 Some(why.to_string())
@@ -78,17 +81,17 @@ pub(super) fn find_faults(
             };
             match reason_to_omit {
                 None => {
-                    chosen.insert(fault.name().to_owned());
+                    usable.insert(fault.name().to_owned());
                 }
                 Some(reason) => omitted.push(Omitted { fault: fault.name().to_owned(), reason }),
             }
         }
-        let available: Vec<String> = chosen.into_iter().collect();
+        let available: Vec<String> = usable.into_iter().collect();
         let mut chosen = SelectedFaults::default();
         if text == "swarm" {
             (chosen.classes, chosen.intensities) = choice::swarm(&available, request.time, seed);
             chosen.swarm = available;
-        } else if is_fast || request.min_time.is_some() {
+        } else if has_fast_rounds || request.min_time.is_some() {
             chosen.classes = available;
         } else {
             let uses_udp = system.profile().uses_udp;
@@ -99,6 +102,15 @@ pub(super) fn find_faults(
         omitted.sort_by(|a, b| a.fault.cmp(&b.fault));
         return Ok(SelectedFaults { omitted, ..chosen });
     }
+    named_faults(text, applicable)
+}
+
+/// Selects the classes in the comma-separated `text`. Each must exist and be `applicable`.
+fn named_faults(
+    text: &str,
+    applicable: impl Fn(&'static dyn Fault) -> Result<(), UnusableClass>,
+) -> Result<SelectedFaults, Failure> {
+    let mut chosen = BTreeSet::new();
     for name in text.split(',').map(str::trim) {
         if matches!(name, "none" | "all" | "swarm") {
             let message = format!("`{name}` in `--faults` cannot be combined with other names");

@@ -38,7 +38,8 @@ impl Plan {
         }
     }
 
-    /// Checks that the programs can be run, and limits how many run at a time.
+    /// Checks that the user's programs can be run. If the workload consists of programs, also checks that the system or
+    /// the command line can provide one, and limits the clients to [`MAX_DRIVERS`].
     pub(super) fn admit_programs(&mut self) -> Result<(), Failure> {
         let Programs { workload, check, .. } = self.anchored_programs();
         // A folder is a test template.
@@ -60,11 +61,11 @@ impl Plan {
                 folder.display()
             )));
         }
-        if self.programs.workload.is_none()
-            && profile.programs.template.is_none()
-            && profile.programs.workload.is_none()
-            && profile.nodes.containers.is_none()
-        {
+        let may_have_program = self.programs.workload.is_some()
+            || profile.programs.template.is_some()
+            || profile.programs.workload.is_some()
+            || profile.nodes.containers.is_some();
+        if !may_have_program {
             let message =
                 format!("`--workload {PROGRAMS}`: system `{}` has no program", profile.name);
             return Err(Failure::usage(message)

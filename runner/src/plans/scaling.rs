@@ -43,7 +43,8 @@ const SHARDED: Tuning = Tuning {
     attempt: |election| election * 5,
 };
 
-/// Returns the request with the layers that its bug needs, and with the defaults that the layers change.
+/// Returns the request with the shards or relays that its seeded bug needs. With shards or relays, also fills in their
+/// defaults for the nodes, the rate and the keys. Refuses a bug or a `--lease-drift` that shards rule out.
 pub(super) fn complete(request: &Request, system: &dyn System) -> Result<Request, Failure> {
     let mut request = request.clone();
     let Some(scaling) = system.profile().scaling else { return Ok(request) };
@@ -55,8 +56,8 @@ pub(super) fn complete(request: &Request, system: &dyn System) -> Result<Request
             return Err(Failure::usage(message).hint("leave `--shards` out"));
         }
         request.shards = request.shards.or(needed.shards);
-        let most = request.nodes.map_or(u32::MAX, most_relays).max(1);
-        request.relays = request.relays.or(needed.relays.map(|relays| relays.min(most)));
+        let max_relays = request.nodes.map_or(u32::MAX, most_relays).max(1);
+        request.relays = request.relays.or(needed.relays.map(|relays| relays.min(max_relays)));
     }
     if request.shards.is_some() || request.relays.is_some() {
         let nodes_for_relays = request.relays.unwrap_or(0).saturating_mul(2).saturating_add(1);
@@ -65,7 +66,8 @@ pub(super) fn complete(request: &Request, system: &dyn System) -> Result<Request
     }
     if let Some(shards) = request.shards {
         request.rate.get_or_insert(SHARDED_RATE);
-        if request.keys.to_string() == CHOSEN_KEYS {
+        let has_default_keys = request.keys.to_string() == CHOSEN_KEYS;
+        if has_default_keys {
             request.keys = Request::default().keys.max(KEYS_PER_SHARD * shards as usize);
         }
         if request.lease_drift.is_some() {
@@ -128,18 +130,21 @@ impl Plan {
             }
             check_range("--relays", relays.into(), &(1..=most_relays(self.nodes).into()))?;
         }
-        let scaling = if self.shards.is_some() { self.system().profile().scaling } else { None };
-        let mut refused = scaling.iter().flat_map(|scaling| scaling.unsharded_workloads);
-        if let Some((name, why)) = refused.find(|(name, _)| *name == self.workload) {
+        if self.shards.is_some()
+            && let Some(scaling) = self.system().profile().scaling
+            && let Some((name, why)) =
+                scaling.unsharded_workloads.iter().find(|(name, _)| *name == self.workload)
+        {
             return Err(Failure::usage(format!(
                 "workload `{name}` cannot run with `--shards`: {why}"
             )));
         }
-        let mut entries = self.schedules().flat_map(|schedule| &schedule.entries);
-        entries.try_for_each(|entry| match self.why_unfit(entry) {
-            Some(why) => Err(Failure::usage(format!("entry {}: {why}", entry.id))),
-            None => Ok(()),
-        })
+        for entry in self.schedules().flat_map(|schedule| &schedule.entries) {
+            if let Some(why) = self.why_unfit(entry) {
+                return Err(Failure::usage(format!("entry {}: {why}", entry.id)));
+            }
+        }
+        Ok(())
     }
 
     /// Returns why an entry needs shards that the cluster lacks, or cannot be played with shards.

@@ -50,7 +50,8 @@ impl Subject {
         Ok((Request { arguments, ..request.clone() }, drawn))
     }
 
-    /// Returns the system that a test has brought, or else the selected one. Programs as the workload need no client.
+    /// Returns the system that a test has provided, or else loads the selected one. The last loaded system is reused if
+    /// it fits. A workload that consists of programs needs no client.
     pub(super) fn load(
         &mut self,
         selection: Selection,
@@ -58,15 +59,18 @@ impl Subject {
     ) -> Result<SharedSystem, Failure> {
         let client =
             if self.own.is_programs(workload) { ClientKind::Unused } else { ClientKind::Program };
-        let known = self.loaded.as_ref().filter(|(asked, kind, system)| {
-            // A plan names the default isolation level too.
-            let isolation = system.profile().clients.isolation;
-            let has_needed_client = *kind == client || client == ClientKind::Unused;
-            has_needed_client
-                && (*asked == selection || Selection { isolation, ..asked.clone() } == selection)
-        });
-        if let Some(system) = self.system.as_ref().or(known.map(|(.., system)| system)) {
+        if let Some(system) = &self.system {
             return Ok(system.clone());
+        }
+        if let Some((loaded_selection, loaded_client, system)) = &self.loaded {
+            let has_needed_client = *loaded_client == client || client == ClientKind::Unused;
+            // A plan spells out the default isolation level, which the command line may have left out.
+            let isolation = system.profile().clients.isolation;
+            let is_same_system = *loaded_selection == selection
+                || Selection { isolation, ..loaded_selection.clone() } == selection;
+            if has_needed_client && is_same_system {
+                return Ok(system.clone());
+            }
         }
         let system = SharedSystem::load(&selection, client)?;
         self.loaded = Some((selection, client, system.clone()));

@@ -29,12 +29,14 @@ impl ResourceMeter {
     /// Samples the processes that `running` returns, together with their descendants, unless the last sample is recent.
     pub fn sample(&mut self, running: impl FnOnce() -> Vec<(NodeId, i32)>) {
         let now = Instant::now();
-        if now < *self.sampled.get_or_insert(now) + INTERVAL {
+        // The first call only starts the interval.
+        let last_sample = *self.sampled.get_or_insert(now);
+        if now < last_sample + INTERVAL {
             return;
         }
         self.sampled = Some(now);
-        let own = process_tree(std::process::id().cast_signed());
-        for (node, pid) in running().into_iter().filter(|(_, pid)| own.contains(pid)) {
+        let descendants = process_tree(std::process::id().cast_signed());
+        for (node, pid) in running().into_iter().filter(|(_, pid)| descendants.contains(pid)) {
             let processes = process_tree(pid);
             let series = self.series.entry((node, pid)).or_insert_with(|| Series {
                 first: now,

@@ -78,7 +78,8 @@ impl Child {
     }
 }
 
-/// Starts a child. The error is a sentence fragment.
+/// Starts a child, and returns it with its process ID. The `secrets` are masked in its log. `join_disks` prepares the
+/// command to see the simulated disks. The error names the step that failed, as in "open its log".
 pub(super) fn start(
     spawn: &Spawn,
     surroundings: Surroundings,
@@ -96,9 +97,9 @@ pub(super) fn start(
         std::os::unix::fs::fchown(&log, Some(account.uid), None)
             .map_err(|error| format!("give its log to `{}`: {error}", account.name))?;
     }
-    let unshared = |error| format!("share its log: {error}");
-    let (log, output) = ChildLog::new(log, secrets).map_err(unshared)?;
-    let (ready, write) = nix::unistd::pipe2(OFlag::O_CLOEXEC | OFlag::O_NONBLOCK)
+    let cannot_share_log = |error| format!("share its log: {error}");
+    let (log, output) = ChildLog::new(log, secrets).map_err(cannot_share_log)?;
+    let (ready, ready_writer) = nix::unistd::pipe2(OFlag::O_CLOEXEC | OFlag::O_NONBLOCK)
         .map_err(|errno| format!("make its ready pipe: {errno}"))?;
     let mut command = Command::new(&spawn.program);
     command
@@ -106,21 +107,14 @@ pub(super) fn start(
         .envs(spawn.env.iter().map(|(name, value)| (name, value)))
         .env(NODE_VARIABLE, spawn.node.to_string())
         .stdin(Stdio::null())
-        .stdout(output.try_clone().map_err(unshared)?)
+        .stdout(output.try_clone().map_err(cannot_share_log)?)
         .stderr(output)
         .process_group(0);
     if spawn.program == Path::new(OWN_PROGRAM) {
         command.arg0(own_name());
     }
     if is_held {
-        // A traced child stops at its exec. A SIGSTOP before the exec would block `spawn`.
-        let trace = || {
-            // SAFETY: the request takes no argument.
-            let result = unsafe { libc::ptrace(libc::PTRACE_TRACEME, 0, 0_usize, 0_usize) };
-            if result < 0 { Err(std::io::Error::last_os_error()) } else { Ok(()) }
-        };
-        // SAFETY: the closure only makes a system call.
-        unsafe { command.pre_exec(trace) };
+        trace_child(&mut command);
     }
     if let Some(join_disks) = join_disks {
         join_disks(&mut command);
@@ -129,7 +123,7 @@ pub(super) fn start(
     let marks = NodeMarks::new(spawn.node, spawn.network.as_ref().map(|paths| paths.net.as_path()));
     let namespaces =
         namespaces.map(|namespaces| namespaces.with_names(names).with_machine(machine));
-    set_up_child(&mut command, &write, namespaces, workplace.clone(), confinement);
+    set_up_child(&mut command, &ready_writer, namespaces, workplace.clone(), confinement);
     let process = command.spawn().map_err(|error| {
         let why = workplace.as_ref().map(workplace::explain).unwrap_or_default();
         format!("start {}: {error}{why}", spawn.program.display())
@@ -151,6 +145,18 @@ pub(super) fn start(
         ready_text: Vec::new(),
     };
     Ok((pid, child))
+}
+
+/// Makes the supervisor trace the child, so that [`pause_at_exec`] can pause it before its first instruction.
+fn trace_child(command: &mut Command) {
+    // A traced child stops at its exec. A SIGSTOP before the exec would block `spawn`.
+    let trace = || {
+        // SAFETY: the request takes no argument.
+        let result = unsafe { libc::ptrace(libc::PTRACE_TRACEME, 0, 0_usize, 0_usize) };
+        if result < 0 { Err(std::io::Error::last_os_error()) } else { Ok(()) }
+    };
+    // SAFETY: the closure only makes a system call.
+    unsafe { command.pre_exec(trace) };
 }
 
 /// Turns the stop of a traced child, whose exec is under way, into an ordinary pause. Does nothing if the child ends.
@@ -201,7 +207,7 @@ fn set_up_child(
     command: &mut Command,
     ready: &OwnedFd,
     namespaces: Option<NamespaceHandle>,
-    place: Option<Workplace>,
+    workplace: Option<Workplace>,
     confinement: Option<Confinement>,
 ) {
     let supervisor = nix::unistd::getpid();
@@ -215,9 +221,12 @@ fn set_up_child(
         let mut parent = supervisor;
         if let Some(confinement) = &confinement {
             die_with_supervisor(supervisor)?;
+            // This forks, and returns in a descendant, whose parent is not the supervisor.
             parent = confinement.enter()?;
         }
-        place.as_ref().map_or(Ok(()), workplace::enter)?;
+        if let Some(workplace) = &workplace {
+            workplace::enter(workplace)?;
+        }
         die_with_supervisor(parent)?;
         // SAFETY: both numbers are plain integers; `ready` is open (the supervisor keeps it until
         // the spawn has returned) and nothing else in this process uses `READY_FD`.

@@ -47,8 +47,9 @@ impl DiskProcess {
         Ok(Self { pid, listeners, namespaces: user.map(with_mounts).transpose()?.map(Arc::new) })
     }
 
-    /// Returns what makes a child see the disks, and send its calls of `sync` and `syncfs` to the one at `disk`. It must come
-    /// before the child's other preparations, because it needs the capabilities that they give up.
+    /// Returns a function that prepares a child's command: the child joins the namespaces of the disks, and its calls
+    /// of `sync` and `syncfs` go to the simulated disk at `disk`. Apply the function before the child's other
+    /// preparations, because it needs the capabilities that they give up.
     pub(super) fn preparation(
         &self,
         spawn: &mut Spawn,
@@ -58,24 +59,21 @@ impl DiskProcess {
         if let Some(network) = spawn.network.as_mut()
             && namespaces.is_some()
         {
-            // A process cannot enter its user namespace a second time.
+            // `prepare` enters this user namespace, and a process cannot enter it a second time.
             network.user = None;
         }
-        let syncs = self.listeners.as_ref().map(AsRawFd::as_raw_fd).zip(disk);
+        let sync_destination = self.listeners.as_ref().map(AsRawFd::as_raw_fd).zip(disk);
         let prepare = move || {
             if let Some([user, mounts]) = namespaces.as_deref() {
                 let folder = std::env::current_dir();
                 setns(user, CloneFlags::CLONE_NEWUSER)?;
                 setns(mounts, CloneFlags::CLONE_NEWNS)?;
-                // That leads to the root folder, which must do if the user may not enter the old one.
+                // Joining a mount namespace moves the child to `/`. It stays there if it may not go back.
                 let _ = folder.and_then(std::env::set_current_dir);
             }
-            let Some((socket, disk)) = &syncs else { return Ok(()) };
-            listener::send_descriptor(
-                *socket,
-                disk.as_os_str().as_bytes(),
-                listener::install()?.as_fd(),
-            )
+            let Some((socket, disk)) = &sync_destination else { return Ok(()) };
+            let sync_listener = listener::install()?;
+            listener::send_descriptor(*socket, disk.as_os_str().as_bytes(), sync_listener.as_fd())
         };
         move |command: &mut Command| {
             // SAFETY: the closure runs between fork and exec in the child of a single-threaded process, so it may allocate.
@@ -84,8 +82,13 @@ impl DiskProcess {
     }
 }
 
-/// Starts `harness disk`, with `listeners` as its standard input.
-fn spawn(socket: &OwnedFd, listeners: Option<UnixDatagram>, user: Option<File>) -> Result<i32> {
+/// Starts `harness disk`, and returns its process ID. The process inherits `socket`, and receives the sync listeners of
+/// the nodes on `listeners`, its standard input. It first joins `user_namespace`, if there is one.
+fn spawn(
+    socket: &OwnedFd,
+    listeners: Option<UnixDatagram>,
+    user_namespace: Option<File>,
+) -> Result<i32> {
     let fd = socket.as_raw_fd();
     let supervisor = nix::unistd::getpid();
     let mut command = Command::new(OWN_PROGRAM);
@@ -94,8 +97,8 @@ fn spawn(socket: &OwnedFd, listeners: Option<UnixDatagram>, user: Option<File>) 
     command.stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
     let id_maps = IdMaps::new();
     let prepare = move || {
-        if let Some(user) = &user {
-            setns(user, CloneFlags::CLONE_NEWUSER)?;
+        if let Some(user_namespace) = &user_namespace {
+            setns(user_namespace, CloneFlags::CLONE_NEWUSER)?;
             id_maps.enter()?;
         }
         // Without root, the right to mount would end with the exec. If it cannot be kept, the first mount says so.

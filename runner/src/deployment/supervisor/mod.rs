@@ -250,8 +250,8 @@ impl Supervisor {
         Self::start_process(Path::new(OWN_PROGRAM), name, mounts)
     }
 
-    /// Starts the process as `name`, with a thread that reads its notices. Waits for the first of them, and then starts
-    /// the disks unless they are deferred.
+    /// Starts the supervisor as `name`, with a thread that reads its notices, and waits until it has started. Then
+    /// starts the simulated disks, unless `mounts` defers them. `mounts` is `None` for a run without such disks.
     fn start_process(
         executable: &Path,
         name: &str,
@@ -259,19 +259,19 @@ impl Supervisor {
     ) -> Result<Self, SupervisorError> {
         let disks =
             mounts.map(|_| UnixDatagram::pair()).transpose().map_err(SupervisorError::Start)?;
-        let (socket, theirs) = UnixStream::pair().map_err(SupervisorError::Start)?;
+        let (socket, their_socket) = UnixStream::pair().map_err(SupervisorError::Start)?;
         socket.set_write_timeout(Some(WRITE_LIMIT)).map_err(SupervisorError::Start)?;
-        let reading = socket.try_clone().map_err(SupervisorError::Start)?;
+        let reader_socket = socket.try_clone().map_err(SupervisorError::Start)?;
         let (disks, their_disks) = disks.unzip();
-        let mut inherited = vec![("socket-fd", theirs.as_raw_fd())];
+        let mut inherited = vec![("socket-fd", their_socket.as_raw_fd())];
         inherited.extend(their_disks.as_ref().map(|socket| ("disks-fd", socket.as_raw_fd())));
         let process = exec(executable, name, &inherited).map_err(SupervisorError::Start)?;
-        drop((theirs, their_disks));
+        drop((their_socket, their_disks));
         let shared = Arc::new(Shared::default());
-        let heard = Arc::clone(&shared);
+        let reader_state = Arc::clone(&shared);
         std::thread::Builder::new()
             .name("guardian".to_owned())
-            .spawn(move || heard.listen(reading))
+            .spawn(move || reader_state.listen(reader_socket))
             .map_err(SupervisorError::Start)?;
         let supervisor = Self {
             socket,
@@ -285,7 +285,8 @@ impl Supervisor {
         let started = |state: &mut SupervisorState| state.started.then_some(Ok(()));
         supervisor.shared.wait("no message from the supervisor", START_LIMIT, started)?;
         if mounts != Some(Mounts::Deferred) {
-            supervisor.start_disks(mounts == Some(Mounts::Private), None)?;
+            let is_private = mounts == Some(Mounts::Private);
+            supervisor.start_disks(is_private, None)?;
         }
         Ok(supervisor)
     }
@@ -422,9 +423,9 @@ impl Supervisor {
     fn request(&self, request: impl FnOnce(u64) -> Request) -> Result<i32, SupervisorError> {
         let id = {
             // Only one thread writes at a time, so that lines do not interleave.
-            let mut last = self.writing.lock();
-            *last += 1;
-            let line = message::line(&request(*last))
+            let mut last_id = self.writing.lock();
+            *last_id += 1;
+            let line = message::line(&request(*last_id))
                 .map_err(|error| SupervisorError::Refused(error.to_string()))?;
             if line.len() > message::LINE_LIMIT_BYTES {
                 return Err(SupervisorError::Refused("the command is too long".to_owned()));
@@ -432,7 +433,7 @@ impl Supervisor {
             (&self.socket)
                 .write_all(&line)
                 .map_err(|error| self.shared.gone(&error.to_string()))?;
-            *last
+            *last_id
         };
         self.shared.wait("no reply from the supervisor", REPLY_LIMIT, |state| {
             let reply = state.replies.remove(&id)?;

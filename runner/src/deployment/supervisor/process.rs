@@ -54,8 +54,8 @@ enum StopReason {
     Disks(String),
 }
 
-/// Serves `socket` until the harness is gone, then kills and reaps all descendants. Returns whether
-/// all of them have ended.
+/// Serves `socket` until the harness is gone. Then kills and reaps all descendants, removes the requested files, and
+/// runs the last command, if any. Returns whether all descendants have ended and that command has succeeded.
 pub(super) fn serve(socket: UnixStream, disks: Option<OwnedFd>) -> bool {
     let mut supervisor = SupervisorProcess {
         socket,
@@ -80,8 +80,11 @@ pub(super) fn serve(socket: UnixStream, disks: Option<OwnedFd>) -> bool {
     let nothing_left = supervisor.reap_all();
     supervisor.children.clear();
     supervisor.remove_files();
-    let last = supervisor.last_command;
-    last.is_none_or(|args| child::run_own(&args, LAST_COMMAND_LIMIT)) && nothing_left
+    let last_command_succeeded = match supervisor.last_command {
+        Some(args) => child::run_own(&args, LAST_COMMAND_LIMIT),
+        None => true,
+    };
+    last_command_succeeded && nothing_left
 }
 
 struct SupervisorProcess {
@@ -247,6 +250,7 @@ impl SupervisorProcess {
         }
     }
 
+    /// Carries out a request and sends the reply. The reply has the `pid` 0 if the request concerns no process.
     fn handle(&mut self, request: Request) -> Result<(), StopReason> {
         let notice = match request {
             Request::Spawn { id, spawn, surroundings } => match self.spawn(spawn, *surroundings) {
@@ -314,11 +318,16 @@ impl SupervisorProcess {
             // Remove the stop schedule, so that its next signal does not undo this one.
             child.stop_schedule = None;
             match signal {
-                NodeSignal::Terminate => _ = child.asked.get_or_insert_default(),
+                NodeSignal::Terminate => {
+                    // `asked` is `Some` while the node shuts down gracefully.
+                    child.asked.get_or_insert_default();
+                }
                 NodeSignal::Kill => {
                     child.asked = None;
                     // If only the first process had ended, the node as a whole still ends by this kill.
-                    child.status = child.status.and(Some(ExitStatus::Signal(libc::SIGKILL)));
+                    if child.status.is_some() {
+                        child.status = Some(ExitStatus::Signal(libc::SIGKILL));
+                    }
                 }
                 NodeSignal::Stop | NodeSignal::Continue => {}
             }

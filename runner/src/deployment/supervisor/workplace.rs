@@ -41,9 +41,10 @@ pub(super) fn explain(workplace: &Workplace) -> String {
     format!("; it runs as `{user}`, who must be allowed to run this program{closed}")
 }
 
-/// Lets the user reach each of the `needed` folders.
+/// Lets `account` reach each of the `needed` folders. In a new mount namespace, covers each ancestor that the account
+/// may not enter with an empty file system, and mounts the needed folders back at their paths.
 fn reveal(needed: &[PathBuf], account: &Account) -> io::Result<()> {
-    // A path may lead through a link, which the user follows on its own.
+    // If a path leads through a symbolic link, the target of the link must be reachable too.
     let resolved = needed.iter().filter_map(|path| fs::canonicalize(path).ok());
     let mut paths: Vec<PathBuf> = needed.iter().cloned().chain(resolved).collect();
     paths.retain(|path| closed_ancestor(path, account).is_some());
@@ -55,7 +56,7 @@ fn reveal(needed: &[PathBuf], account: &Account) -> io::Result<()> {
     IdMaps::new().enter()?;
     // The folders are opened first, because the mounts below hide them.
     let folders = paths.iter().map(File::open).collect::<io::Result<Vec<File>>>()?;
-    let mask = umask(Mode::from_bits_truncate(0o022));
+    let old_umask = umask(Mode::from_bits_truncate(0o022));
     for (path, folder) in paths.iter().zip(folders) {
         if let Some(closed) = closed_ancestor(path, account) {
             mount(Some("tmpfs"), closed, Some("tmpfs"), MsFlags::empty(), Some("mode=755"))?;
@@ -66,7 +67,7 @@ fn reveal(needed: &[PathBuf], account: &Account) -> io::Result<()> {
             mount(Some(&*source), path, NONE, MsFlags::MS_BIND | MsFlags::MS_REC, NONE)?;
         }
     }
-    umask(mask);
+    umask(old_umask);
     Ok(())
 }
 

@@ -60,7 +60,8 @@ pub struct Helper<'a> {
 pub struct Uplinks(packets::Uplinks);
 
 impl Uplinks {
-    /// Creates a device for each network.
+    /// Creates a parent device for each of `networks` networks. If this user may not create devices, the `helper`
+    /// container creates them.
     pub(crate) fn create(networks: usize, helper: &Helper<'_>) -> Result<Self, DeployError> {
         let failed = |why: String| DeployError::Namespaces(format!("{why}; {INSTEAD}"));
         let uplinks = packets::Uplinks::new(networks).map_err(|error| {
@@ -146,26 +147,35 @@ impl Helper<'_> {
     }
 }
 
-/// Returns the arguments of `docker run`, up to the devices. The program is started by the machine's loader with the
-/// machine's libraries, which `maps` lists, so that the image does not matter.
+/// Returns the arguments of `docker run` for the container that runs `harness uplinks`. The caller appends the devices.
+/// `program` is the path of the harness, and `switch` that of the switch's network namespace. The container gets this
+/// machine's loader and libraries, so any `image` will do. They are found in `maps`, the text of `/proc/self/maps`.
 fn helper_arguments(program: &str, switch: &str, image: &str, maps: &str) -> Vec<String> {
-    let files = maps.lines().filter_map(|line| line[line.find('/')?..].rsplit_once('/'));
+    let folders_and_names =
+        maps.lines().filter_map(|line| line[line.find('/')?..].rsplit_once('/'));
     let libraries: BTreeSet<(&str, &str)> =
-        files.filter(|(_, name)| name.contains(".so")).collect();
+        folders_and_names.filter(|(_, name)| name.contains(".so")).collect();
     let folders: BTreeSet<&str> = libraries.iter().map(|(folder, _)| *folder).collect();
     // In the container, each folder of libraries is named after its position in the sorted set.
-    let inside = |folder: &str| format!("{LIBRARIES}/{}", folders.range(..folder).count());
+    let path_in_container =
+        |folder: &str| format!("{LIBRARIES}/{}", folders.range(..folder).count());
     let mut command = Vec::new();
     if let Some((folder, loader)) = libraries.iter().find(|(_, name)| name.starts_with("ld-")) {
-        let path = Vec::from_iter(folders.iter().map(|folder| inside(folder))).join(":");
-        command = vec![format!("{}/{loader}", inside(folder)), "--library-path".to_owned(), path];
+        let path = Vec::from_iter(folders.iter().map(|folder| path_in_container(folder))).join(":");
+        command = vec![
+            format!("{}/{loader}", path_in_container(folder)),
+            "--library-path".to_owned(),
+            path,
+        ];
     }
     command.extend([PROGRAM, "uplinks", NAMESPACE].map(str::to_owned));
     let options = "--network=host --userns=host --user=0 --cap-drop=ALL --cap-add=NET_ADMIN --cap-add=DAC_OVERRIDE \
         --security-opt=label=disable --read-only --no-healthcheck --workdir=/ --env=LD_PRELOAD=";
     let mut arguments: Vec<String> = options.split_whitespace().map(str::to_owned).collect();
     let mounts = [(program, PROGRAM.to_owned()), (switch, NAMESPACE.to_owned())].into_iter();
-    for (from, to) in mounts.chain(folders.iter().map(|folder| (*folder, inside(folder)))) {
+    for (from, to) in
+        mounts.chain(folders.iter().map(|folder| (*folder, path_in_container(folder))))
+    {
         // The value is a line of CSV.
         let from = from.replace('"', "\"\"");
         arguments.push(format!("--mount=type=bind,\"source={from}\",target={to},readonly"));

@@ -71,28 +71,31 @@ impl FixedNetwork {
         Ok(Self { proxies, mode: NetworkMode::Isolated(namespaces), forwarders, addresses })
     }
 
-    /// Like [`isolated`](Self::isolated), but with loopback addresses in this machine's network.
+    /// Gives each node loopback addresses in this machine's network, and starts the proxies and the ports for probes.
+    /// `node_processes` lists the processes among which the caller of a connection is searched.
     pub(super) fn shared(
         nodes: &[NodeId],
-        peers: &[u16],
+        peer_ports: &[u16],
         settings: &StartSettings,
-        running: Running,
+        node_processes: Running,
     ) -> Result<Self, DeployError> {
         let refused = |error: io::Error| DeployError::Shared(error.to_string());
-        let finder = Arc::new(CallerFinder::start(running).map_err(refused)?);
+        let finder = Arc::new(CallerFinder::start(node_processes).map_err(refused)?);
         let callers: Arc<dyn Callers> = finder.clone();
         let block = AddressBlock::reserve().map_err(refused)?;
-        let hub = faults::Proxies::start_shared(nodes, &block, peers, &callers).map_err(|error| {
+        let hub = faults::Proxies::start_shared(nodes, &block, peer_ports, &callers).map_err(|error| {
             let why =
                 "another program that listens at all addresses of this machine may be in the way";
             DeployError::Shared(format!("{error}; {why}"))
         })?;
-        let addresses_of = |&node: &NodeId| {
+        let mut addresses = BTreeMap::new();
+        for &node in nodes {
             let ports = settings.system.profile().nodes.ports(node);
-            Some((node, fixed_addresses([block.own(node)?, block.known(node)?], &ports)))
-        };
-        let addresses: Option<_> = nodes.iter().map(addresses_of).collect();
-        let addresses = addresses.ok_or_else(|| refused(io::ErrorKind::InvalidInput.into()))?;
+            let (Some(listening), Some(advertised)) = (block.own(node), block.known(node)) else {
+                return Err(refused(io::ErrorKind::InvalidInput.into()));
+            };
+            addresses.insert(node, fixed_addresses([listening, advertised], &ports));
+        }
         let probe = |_, to| ForwardTarget::on_loopback(to, Arc::new(TcpSocket::new_v4));
         let forwarders = Forwarders::open(Vec::new(), &addresses, probe).map_err(refused)?;
         let proxies = Proxies::new(hub, nodes, settings)?;

@@ -136,26 +136,27 @@ async fn accept(target: &ForwardTarget) {
     // This fails only if the process has no file descriptors left. The port then accepts no
     // connections.
     let Ok(listener) = target.listener.try_clone().and_then(TcpListener::from_std) else { return };
-    let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-    let mut carried = JoinSet::new();
+    let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    let mut connections = JoinSet::new();
     loop {
         // The semaphore is never closed, so the `else` branch is unreachable.
-        let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
+        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
         match listener.accept().await {
             Ok((stream, _)) => {
                 let new_socket = Arc::clone(&target.new_socket);
-                carried.spawn(async move {
+                connections.spawn(async move {
                     forward(stream, to, new_socket, closing_limit).await;
-                    drop(place);
+                    drop(permit);
                 });
             }
             Err(_) => tokio::time::sleep(PAUSE).await,
         }
-        while carried.try_join_next().is_some() {}
+        while connections.try_join_next().is_some() {}
     }
 }
 
-/// Forwards one connection. If the node does not answer, the caller's connection is closed.
+/// Forwards one connection until the node closes it, or until `closing_limit` after the caller has closed its side. If
+/// the node cannot be reached, the caller's connection is closed.
 async fn forward(
     mut caller: TcpStream,
     to: SocketAddr,
@@ -167,16 +168,16 @@ async fn forward(
     let (mut from_caller, mut to_caller) = caller.split();
     let (mut from_node, mut to_node) = node.split();
     // Errors are ignored, because either side may close the connection at any time.
-    let back = tokio::io::copy(&mut from_node, &mut to_caller);
-    let forth = async {
+    let replies = tokio::io::copy(&mut from_node, &mut to_caller);
+    let requests = async {
         let _ = tokio::io::copy(&mut from_caller, &mut to_node).await;
         let _ = to_node.shutdown().await;
         // Do not wait longer, because a paused node never closes its side of the connection.
         tokio::time::sleep(closing_limit).await;
     };
     tokio::select! {
-        _ = back => {}
-        () = forth => {}
+        _ = replies => {}
+        () = requests => {}
     }
 }
 

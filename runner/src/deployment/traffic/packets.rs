@@ -58,7 +58,8 @@ impl PacketTraffic {
         Self::around(Arc::new(network), addresses, nodes, settings)
     }
 
-    /// Opens the ways into and out of a running network. `hosts` are its hosts besides that of the clients.
+    /// Adds to a running network what a run needs: the packet capture if requested, the forwarded ports, and proxies
+    /// for clients in this process. `hosts` are the network's hosts besides the nodes and the host of the clients.
     pub(super) fn around(
         network: Arc<PacketNetwork>,
         addresses: BTreeMap<NodeId, FixedAddresses>,

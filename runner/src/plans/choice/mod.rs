@@ -73,18 +73,18 @@ pub(super) fn some_of_all(
     time: Duration,
     seed: Seed,
 ) -> (Vec<String>, Vec<Omitted>) {
-    let is_core = |fault: &dyn Fault| fault.is_core() || uses_udp && fault.needs_packets();
+    let is_core = |fault: &dyn Fault| fault.is_core() || (uses_udp && fault.needs_packets());
     let (core, others): (Vec<String>, Vec<String>) =
         available.into_iter().partition(|class| registry::by_name(class).is_some_and(is_core));
-    let room = fitting(time).saturating_sub(core.len()).max(1);
-    let dealt = deal(&others, room, seed, CLASSES_STREAM);
-    let count = core.len() + dealt.len();
+    let places_for_others = fitting(time).saturating_sub(core.len()).max(1);
+    let drawn = deal(&others, places_for_others, seed, CLASSES_STREAM);
+    let count = core.len() + drawn.len();
     let time = duration::text(time);
     let reason = format!("{time} is enough for {count} classes; {LEFT_TO_OTHER_SEEDS}");
-    let left = others.iter().filter(|class| !dealt.contains(class));
-    let omitted = left.map(|class| Omitted { fault: class.clone(), reason: reason.clone() });
+    let not_drawn = others.iter().filter(|class| !drawn.contains(class));
+    let omitted = not_drawn.map(|class| Omitted { fault: class.clone(), reason: reason.clone() });
     let omitted = omitted.collect();
-    let chosen: BTreeSet<String> = core.into_iter().chain(dealt).collect();
+    let chosen: BTreeSet<String> = core.into_iter().chain(drawn).collect();
     (chosen.into_iter().collect(), omitted)
 }
 

@@ -86,7 +86,8 @@ impl Machines {
         system.check_side(Side::Clients)?;
         let hosts = setup.hosts.iter().cloned().zip(hosts::survey(setup)?).collect();
         let machines = Self { hosts, ..Self::default() };
-        machines.admit_distance().map(|()| machines)
+        machines.admit_distance()?;
+        Ok(machines)
     }
 
     fn admit_distance(&self) -> Result<(), Failure> {
@@ -105,7 +106,9 @@ impl Machines {
         self.hosts.iter().map(|(host, _)| host.clone()).collect()
     }
 
-    /// Checks that the machines can run the nodes. Returns what is installed, and why the nodes share a network if they do.
+    /// Checks that the machines can run the nodes. Returns the installed version with any warnings; with `--hosts`, it
+    /// is that of the first host. The second result is `Some` if the nodes must share one network, and gives the
+    /// reason.
     pub(super) fn check(
         &self,
         system: &dyn System,
@@ -113,16 +116,18 @@ impl Machines {
         if self.is_emulated {
             return Ok((system.check_prerequisites()?, None));
         }
-        let Some((first, facts)) = self.hosts.first() else {
+        let Some((first_host, first_facts)) = self.hosts.first() else {
             return Ok((system.check_prerequisites()?, local::check(system)?));
         };
         let mut warnings = Vec::new();
         for (host, HostFacts { version, warning, .. }) in &self.hosts {
             warnings.extend(warning.iter().map(|warning| format!("on {host}, {warning}")));
-            if let (Some(own), Some(usual)) = (version, &facts.version)
-                && own != usual
+            if let (Some(version), Some(first_version)) = (version, &first_facts.version)
+                && version != first_version
             {
-                warnings.push(format!("{host} has the version {own}, but {first} has {usual}"));
+                warnings.push(format!(
+                    "{host} has the version {version}, but {first_host} has {first_version}"
+                ));
             }
         }
         if !self.unused.is_empty() {
@@ -132,7 +137,7 @@ impl Machines {
             ));
         }
         let warning = (!warnings.is_empty()).then(|| warnings.join("; "));
-        Ok((Installation { version: facts.version.clone(), warning }, None))
+        Ok((Installation { version: first_facts.version.clone(), warning }, None))
     }
 
     /// Returns a default timing, made as much slower as the distance of the hosts requires.
@@ -181,6 +186,7 @@ impl Machines {
 
     /// Checks that the machines allow faults of this class. The error says why not.
     pub(super) fn allow(&self, fault: &dyn Fault, system: &dyn System) -> Result<(), String> {
+        // An emulated machine has the rights that this one may lack, so only the system can rule a class out.
         if self.is_emulated && (!fault.needs_packets() || local::can_use_packets(system)) {
             return Ok(());
         }

@@ -6,23 +6,25 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 impl Plan {
-    /// Returns the plan of a run that was started in `original`, with the same files in the checkout around `here`.
-    /// Returns `None` if that checkout has none of them.
+    /// Returns this plan, of a run that was started in `original`, with its paths moved to the git checkout around
+    /// `here`. Unless both folders are in checkouts, the paths move from `original` to `here`. Returns `None` if the
+    /// plan then names files in the new place, and none of them exists.
     pub fn in_checkout(&self, original: &Path, here: &Path) -> Option<Self> {
-        let (old, new) = match (git_root(original), git_root(here)) {
+        let (old_root, new_root) = match (git_root(original), git_root(here)) {
             (Some(old_root), Some(new_root)) => (old_root, new_root),
             _ => (original, here),
         };
-        let moved = |path: &Path| match path.strip_prefix(old) {
-            Ok(rest) => PathBuf::from_iter(new.iter().chain(rest)),
+        let rebase = |path: &Path| match path.strip_prefix(old_root) {
+            Ok(rest) => PathBuf::from_iter(new_root.iter().chain(rest)),
             Err(_) => path.to_owned(),
         };
         let mut plan = self.clone();
         let record = &mut plan.record;
-        let own = &mut record.programs;
-        let paths = [&mut record.program, &mut own.workload, &mut own.check, &mut own.model];
+        let programs = &mut record.programs;
+        let paths =
+            [&mut record.program, &mut programs.workload, &mut programs.check, &mut programs.model];
         for path in paths.into_iter().flatten() {
-            *path = moved(path);
+            *path = rebase(path);
         }
         let mut words = vec![&mut record.system];
         words.extend(&mut record.arguments);
@@ -31,12 +33,12 @@ impl Plan {
         }
         // A path may also be the value in a word such as `NAME=PATH`.
         for word in words {
-            let parts = word.split('=').map(|part| moved(Path::new(part)).display().to_string());
+            let parts = word.split('=').map(|part| rebase(Path::new(part)).display().to_string());
             *word = Vec::from_iter(parts).join("=");
         }
-        record.base_directory = Some(moved(original));
+        record.base_directory = Some(rebase(original));
         let mut files = plan.typed_files();
-        files.retain(|file| file.starts_with(new));
+        files.retain(|file| file.starts_with(new_root));
         if plan.base_directory.as_deref() == Some(here) {
             plan.base_directory = None;
         }

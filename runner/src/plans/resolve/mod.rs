@@ -60,6 +60,7 @@ impl Plan {
         Ok(plan)
     }
 
+    /// Checks the request against a loaded system, decides every setting, and then adds the faults.
     #[expect(clippy::too_many_lines, reason = "one line for each field of the plan")]
     fn resolve_on(
         system: &dyn System,
@@ -77,11 +78,12 @@ impl Plan {
         let timing = find_timing(request, system, &machines)?;
         let (workload, consistency) = find_promise(request, system, workload, nodes)?;
         let bug = request.bug.as_ref().map(|name| find_bug(name, system, workload)).transpose()?;
-        let round_timing = rounds::timing(request, system, nodes, &machines, timing);
-        let timing = round_timing.unwrap_or(timing);
-        let is_fast = round_timing.is_some();
+        let fast_timing = rounds::timing(request, system, nodes, &machines, timing);
+        let timing = fast_timing.unwrap_or(timing);
+        let has_fast_rounds = fast_timing.is_some();
         let drift = find_lease_drift(request, system)?.or_else(|| bug.as_ref()?.lease_drift_ppm);
-        let selected = find_faults(request, system, workload, &machines, nodes, seed, is_fast)?;
+        let selected =
+            find_faults(request, system, workload, &machines, nodes, seed, has_fast_rounds)?;
 
         let record = PlanRecord {
             plan: PlanRecord::FORMAT,
@@ -140,8 +142,10 @@ impl Plan {
             own_workload: subject.own,
         };
         let mut plan = Self { record, subject };
-        plan.add_faults(request, system, is_fast).and_then(|()| plan.admit_programs())?;
-        machines.admit_timeouts(&plan, system).map(|()| plan)
+        plan.add_faults(request, system, has_fast_rounds)?;
+        plan.admit_programs()?;
+        machines.admit_timeouts(&plan, system)?;
+        Ok(plan)
     }
 
     /// Loads or draws the schedule, and adapts the settings of the nodes to it.
@@ -149,7 +153,7 @@ impl Plan {
         &mut self,
         request: &Request,
         system: &dyn System,
-        is_fast: bool,
+        has_fast_rounds: bool,
     ) -> Result<(), Failure> {
         if self.record.upgrade.is_some() {
             // `draw_upgrade` plans these steps, so the class gets no rounds.
@@ -158,7 +162,8 @@ impl Plan {
         match &request.schedule {
             Some(path) => self.load_schedule(path)?,
             None => {
-                let draw = |plan: &mut Self| plan.draw_rounds(system, is_fast, is_drawn(request));
+                let draw =
+                    |plan: &mut Self| plan.draw_rounds(system, has_fast_rounds, is_drawn(request));
                 if self.kinds.is_empty() {
                     draw(self)?;
                 } else {
@@ -166,16 +171,16 @@ impl Plan {
                 }
                 self.open_with_outage(system);
                 self.confine(request);
-                self.allow_further_rounds(request, is_fast);
+                self.allow_further_rounds(request, has_fast_rounds);
             }
         }
-        if is_fast {
+        if has_fast_rounds {
             self.speed_up(request, system);
         }
         self.draw_upgrade(request, system)?;
         self.check_upgrade(system)?;
         self.lose_held_messages(system);
-        if is_fast || request.schedule.is_some() {
+        if has_fast_rounds || request.schedule.is_some() {
             self.vary_snapshots(request, system);
         }
         self.size_segments();
@@ -195,7 +200,9 @@ impl Plan {
         };
     }
 
-    /// Uses the schedule in the file at `path`. Its classes replace those of `--faults`.
+    /// Uses the schedule in the file at `path`. Its classes replace those of `--faults`. A schedule that repeats
+    /// becomes the rounds of the run. The run is lengthened to fit the schedule, unless the user has given its exact
+    /// time.
     fn load_schedule(&mut self, path: &Path) -> Result<(), Failure> {
         let refuse = |why: String| {
             Failure::usage(format!("cannot use the schedule {}: {why}", path.display()))
@@ -209,15 +216,15 @@ impl Plan {
         self.swarm.clear();
         self.intensities.clear();
         if repeats {
-            let check = |part: &Schedule, kind: &NodeKind| {
+            let check_budget = |part: &Schedule, kind: &NodeKind| {
                 budget::check_round(part, kind.nodes.len(), &kind.budget)
             };
-            kinds::check_each(&schedule, &self.system().kinds(self.nodes), check)
+            kinds::check_each(&schedule, &self.system().kinds(self.nodes), check_budget)
                 .map_err(refuse)?;
             self.repeat_in_rounds(&schedule);
-            let least = self.rounds[0].length() + Duration::from_secs(1);
-            self.make_room(least);
-            if least > self.time {
+            let shortest_run = self.rounds[0].length() + Duration::from_secs(1);
+            self.make_room(shortest_run);
+            if shortest_run > self.time {
                 return Err(refuse(
                     "`--time` must be at least 1s longer than one round".to_owned(),
                 ));
@@ -279,6 +286,19 @@ impl Plan {
         for kind in &mut kinds {
             kind.budget = within_leases(kind.budget, self.lease_drift_ppm);
         }
+        self.check_named_nodes_exist()?;
+        // The plan's own schedule comes first, and the rounds follow.
+        for (place, schedule) in self.schedules().enumerate() {
+            let is_round = place > 0;
+            let check =
+                |part: &Schedule, kind: &NodeKind| budget::check_claim(part, kind, is_round);
+            kinds::check_each(schedule, &kinds, check).map_err(Failure::usage)?;
+        }
+        self.check_shares()
+    }
+
+    /// Checks that no entry is aimed at a node beyond the cluster.
+    fn check_named_nodes_exist(&self) -> Result<(), Failure> {
         let nodes = self.nodes;
         for entry in self.schedules().flat_map(|schedule| &schedule.entries) {
             if matches!(entry.target, faults::Target::Node(node) if !(1..=self.nodes).contains(&node.0))
@@ -290,13 +310,7 @@ impl Plan {
                 )));
             }
         }
-        for (place, schedule) in self.schedules().enumerate() {
-            let is_round = place > 0;
-            let check =
-                |part: &Schedule, kind: &NodeKind| budget::check_claim(part, kind, is_round);
-            kinds::check_each(schedule, &kinds, check).map_err(Failure::usage)?;
-        }
-        self.check_shares()
+        Ok(())
     }
 }
 
@@ -323,19 +337,22 @@ fn find_timing(
     machines: &Machines,
 ) -> Result<Timing, Failure> {
     let nodes = &system.profile().nodes;
-    let follows_hosts = nodes.takes_settings && request.election.is_none();
-    let usual = if follows_hosts { machines.timing(nodes.timing) } else { nodes.timing };
+    let scales_with_host_distance = nodes.takes_settings && request.election.is_none();
+    let default =
+        if scales_with_host_distance { machines.timing(nodes.timing) } else { nodes.timing };
     let given = [
         ("--heartbeat", request.heartbeat.is_some()),
         ("--election", request.election.is_some()),
         ("--snapshot-every", request.snapshot_every.is_some()),
     ];
-    if let Some((flag, _)) = given.iter().find(|(_, given)| *given && !nodes.takes_settings) {
+    if !nodes.takes_settings
+        && let Some((flag, _)) = given.iter().find(|(_, is_given)| *is_given)
+    {
         let message = format!("`{flag}`: system `{}` does not take it", system.name());
         return Err(Failure::usage(message).hint("set it in the command that starts its nodes"));
     }
-    let heartbeat = request.heartbeat.unwrap_or(usual.heartbeat);
-    let election = request.election.unwrap_or(usual.election);
+    let heartbeat = request.heartbeat.unwrap_or(default.heartbeat);
+    let election = request.election.unwrap_or(default.election);
     for (flag, given) in [("--heartbeat", heartbeat), ("--election", election)] {
         if !(SHORTEST_TIMING..=Duration::from_secs(60)).contains(&given) {
             let given = records::values::duration::text(given);
@@ -350,7 +367,8 @@ fn find_timing(
         .hint("give it at least twice the time between heartbeats"));
     }
     let timing = Timing { heartbeat, election };
-    system.check(Setting::Timing(timing)).map(|()| timing)
+    system.check(Setting::Timing(timing))?;
+    Ok(timing)
 }
 
 fn find_pre_vote(request: &Request, system: &dyn System) -> Result<Option<bool>, Failure> {

@@ -37,14 +37,15 @@ impl Plan {
         }
     }
 
-    /// Returns the outage of the run's class that can lose the most data.
+    /// Returns an entry that takes all nodes down early in the run. Of the run's classes, it uses the one that can lose
+    /// the most data. Returns `None` if the run has no class that ends nodes.
     fn outage(&self) -> Option<Entry> {
-        let classes = [
+        let harshest_first = [
             ("power-loss", faults::PowerLoss::after_slow_syncs(200)),
             ("crash", faults::Crash::together()),
             ("kill", Value::Null),
         ];
-        let (class, how) = classes
+        let (class, how) = harshest_first
             .into_iter()
             .find(|(class, _)| self.faults.iter().any(|chosen| chosen == class))?;
         // The time varies, so that it does not always meet the same phase of a server's periodic flush.

@@ -47,14 +47,16 @@ pub(in crate::plans) fn requested(request: &Request) -> Result<Option<UpgradePla
     Ok(Some(plan))
 }
 
-/// Checks the variant like a system of its own, and returns it with its version.
+/// Returns the variant to which nodes that are processes are upgraded, and its version. The variant must change the
+/// program or a variable, and is loaded and checked like a system of its own.
 fn of_processes(upgrade: &UpgradePlan, plan: &Plan) -> Result<(NodeVariant, String), Failure> {
     let system = plan.system();
     if !has_variants(&**system) {
         return Err(refuse(&format!("the nodes of system `{}` cannot be upgraded", system.name())));
     }
-    let value = |name: &str| system.lifecycle().and_then(|lifecycle| lifecycle.variable(name));
-    if let Some(name) = upgrade.variables.keys().find(|name| value(name).is_none()) {
+    let current_value =
+        |name: &str| system.lifecycle().and_then(|lifecycle| lifecycle.variable(name));
+    if let Some(name) = upgrade.variables.keys().find(|name| current_value(name).is_none()) {
         return Err(refuse(&format!("system `{}` has no variable `{name}`", system.name()))
             .hint("a system file declares its variables under `variables`"));
     }
@@ -62,18 +64,19 @@ fn of_processes(upgrade: &UpgradePlan, plan: &Plan) -> Result<(NodeVariant, Stri
     let anchored = |name: &String| if name.contains('/') { folder.join(name) } else { name.into() };
     let old = plan.selection();
     let program = upgrade.program.as_ref().map(anchored);
-    let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let canonical = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let old_program = old.program.as_deref().or(system.profile().nodes.program.as_deref());
     let keeps_program =
-        program.as_deref().is_none_or(|new| Some(real(new)) == old_program.map(real));
-    let keeps_variables = upgrade.variables.iter().all(|(name, new)| value(name) == Some(new));
+        program.as_deref().is_none_or(|new| Some(canonical(new)) == old_program.map(canonical));
+    let keeps_variables =
+        upgrade.variables.iter().all(|(name, new)| current_value(name) == Some(new));
     if keeps_program && keeps_variables {
         return Err(refuse("the nodes run this variant already"));
     }
     let mut new = Selection { program: program.clone().or(old.program.clone()), ..old };
     // Words after a second `--` set no variables.
-    let end = new.arguments.iter().take_while(|word| *word != "--").count();
-    new.arguments.splice(end..end, upgrade.words());
+    let end_of_variables = new.arguments.iter().take_while(|word| *word != "--").count();
+    new.arguments.splice(end_of_variables..end_of_variables, upgrade.words());
     let checked =
         SharedSystem::load(&new, ClientKind::Unused).and_then(|new| new.check_prerequisites());
     let version = checked.map_err(|failure| failure.within("`--upgrade-to`"))?.version;
@@ -81,7 +84,8 @@ fn of_processes(upgrade: &UpgradePlan, plan: &Plan) -> Result<(NodeVariant, Stri
     Ok((NodeVariant { program, variables, ..NodeVariant::default() }, version.unwrap_or_default()))
 }
 
-/// Gives the image to the nodes that have another tag of it, or else to those with the image of n1.
+/// Returns the variant to which containers are upgraded, and the new image as its version. The new image replaces one
+/// old image in all nodes: the first from the same repository, or else the image of n1.
 fn of_containers(
     upgrade: &UpgradePlan,
     project: &Project,
@@ -91,14 +95,15 @@ fn of_containers(
         _ => return Err(refuse("containers can get another image, but no variables")),
     };
     let id = image_id(&image).map_err(|why| refuse(&why).hint("pull or build the image first"))?;
-    let nodes =
+    let services_and_images =
         project.nodes.values().map(|node| (&node.service, &project.services[&node.service].image));
-    let related = nodes.clone().find(|(_, old)| repository(old) == repository(&image));
-    let old = related.or(nodes.clone().next()).map(|(_, old)| old);
+    let of_same_repository =
+        services_and_images.clone().find(|(_, old)| repository(old) == repository(&image));
+    let old = of_same_repository.or(services_and_images.clone().next()).map(|(_, old)| old);
     if old.and_then(|old| project.record.images.get(old)).is_some_and(|old| old.id == id) {
         return Err(refuse("the nodes run this image already"));
     }
-    let replaced = nodes.filter(|(_, own)| Some(*own) == old);
+    let replaced = services_and_images.filter(|(_, current)| Some(*current) == old);
     let images = replaced.map(|(service, _)| (service.clone(), image.clone())).collect();
     Ok((NodeVariant { images, ..NodeVariant::default() }, image))
 }
@@ -142,18 +147,21 @@ impl Plan {
             return Ok(chosen);
         }
         chosen.retain(|kind| kind.budget.down > 0 || survives_outage(kind));
-        let changes = |kind: &NodeKind| {
-            let program = upgrade.program.iter().map(|_| "bin");
+        let uses_upgraded_value = |kind: &NodeKind| {
+            // Commands refer to the program as `{bin}`.
+            let program = upgrade.program.is_some().then_some("bin");
             let mut names = upgrade.variables.keys().map(String::as_str).chain(program);
             names.any(|name| {
                 system.lifecycle().is_some_and(|lifecycle| lifecycle.kind_uses(&kind.name, name))
             })
         };
         // A script may read a variable that no command names. Then no kind is known to change.
-        let changed = self.kinds.iter().map(|profile| &profile.kind).find(|kind| changes(kind));
-        let misses_every_change = changed.is_some() && !chosen.iter().any(changes);
+        let first_changed_kind =
+            self.kinds.iter().map(|profile| &profile.kind).find(|kind| uses_upgraded_value(kind));
+        let misses_every_change =
+            first_changed_kind.is_some() && !chosen.iter().any(uses_upgraded_value);
         if chosen.is_empty() || misses_every_change {
-            let why = match changed {
+            let why = match first_changed_kind {
                 Some(kind) => {
                     format!("the kind `{}` would change, but is not restarted", kind.name)
                 }

@@ -101,19 +101,24 @@ pub(super) fn read(path: &Path) -> Result<WrittenSchedule, String> {
     } else {
         parse(&text)?
     };
-    let (most, kind) = match written.repeats {
-        true => (MAX_ROUND_ENTRIES, "a schedule that repeats"),
-        false => (MAX_ENTRIES, "a schedule"),
-    };
-    match written.schedule.entries.len() {
-        0 if !written.wants_no_faults && !is_shrunk(path) => Err(format!(
-            "it has no entry, so nothing would be injected; if that is meant, use `--faults none` or a file with the line `{NO_FAULTS}`"
-        )),
-        count if count > most => {
-            Err(format!("it has {count} entries, and the limit for {kind} is {most}"))
+    let count = written.schedule.entries.len();
+    if count == 0 {
+        let is_empty_on_purpose = written.wants_no_faults || is_shrunk(path);
+        if !is_empty_on_purpose {
+            return Err(format!(
+                "it has no entry, so nothing would be injected; if that is meant, use `--faults none` or a file with the line `{NO_FAULTS}`"
+            ));
         }
-        _ => Ok(written),
     }
+    let (limit, kind) = if written.repeats {
+        (MAX_ROUND_ENTRIES, "a schedule that repeats")
+    } else {
+        (MAX_ENTRIES, "a schedule")
+    };
+    if count > limit {
+        return Err(format!("it has {count} entries, and the limit for {kind} is {limit}"));
+    }
+    Ok(written)
 }
 
 /// Returns whether `shrink` wrote this file. Its earlier versions marked a schedule without faults only in a comment.
@@ -123,7 +128,8 @@ fn is_shrunk(path: &Path) -> bool {
     path.is_file() && std::fs::read_to_string(path).is_ok_and(is_shrunk)
 }
 
-/// Parses a schedule in TOML.
+/// Parses a schedule in TOML, and sorts its entries by their earliest start. The schedule repeats if any entry has `on
+/// = "healthy"`.
 ///
 /// # Errors
 /// The error names the line, and the number of the entry if there is one.
@@ -147,12 +153,11 @@ pub(super) fn parse(text: &str) -> Result<WrittenSchedule, String> {
     let mut entries = Vec::new();
     for (table, number) in file.entry.into_iter().zip(1..) {
         let start = table.span().start;
-        let entry = FileEntry::deserialize(table.into_inner())
-            .map_err(|error| error.message().to_owned())
-            .and_then(|written| match written.at {
-                Some(_) if repeats => Err(FIXED_TIME_IN_ROUND.to_owned()),
-                _ => entry(written, number),
-            });
+        let entry = match FileEntry::deserialize(table.into_inner()) {
+            Err(error) => Err(error.message().to_owned()),
+            Ok(written) if repeats && written.at.is_some() => Err(FIXED_TIME_IN_ROUND.to_owned()),
+            Ok(written) => entry(written, number),
+        };
         // Lines are counted only for an error, because that takes a pass over the text.
         let place = |why| format!("line {}, entry {number}: {why}", line_of(text, start));
         entries.push(entry.map_err(place)?);
@@ -220,9 +225,10 @@ fn aim(written: &FileEntry) -> Result<Option<Aim>, String> {
     Ok(Some(aim))
 }
 
-/// Returns when an entry begins: `at` a fixed time, or `on` an event.
+/// Returns when an entry begins: `at` a fixed time, or `on` an event. A round begins when the cluster is healthy, so
+/// `on = "healthy"` becomes a fixed time within the round.
 fn trigger(written: &FileEntry) -> Result<Trigger, String> {
-    let given = |name: &str, text: &Option<String>, otherwise: Duration| {
+    let time_or = |name: &str, text: &Option<String>, otherwise: Duration| {
         text.as_ref().map_or(Ok(otherwise), |text| time(name, text))
     };
     let FileEntry { at, on, from, after, until, .. } = written;
@@ -234,15 +240,15 @@ fn trigger(written: &FileEntry) -> Result<Trigger, String> {
             Err("`from`, `after` and `until` belong to `on`; leave them out beside `at`".to_owned())
         }
         (None, Some("healthy")) if from.is_none() && until.is_none() => {
-            Ok(Trigger::At { time: given("after", after, Duration::ZERO)? })
+            Ok(Trigger::At { time: time_or("after", after, Duration::ZERO)? })
         }
         (None, Some("healthy")) => {
             Err("`from` and `until` belong to \"leader-change\"; leave them out".to_owned())
         }
         (None, Some("leader-change")) => {
-            let armed = given("from", from, Duration::ZERO)?;
-            let after = given("after", after, Duration::ZERO)?;
-            let latest = given("until", until, armed + DEFAULT_WAIT)?;
+            let armed = time_or("from", from, Duration::ZERO)?;
+            let after = time_or("after", after, Duration::ZERO)?;
+            let latest = time_or("until", until, armed + DEFAULT_WAIT)?;
             if latest <= armed + after {
                 return Err("`until` is not later than `from` and `after` together".to_owned());
             }

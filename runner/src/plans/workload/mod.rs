@@ -58,25 +58,27 @@ pub(super) fn find_workload(
             known.join(", ")
         ))),
         Some(workload) if system.profile().clients.supports(workload) => Ok(workload),
-        Some(_) => {
-            let supported = workloads::all()
-                .iter()
-                .filter(|workload| system.profile().clients.supports(**workload));
-            let mut supported: Vec<&str> = supported.map(|workload| workload.name()).collect();
-            if supported.is_empty() && system.profile().clients.can_perform_model() {
-                let message = format!("system `{}` has only operations of its own", system.name());
-                return Err(Failure::usage(message).hint("name their model with `--model PATH`"));
-            }
-            if supported.is_empty() {
-                supported.push(PROGRAMS);
-            }
-            Err(Failure::usage(format!(
-                "system `{}` does not support workload `{name}`; it supports: {}",
-                system.name(),
-                supported.join(", ")
-            )))
-        }
+        Some(_) => Err(unsupported_workload(name, system)),
     }
+}
+
+/// Returns the error for a workload that the system does not support. It lists the supported ones.
+fn unsupported_workload(name: &str, system: &dyn System) -> Failure {
+    let supported =
+        workloads::all().iter().filter(|workload| system.profile().clients.supports(**workload));
+    let mut supported: Vec<&str> = supported.map(|workload| workload.name()).collect();
+    if supported.is_empty() && system.profile().clients.can_perform_model() {
+        let message = format!("system `{}` has only operations of its own", system.name());
+        return Failure::usage(message).hint("name their model with `--model PATH`");
+    }
+    if supported.is_empty() {
+        supported.push(PROGRAMS);
+    }
+    Failure::usage(format!(
+        "system `{}` does not support workload `{name}`; it supports: {}",
+        system.name(),
+        supported.join(", ")
+    ))
 }
 
 /// Returns the operations of the workload that a run uses. The list is empty if it uses all of them.

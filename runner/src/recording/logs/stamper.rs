@@ -38,12 +38,19 @@ impl Stamper {
         };
         let stamp = move |mut watch: FileWatch| {
             let mut indexes: BTreeMap<PathBuf, Index> = BTreeMap::new();
-            while watch.wait(indexes.values().any(|index| index.is_behind), || search(&mut indexes))
-            {
-                indexes.values_mut().for_each(|index| index.poll(&now, false));
+            loop {
+                let has_work_left = indexes.values().any(|index| index.is_behind);
+                let is_last_poll = !watch.wait(has_work_left, || search(&mut indexes));
+                if is_last_poll {
+                    search(&mut indexes);
+                }
+                for index in indexes.values_mut() {
+                    index.poll(&now, is_last_poll);
+                }
+                if is_last_poll {
+                    break;
+                }
             }
-            search(&mut indexes);
-            indexes.values_mut().for_each(|index| index.poll(&now, true));
         };
         Ok(Self { _thread: FileWatch::new(PAUSE).spawn("log-stamps", stamp)? })
     }

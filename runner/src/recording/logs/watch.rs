@@ -123,23 +123,26 @@ impl FileWatch {
     /// ones may appear. They need not exist yet.
     pub fn wait(&mut self, has_work_left: bool, search: impl FnOnce() -> Vec<PathBuf>) -> bool {
         let Shared { inotify, is_stopped, stopped } = &*self.shared;
-        let can_rest = self.is_complete && !has_work_left && !*is_stopped.lock();
+        let can_wait_for_events = self.is_complete && !has_work_left && !*is_stopped.lock();
         if let Some(inotify) = inotify.as_ref()
-            && can_rest
+            && can_wait_for_events
         {
             let limit = self.next_search.saturating_duration_since(Instant::now());
             let events = PollFd::new(inotify.0.as_fd(), PollFlags::POLLIN);
             // An interrupted wait only causes one more look.
             let _ = ppoll(&mut [events], Some(limit.into()), None);
         }
+        // Keep the pause between two looks, unless the thread is stopped meanwhile.
         stopped.wait_while_until(&mut is_stopped.lock(), |is_stopped| !*is_stopped, self.next_look);
         if *is_stopped.lock() {
             return false;
         }
         let now = Instant::now();
         self.next_look = now + self.pause;
-        if inotify.as_ref().is_some_and(Inotify::take_events) || self.next_search <= now {
-            self.next_search = now + self.add(&search());
+        let may_have_other_files = inotify.as_ref().is_some_and(Inotify::take_events);
+        if may_have_other_files || self.next_search <= now {
+            let search_interval = self.add(&search());
+            self.next_search = now + search_interval;
         }
         true
     }

@@ -20,7 +20,8 @@ struct Failures {
 }
 
 impl FailingKeys {
-    /// Records an operation that has ended.
+    /// Counts an operation that did not succeed against its key, separately for reads and writes. A success clears that
+    /// count. `f` is the operation's function, and `kind` its outcome.
     pub(super) fn add(&mut self, key: Option<&str>, f: &'static str, kind: Kind, invoked: Nanos) {
         let Some(key) = key else { return };
         let f = match f {

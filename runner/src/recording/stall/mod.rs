@@ -110,8 +110,8 @@ impl StallMonitor {
     #[must_use]
     pub fn sample(&mut self) -> Stalls {
         let lateness = std::mem::take(&mut *self.shared.lateness.lock());
-        // With fewer than 100 wake-ups, the p99 would be the longest delay, and one stall would look like lasting load.
-        // With the task as a second probe, a stall is recorded twice.
+        // The p99 leaves out the two longest delays even in a small sample, so that one stall, which both the thread and
+        // the task record, does not look like lasting load. It is never below the median.
         let all_but_two = 1.0 - 2.5 / lateness.count().max(5) as f64;
         let p99 = lateness.quantile(all_but_two.min(0.99));
         let p50 = lateness.quantile(0.5);
@@ -126,15 +126,16 @@ impl StallMonitor {
         self.last = ticks;
         let idle = used.map(|used| used.share(used.idle));
         let steal = used.map(|used| used.share(used.steal));
+        let has_lasting_delays = length >= MIN_LENGTH && p99 >= STARVED_P99;
+        let has_long_stall = max >= STARVED_MAX;
+        let has_much_steal = steal.is_some_and(|steal| steal >= STARVED_STEAL);
         Stalls {
             stall_p50_ms: millis(p50),
             stall_p99_ms: millis(p99),
             stall_max_ms: millis(max),
             cpu_idle: idle.map(round_to_thousandth),
             cpu_steal: steal.map(round_to_thousandth),
-            starved: (length >= MIN_LENGTH && p99 >= STARVED_P99)
-                || max >= STARVED_MAX
-                || steal.is_some_and(|steal| steal >= STARVED_STEAL),
+            starved: has_lasting_delays || has_long_stall || has_much_steal,
         }
     }
 }

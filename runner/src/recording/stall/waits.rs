@@ -40,7 +40,26 @@ impl WaitMeter {
     /// Returns the waits since the last sample. `others` are processes that do not descend from this one. `stalls`
     /// shows what no thread counts: that the whole machine stood still.
     pub fn sample(&mut self, others: &[i32], stalls: &Stalls) -> MachineWait {
-        let length = std::mem::replace(&mut self.sampled, Instant::now()).elapsed();
+        let interval = std::mem::replace(&mut self.sampled, Instant::now()).elapsed();
+        let (lost, longest) = self.sample_processor_waits(others);
+        let previous_disk_wait =
+            std::mem::replace(&mut self.disk_wait, disk_wait().unwrap_or_default());
+        let waits_for_disk = self.disk_wait.saturating_sub(previous_disk_wait)
+            >= interval / DISK_PARTS
+            && self.threads.keys().any(|id| is_blocked(*id));
+        // Some kernels count no waits. If the harness was starved on such a kernel, the whole interval counts as lost.
+        let is_unmeasured = self.threads.values().all(|total| *total == 0) && stalls.starved;
+        let lost =
+            if waits_for_disk || is_unmeasured { interval } else { Duration::from_nanos(lost) };
+        let stolen = interval.mul_f64(stalls.cpu_steal.unwrap_or(0.0));
+        MachineWait {
+            lost: (lost + stolen).max(stalls.longest()),
+            longest: Duration::from_nanos(longest),
+        }
+    }
+
+    /// Returns the longest wait of a process and that of a single thread since the last sample, in nanoseconds.
+    fn sample_processor_waits(&mut self, others: &[i32]) -> (u64, u64) {
         let own = std::process::id().cast_signed();
         let before = std::mem::take(&mut self.threads);
         let mut lost = 0;
@@ -53,22 +72,11 @@ impl WaitMeter {
                 longest = u64::max(longest, wait);
                 process_wait += wait;
             }
-            // In a test, this process also has threads that are no part of the run.
+            // In a test, this process also has threads that are no part of the run, so their waits are not added up.
             lost = lost.max(if *pid == own { longest } else { process_wait });
             self.threads.extend(totals);
         }
-        let earlier = std::mem::replace(&mut self.disk_wait, disk_wait().unwrap_or_default());
-        let waits_for_disk = self.disk_wait.saturating_sub(earlier) >= length / DISK_PARTS
-            && self.threads.keys().any(|id| is_blocked(*id));
-        // Some kernels keep no such figures.
-        let is_unmeasured = self.threads.values().all(|total| *total == 0) && stalls.starved;
-        let lost =
-            if waits_for_disk || is_unmeasured { length } else { Duration::from_nanos(lost) };
-        let stolen = length.mul_f64(stalls.cpu_steal.unwrap_or(0.0));
-        MachineWait {
-            lost: (lost + stolen).max(stalls.longest()),
-            longest: Duration::from_nanos(longest),
-        }
+        (lost, longest)
     }
 }
 

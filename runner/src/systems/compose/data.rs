@@ -11,20 +11,21 @@ use std::path::{Path, PathBuf};
 /// Folders that are often in memory, and hold no data.
 const SCRATCH: [&str; 6] = ["/tmp", "/var/tmp", "/run", "/var/run", "/dev/shm", "/var/cache"];
 
-/// Makes sure that no service changes anything of the user, unless the user keeps the data. What may hold data is
-/// refused, and every other file or folder becomes read-only. `folders` is as for [`Storage::new`]. Returns a warning.
+/// Keeps the services from changing the user's files. Refuses a writable place that may hold data, and makes every
+/// other mounted file or folder read-only. With `keep_data=true`, does neither. Returns a warning that lists the
+/// writable places, if any. `folders` is as for [`Storage::new`].
 pub(super) fn protect(
     project: &mut Project,
     folders: &BTreeMap<String, String>,
     inputs: &Inputs,
 ) -> Result<Option<String>, Failure> {
-    let keeps = inputs.keeps_data;
+    let keeps_data = inputs.keeps_data;
     let is_legacy = project.compose.is_legacy;
     let writes = Storage::new(project, folders).lasting_writes();
     let mut sentences =
         Vec::from_iter(writes.iter().map(|(name, place)| format!("`{name}` writes to {place}")));
     if let Some((name, _)) = writes.first()
-        && !keeps
+        && !keeps_data
     {
         let why = format!(
             "{}: the test would change your data, and old data can make a correct system look wrong",
@@ -35,24 +36,17 @@ pub(super) fn protect(
             .hint("use a named volume there, which is new in every run, or add `:ro` to a folder or volume that holds no data")
             .hint("or run anyway with `-- keep_data=true`; the harness never wipes it"));
     }
-    let refused = BTreeSet::from_iter(writes.iter().map(|(_, place)| place.clone()));
+    let reported_places = BTreeSet::from_iter(writes.iter().map(|(_, place)| place.clone()));
     for (name, service) in &mut project.services {
-        let writable = binds(service)
-            .filter(|(path, mount)| !mount.is_read_only && socket_or_disk(path).is_none());
-        let writable = Vec::from_iter(writable.map(|(path, Mount { target, label, .. })| {
-            // Compose 1 replaces a mount only by one whose target is spelled alike.
-            let end = if is_legacy && inputs.has_final_slash(name, target) { "/" } else { "" };
-            let target = format!("{target}{end}");
-            ProtectedMount { source: path.clone(), target, label: label.clone() }
-        }));
+        let writable = writable_binds(name, service, inputs, is_legacy);
         let paths = writable.iter().map(|mount| &mount.source);
-        let unnamed = paths.filter(|path| !refused.contains(&folder_place(path)));
-        sentences.extend(unnamed.map(|path| format!("`{name}` can change {}", path.display())));
-        if !keeps {
+        let unreported = paths.filter(|path| !reported_places.contains(&folder_place(path)));
+        sentences.extend(unreported.map(|path| format!("`{name}` can change {}", path.display())));
+        if !keeps_data {
             service.protected = writable;
         }
     }
-    let consequence = match keeps {
+    let consequence = match keeps_data {
         true => {
             "; the run does not undo that, and old data there can make a correct system look wrong"
         }
@@ -61,6 +55,23 @@ pub(super) fn protect(
         }
     };
     Ok((!sentences.is_empty()).then(|| sentences.join(", ") + consequence))
+}
+
+/// Returns the files and folders of the machine that the service `name` mounts writable, without sockets and disks.
+fn writable_binds(
+    name: &str,
+    service: &Service,
+    inputs: &Inputs,
+    is_legacy: bool,
+) -> Vec<ProtectedMount> {
+    let writable = binds(service)
+        .filter(|(path, mount)| !mount.is_read_only && socket_or_disk(path).is_none());
+    Vec::from_iter(writable.map(|(path, Mount { target, label, .. })| {
+        // Compose 1 replaces a mount only by one whose target is spelled alike.
+        let end = if is_legacy && inputs.has_final_slash(name, target) { "/" } else { "" };
+        let target = format!("{target}{end}");
+        ProtectedMount { source: path.clone(), target, label: label.clone() }
+    }))
 }
 
 /// Returns the bind mounts of a service, each with its path on the machine.
@@ -96,7 +107,8 @@ pub(super) struct Storage<'a> {
 }
 
 impl<'a> Storage<'a> {
-    /// `folders` has the data folder of each service for which it is known. Otherwise any writable mount may hold data.
+    /// Collects the mounts that may hold the nodes' data. If `folders` has the data folder of a service, these are the
+    /// mount that holds the folder and those below it. Otherwise any writable mount may hold data.
     pub(super) fn new(project: &'a Project, folders: &BTreeMap<String, String>) -> Self {
         let mut mounts = Vec::new();
         // The replicas of a service have the same mounts.
@@ -110,9 +122,9 @@ impl<'a> Storage<'a> {
                     };
                     let below =
                         service.mounts.iter().filter(is_below).filter(|mount| may_hold_data(mount));
-                    mounts.extend(
-                        below.map(Some).chain([holder(service, folder)]).map(|mount| (name, mount)),
-                    );
+                    mounts.extend(below.map(|mount| (name, Some(mount))));
+                    // The holder is `None` if the folder lies in the container's own file system.
+                    mounts.push((name, holder(service, folder)));
                 }
                 None => {
                     let possible = service.mounts.iter().filter(|mount| may_hold_data(mount));

@@ -18,7 +18,7 @@ pub(super) fn check(programs: &Programs) -> Result<String, Failure> {
     let refuse = |what: String, remedy: &str| {
         Failure::usage(what).hint(remedy.to_owned()).hint(WITHOUT_CONTAINERS)
     };
-    let elsewhere = |what: String| {
+    let refuse_foreign_engine = |what: String| {
         let what = format!("{what}, where the harness cannot carry the packets of its containers");
         refuse(
             what,
@@ -26,15 +26,17 @@ pub(super) fn check(programs: &Programs) -> Result<String, Failure> {
         )
     };
     // This variable overrides the context, and is easily forgotten.
-    let with_variable = |failure: Failure| match std::env::var_os("DOCKER_HOST") {
+    let with_docker_host_hint = |failure: Failure| match std::env::var_os("DOCKER_HOST") {
         Some(_) => failure.hint("`DOCKER_HOST` is set; unset it to use this machine's own engine"),
         None => failure,
     };
     let endpoint = ["context", "inspect", "--format", "{{.Endpoints.docker.Host}}"];
     let endpoint = programs.ask_docker(&endpoint).unwrap_or_default();
-    // The rest of the address may hold a password.
+    // The error names only the scheme, because the rest of the address may hold a password.
     if let Some((scheme, _)) = endpoint.split_once("://").filter(|(scheme, _)| *scheme != "unix") {
-        return Err(with_variable(elsewhere(format!("the Docker engine is remote ({scheme})"))));
+        return Err(with_docker_host_hint(refuse_foreign_engine(format!(
+            "the Docker engine is remote ({scheme})"
+        ))));
     }
     let info = match programs.ask_docker(&["info", "--format", "{{json .}}"]) {
         Ok(info) => serde_json::from_str(&info).unwrap_or_default(),
@@ -53,7 +55,7 @@ pub(super) fn check(programs: &Programs) -> Result<String, Failure> {
             ),
             false => ("no Docker engine answers", "start it: `sudo systemctl start docker`"),
         };
-        return Err(with_variable(refuse(what.to_owned(), remedy).details(errors)));
+        return Err(with_docker_host_hint(refuse(what.to_owned(), remedy).details(errors)));
     };
     if texts(&info["SecurityOptions"]).iter().any(|option| option == "name=rootless") {
         let what = "the Docker engine is rootless, so its networks cannot lead to the harness";
@@ -62,12 +64,14 @@ pub(super) fn check(programs: &Programs) -> Result<String, Failure> {
     }
     let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").ok();
     if info["OperatingSystem"] == "Docker Desktop" {
-        return Err(elsewhere("Docker Desktop runs its engine in a virtual machine".to_owned()));
+        return Err(refuse_foreign_engine(
+            "Docker Desktop runs its engine in a virtual machine".to_owned(),
+        ));
     }
     match (kernel, text(&info["KernelVersion"])) {
-        (Some(own), Some(other)) if own.trim() != other => {
-            Err(elsewhere(format!("the Docker engine runs on another kernel ({other})")))
-        }
+        (Some(own), Some(other)) if own.trim() != other => Err(refuse_foreign_engine(format!(
+            "the Docker engine runs on another kernel ({other})"
+        ))),
         _ => Ok(version),
     }
 }
@@ -106,19 +110,22 @@ pub(super) fn inspect(programs: &Programs, project: &Project) -> Images {
 pub(super) fn fetch(
     programs: &Programs,
     project: &Project,
-    is_built: impl Fn(&str) -> bool,
+    has_build_section: impl Fn(&str) -> bool,
 ) -> Result<Images, Failure> {
     let mut images = inspect(programs, project);
-    // One service may use the image that another builds.
-    for (verb, builds) in [("build", true), ("pull", false)] {
+    // Building comes first, because one service may use the image that another builds.
+    for verb in ["build", "pull"] {
         let is_due = |(name, service): &(&String, &Service)| {
             let is_missing = !images.contains_key(&service.image);
-            match service.pull_policy.as_deref() {
-                None | Some("missing" | "if_not_present") => is_missing && is_built(name) == builds,
-                Some("never") => is_missing && builds && is_built(name),
-                Some("build") => builds,
-                // A policy such as `always` pulls in any case, and builds only what is missing.
-                Some(_) => !builds || is_missing && is_built(name),
+            match (verb, service.pull_policy.as_deref()) {
+                ("build", Some("build")) => true,
+                ("build", _) => is_missing && has_build_section(name),
+                ("pull", None | Some("missing" | "if_not_present")) => {
+                    is_missing && !has_build_section(name)
+                }
+                ("pull", Some("never" | "build")) => false,
+                // A policy such as `always` pulls in any case.
+                _ => true,
             }
         };
         let due: BTreeMap<_, _> = project.services.iter().filter(is_due).collect();
@@ -126,7 +133,7 @@ pub(super) fn fetch(
             continue;
         }
         let mut command = project.compose.command();
-        let ended =
+        let outcome =
             programs::run_visibly(command.args(["-p", &project.name, verb]).args(due.keys()));
         images = inspect(programs, project);
         let compose = project.compose.program.join(" ");
@@ -137,10 +144,10 @@ pub(super) fn fetch(
             return Err(Failure::usage(format!(
                 "the image `{image}` of service `{name}` is missing, and `{compose} {verb}` did not provide it"
             ))
-            .details(ended.err().into_iter().flat_map(CallError::lines))
+            .details(outcome.err().into_iter().flat_map(CallError::lines))
             .hint("mend the error above, or bring the image in a file: `docker load -i FILE`"));
         }
-        ended.map_err(|error| {
+        outcome.map_err(|error| {
             Failure::usage(format!("`{compose} {verb}` failed, so the run would test an old image"))
                 .details(error.lines())
                 .hint("mend the error above, or remove `pull_policy` to test the image that exists")

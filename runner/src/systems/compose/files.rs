@@ -67,10 +67,12 @@ pub(super) struct Inputs {
 }
 
 impl Inputs {
-    /// Reads a compose file, or a system file, and the files that it and the `words` name.
+    /// Reads `file`, which is a compose file or a system file that names some, and the further files that the `words`
+    /// after `--` name. The harness's keys come from the system file, or else from the last `x-harness`. The words
+    /// override the keys `nodes` and `keep_data`.
     pub(super) fn read(file: &str, words: &[String]) -> Result<Self, Failure> {
         let keys = own_keys(file);
-        let has_own_file = keys.is_some();
+        let is_system_file = keys.is_some();
         let folder = Path::new(file).parent();
         let mut inputs =
             Self { keys_file: file.into(), keys: keys.unwrap_or_default(), ..Self::default() };
@@ -91,7 +93,7 @@ impl Inputs {
             // Compose reads `$$` as a dollar sign.
             let file =
                 yaml::parse(&text.replace("$$", "$")).map_err(|why| unusable(&path, &why))?;
-            if !has_own_file && file.value.get(EXTENSION).is_some() {
+            if !is_system_file && file.value.get(EXTENSION).is_some() {
                 inputs.keys = Keys::from_extension(&file).map_err(|why| unusable(&path, &why))?;
                 inputs.keys_file.clone_from(&path);
             }
@@ -99,9 +101,10 @@ impl Inputs {
         }
         inputs.hash = hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect();
         let nodes = inputs.keys.take_names("nodes").map_err(|why| inputs.wrong(&why))?;
-        let in_file = inputs.keys.take_flag("keep_data").map_err(|why| inputs.wrong(&why))?;
+        let file_keeps_data =
+            inputs.keys.take_flag("keep_data").map_err(|why| inputs.wrong(&why))?;
         inputs.nodes = inputs.nodes.or(nodes);
-        inputs.keeps_data = keeps_data.unwrap_or(in_file);
+        inputs.keeps_data = keeps_data.unwrap_or(file_keeps_data);
         inputs.keys.check(None).map_err(|why| inputs.wrong(&why))?;
         Ok(inputs)
     }
@@ -116,7 +119,8 @@ impl Inputs {
         })
     }
 
-    /// Sorts the words after `--`, and returns the value of `keep_data` among them.
+    /// Parses the words after `--` into `self`, and adds the files of `-f` to `paths`. Returns the value of
+    /// `keep_data`, if a word sets it.
     fn take_words(
         &mut self,
         words: &[String],

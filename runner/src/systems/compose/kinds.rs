@@ -15,7 +15,9 @@ pub(super) struct Kinds {
 }
 
 impl Kinds {
-    /// Takes the kinds that the keys name, and guesses the others unless `nodes` names the main kind.
+    /// Sorts the services into kinds. Each table under `kind` takes the services that it lists, or else those named
+    /// after it. The key `nodes` lists the main kind; without it, the remaining kinds are guessed. `client` is the
+    /// service in which the client runs.
     pub(super) fn choose(
         project: &Project,
         services: &[ServiceConfig],
@@ -47,7 +49,8 @@ impl Kinds {
                 kinds.further.entry(stem(&group[0].name)).or_default().extend(group);
             }
         }
-        nodes::check(project, &kinds.all(), client).map(|()| kinds)
+        nodes::check(project, &kinds.all(), client)?;
+        Ok(kinds)
     }
 
     /// Returns the services of all kinds, in the order of their nodes.

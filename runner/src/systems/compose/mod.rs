@@ -99,6 +99,7 @@ fn resolve(programs: &Programs, inputs: &Inputs) -> Result<(Project, Value), Fai
     project.record.compose = version;
     project.record.sha256 = inputs.hash.clone();
     let active = inputs.active_profiles();
+    // Only Compose 1 also prints the services of inactive profiles.
     let is_active = |profiles: &[String]| {
         !is_legacy || profiles.is_empty() || profiles.iter().any(|profile| active.contains(profile))
     };
@@ -136,7 +137,8 @@ pub struct Outline {
     pub built_in: Option<&'static str>,
 }
 
-/// Looks at a compose file. It needs no engine, and fetches no image.
+/// Summarizes a compose file: its services, the likely nodes, their port, and the built-in system that fits them. Needs
+/// no engine, and fetches no image. Whatever cannot be guessed is left empty.
 pub fn outline(file: &str) -> Result<Outline, Failure> {
     let programs = Programs::default();
     let inputs = Inputs::read(file, &[])?;
@@ -144,16 +146,16 @@ pub fn outline(file: &str) -> Result<Outline, Failure> {
     let images = engine::check(&programs).map(|_| engine::inspect(&programs, &project));
     let services = configure(&mut project, &resolved, &images.unwrap_or_default());
     let kinds = Kinds::choose(&project, &services, &inputs, None).unwrap_or_default();
-    let mut all = kinds.all();
-    let adapted = system::adapt(&mut all, &Selection::default()).ok();
-    let chosen = if kinds.further.is_empty() { all } else { kinds.main };
+    let mut all_nodes = kinds.all();
+    let adapted = system::adapt(&mut all_nodes, &Selection::default()).ok();
+    let main_nodes = if kinds.further.is_empty() { all_nodes } else { kinds.main };
     let names = |nodes: &[ServiceConfig]| nodes.iter().map(|node| node.name.clone()).collect();
     Ok(Outline {
         name: system::plain_name(&project.name),
-        nodes: names(&chosen),
+        nodes: names(&main_nodes),
         kinds: kinds.further.iter().map(|(name, nodes)| (name.clone(), names(nodes))).collect(),
         services: project.services.keys().cloned().collect(),
-        port: system::only_port(&chosen),
+        port: system::only_port(&main_nodes),
         built_in: adapted.map(|(name, _)| name),
     })
 }

@@ -113,10 +113,10 @@ pub(super) fn guess(
     taken: &[ServiceConfig],
     client: Option<&str>,
 ) -> Result<Vec<Vec<ServiceConfig>>, Failure> {
-    let is_free = |config: &&ServiceConfig| {
+    let is_candidate = |config: &&ServiceConfig| {
         obstacle(config, client).is_none() && taken.iter().all(|other| other.name != config.name)
     };
-    let groups = server_groups(services.iter().filter(is_free), services);
+    let groups = server_groups(services.iter().filter(is_candidate), services);
     // Groups of several containers come first. Without any, the only group or a recognized one will do.
     let mut likely: Vec<_> = groups.iter().filter(|group| count(group) > 1).collect();
     if likely.is_empty() {
@@ -124,19 +124,26 @@ pub(super) fn guess(
             groups.iter().filter(|group| groups.len() == 1 || recognize(group[0]).is_some()),
         );
     }
-    let owned = |group: &[&ServiceConfig]| Vec::from_iter(group.iter().copied().cloned());
-    if let ([only], []) = (&likely[..], taken) {
-        return Ok(vec![owned(only)]);
+    let cloned = |group: &[&ServiceConfig]| Vec::from_iter(group.iter().copied().cloned());
+    if taken.is_empty()
+        && let [only] = &likely[..]
+    {
+        return Ok(vec![cloned(only)]);
     }
     let servers = likely.iter().copied().filter(|group| !is_proxy(group[0]));
-    let (stores, own): (Vec<_>, Vec<_>) = servers.partition(|group| recognize(group[0]).is_some());
-    let has_other_kinds = !stores.is_empty() || !taken.is_empty();
-    if own.len() == 1 && has_other_kinds {
-        let mut kinds = Vec::from_iter(own.into_iter().chain(stores).map(|group| owned(group)));
+    let (built_in_clusters, other_clusters): (Vec<_>, Vec<_>) =
+        servers.partition(|group| recognize(group[0]).is_some());
+    let has_other_kinds = !built_in_clusters.is_empty() || !taken.is_empty();
+    if other_clusters.len() == 1 && has_other_kinds {
+        let mut kinds = Vec::from_iter(
+            other_clusters.into_iter().chain(built_in_clusters).map(|group| cloned(group)),
+        );
         let is_node =
             |config: &ServiceConfig| kinds.iter().flatten().any(|node| node.name == config.name);
-        let proxies =
-            services.iter().filter(is_free).filter(|config| is_proxy(config) && !is_node(config));
+        let proxies = services
+            .iter()
+            .filter(is_candidate)
+            .filter(|config| is_proxy(config) && !is_node(config));
         let proxies = in_order(proxies.collect());
         kinds.extend(proxies.into_iter().map(|proxy| vec![proxy.clone()]));
         return Ok(kinds);

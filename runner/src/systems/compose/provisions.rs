@@ -27,7 +27,8 @@ pub(super) fn read(resolved: &Value, project: &mut Project) -> Result<(), Failur
         let hooks = |key: &str, inherited: &Value| {
             items(&keys[key]).map(|entry| hook(entry, inherited)).collect()
         };
-        let files = grants(resolved, name).filter_map(|grant| {
+        let mut files = Vec::new();
+        for grant in grants(resolved, name) {
             let refuse = |why: String| {
                 let why = format!(
                     "service `{name}` cannot get `{}` of `{}`: {why}",
@@ -36,27 +37,24 @@ pub(super) fn read(resolved: &Value, project: &mut Project) -> Result<(), Failur
                 refusal(project, &[grant.key, &grant.name], &why)
                     .hint("Compose 2 or later mounts an entry that has `file: PATH`")
             };
-            match grant.content(&variables, project.compose.is_legacy) {
-                Ok(Some(_)) if keys["read_only"] == true => {
-                    Some(Err(refuse("nothing can be copied into a `read_only` container".into())))
-                }
-                Ok(Some(content)) => Some(Ok(grant.file(content))),
-                Ok(None) => None,
-                Err(why) => Some(Err(refuse(why))),
+            let content = grant.content(&variables, project.compose.is_legacy).map_err(refuse)?;
+            // Without content to copy, Compose mounts the file itself.
+            let Some(content) = content else { continue };
+            if keys["read_only"] == true {
+                return Err(refuse("nothing can be copied into a `read_only` container".into()));
             }
-        });
+            files.push(grant.file(content));
+        }
         all.push(Provisions {
-            files: files.collect::<Result<_, _>>()?,
+            files,
             pre_start: hooks("pre_start", &keys["environment"]),
             post_start: hooks("post_start", &Value::Null),
             pre_stop: hooks("pre_stop", &Value::Null),
         });
     }
-    project
-        .services
-        .values_mut()
-        .zip(all)
-        .for_each(|(service, provisions)| service.provisions = provisions);
+    for (service, provisions) in project.services.values_mut().zip(all) {
+        service.provisions = provisions;
+    }
     Ok(())
 }
 
@@ -129,14 +127,14 @@ impl Grant<'_> {
     }
 }
 
-/// Returns those of the named variables that are set. Compose fills them into a further file, so they come from the
-/// environment and from files of variables by its own rules.
+/// Returns the values of those named variables that are set. Compose is given an extra file that refers to them, and
+/// prints it resolved, so that its own rules for the environment and for files of variables apply.
 fn variables(compose: &Compose, names: &[String]) -> Result<BTreeMap<String, String>, Failure> {
     const KEY: &str = "x-harness-variables";
     if names.is_empty() {
         return Ok(BTreeMap::new());
     }
-    // The sign `=` tells an empty variable from one that is not set.
+    // `${NAME+=}${NAME-}` becomes `=VALUE` if the variable is set, even to an empty value, and nothing otherwise.
     let asked =
         names.iter().map(|name| (name.clone(), json!(format!("${{{name}+=}}${{{name}-}}"))));
     let file = json!({KEY: Map::from_iter(asked)}).to_string();

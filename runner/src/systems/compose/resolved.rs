@@ -25,13 +25,7 @@ pub(super) fn read(
             project.services.insert(name.clone(), service);
         }
     }
-    let conditions = project.services.values().flat_map(|service| service.depends_on.clone());
-    for (name, condition) in conditions.collect::<Vec<_>>() {
-        if let (Some(service), Condition::Completed) = (project.services.get_mut(&name), condition)
-        {
-            service.is_one_shot = true;
-        }
-    }
+    mark_one_shot_services(project);
     let has_fixed_name = |key: &str, keys: &Value| {
         text(&keys["name"]).is_some_and(|name| name != format!("{}_{key}", project.name))
     };
@@ -51,6 +45,19 @@ pub(super) fn read(
         project.volumes.insert(key.clone(), volume);
     }
     Ok(())
+}
+
+/// Marks the services for whose completion another service waits.
+fn mark_one_shot_services(project: &mut Project) {
+    let dependencies: Vec<_> =
+        project.services.values().flat_map(|service| service.depends_on.clone()).collect();
+    for (name, condition) in dependencies {
+        if matches!(condition, Condition::Completed)
+            && let Some(service) = project.services.get_mut(&name)
+        {
+            service.is_one_shot = true;
+        }
+    }
 }
 
 /// Returns a usage error that begins with the line of the key at `path`.
@@ -101,15 +108,7 @@ fn service(name: &str, keys: &Value, all: &Value, project: &Project) -> Result<S
         }
         _ => {}
     }
-    let borrowed = texts(&keys["volumes_from"]);
-    if let Some(entry) =
-        borrowed.iter().find(|entry| entry.starts_with("container:") && !entry.ends_with(":ro"))
-    {
-        let why =
-            format!("`{name}` writes to the volumes of `{entry}`: the test would change your data");
-        return Err(refusal(project, &["services", name, "volumes_from"], &why)
-            .hint("use a named volume there, or add `:ro`"));
-    }
+    check_volumes_from(name, keys, project)?;
     let replicas = [&keys["scale"], &keys["deploy"]["replicas"]].into_iter().find_map(text);
     let separator = if project.compose.is_legacy { '_' } else { '-' };
     let tmpfs = texts(&keys["tmpfs"]).into_iter().map(|entry| Mount {
@@ -145,6 +144,20 @@ fn service(name: &str, keys: &Value, all: &Value, project: &Project) -> Result<S
             .collect(),
         ..Service::default()
     })
+}
+
+/// Refuses a service that may write to the volumes of a container outside the project.
+fn check_volumes_from(name: &str, keys: &Value, project: &Project) -> Result<(), Failure> {
+    let borrowed = texts(&keys["volumes_from"]);
+    if let Some(entry) =
+        borrowed.iter().find(|entry| entry.starts_with("container:") && !entry.ends_with(":ro"))
+    {
+        let why =
+            format!("`{name}` writes to the volumes of `{entry}`: the test would change your data");
+        return Err(refusal(project, &["services", name, "volumes_from"], &why)
+            .hint("use a named volume there, or add `:ro`"));
+    }
+    Ok(())
 }
 
 /// Returns the services that must start first because of other keys. Compose 1 does not add them to `depends_on`.
@@ -216,10 +229,15 @@ fn mount(entry: &Value, volumes: &Value) -> Mount {
         Some(volume) if entry["type"] != "image" => MountSource::Volume(volume.to_owned()),
         _ => MountSource::Anonymous,
     };
+    let label = selinux_label(entry);
+    Mount { source, target: target.to_owned(), is_read_only, label }
+}
+
+/// Returns the mode `z` or `Z` of an entry of `volumes`, in its short or long form.
+fn selinux_label(entry: &Value) -> Option<String> {
     let modes = entry.as_str().and_then(|short| short.splitn(3, ':').nth(2));
     let mut modes = modes.or(entry["bind"]["selinux"].as_str()).unwrap_or_default().split(',');
-    let label = modes.find(|mode| mode.eq_ignore_ascii_case("z")).map(str::to_owned);
-    Mount { source, target: target.to_owned(), is_read_only, label }
+    modes.find(|mode| mode.eq_ignore_ascii_case("z")).map(str::to_owned)
 }
 
 /// Parses the output of `compose config`, in which every dollar sign is doubled.

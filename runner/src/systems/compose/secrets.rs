@@ -8,7 +8,9 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// Returns the secrets of a project. `written` are the compose files before their variables were replaced.
+/// Returns the secrets of a project. They are looked for in its `secrets`, in `env_files`, in the confidential
+/// variables of this process that the files use, and in each service's `environment`. `written` are the compose files
+/// before their variables were replaced.
 pub(super) fn find(resolved: &Value, written: &[&Value], env_files: &[PathBuf]) -> Vec<Secret> {
     let all_text: String = written.iter().map(|file| file.to_string()).collect();
     let mut finder = Finder::new(&own_names(resolved));
@@ -33,22 +35,23 @@ pub(super) fn find(resolved: &Value, written: &[&Value], env_files: &[PathBuf]) 
     for (name, value) in &variables {
         finder.add(name, value, is_confidential(name));
     }
-    // Compose has merged each `env_file` into `environment`, so these are the variables that no compose file sets.
+    // Compose has merged each `env_file` into `environment`, so its variables are those that no compose file sets.
     for (service, keys) in entries(&resolved["services"]) {
         for (name, value) in entries(&keys["environment"]) {
-            let is_set = |file: &&Value| {
-                let own = &file["services"][service]["environment"];
-                own.get(name).is_some()
-                    || texts(own)
-                        .iter()
-                        .any(|assignment| assignment.split('=').next() == Some(name))
-            };
-            if is_confidential(name) || !written.iter().any(is_set) {
+            let is_from_env_file = !written.iter().any(|file| sets_variable(file, service, name));
+            if is_confidential(name) || is_from_env_file {
                 finder.add(name, &text(value).unwrap_or_default(), is_confidential(name));
             }
         }
     }
     finder.finish()
+}
+
+/// Returns whether a compose file sets the variable `name` for `service`, in a mapping or in a list.
+fn sets_variable(file: &Value, service: &str, name: &str) -> bool {
+    let environment = &file["services"][service]["environment"];
+    environment.get(name).is_some()
+        || texts(environment).iter().any(|assignment| assignment.split('=').next() == Some(name))
 }
 
 /// Reads files of variables. Whether `${NAME}` is replaced depends on the quotes and on the version of Compose, so such
@@ -114,16 +117,17 @@ fn parse_variables(mut text: &str) -> Vec<(String, String)> {
         if let Some((name, value)) = line.split_once(['=', ':'])
             && !line.trim_start().starts_with('#')
         {
+            // This drops a prefix such as `export`.
             let name = name.split_whitespace().last().unwrap_or_default();
             let value = value.trim_start();
-            let plain = value.split(" #").next().unwrap_or_default();
+            let without_comment = value.split(" #").next().unwrap_or_default();
             let value_start = line.len() - value.len();
             let value = match unquote(&text[value_start..]) {
-                Some((value, after)) => {
-                    (_, rest) = after.split_once('\n').unwrap_or_default();
+                Some((value, after_quote)) => {
+                    (_, rest) = after_quote.split_once('\n').unwrap_or_default();
                     value
                 }
-                None => plain.to_owned(),
+                None => without_comment.to_owned(),
             };
             variables.push((name.to_owned(), value));
         }

@@ -75,14 +75,17 @@ impl ServiceConfig {
         let has_entrypoint = !keys["entrypoint"].is_null();
         let has_own_program =
             has_entrypoint || command.first().is_some_and(|word| !word.starts_with('-'));
-        let words = match (has_entrypoint, command.is_empty()) {
-            (true, _) => [entrypoint, command],
-            (false, false) if has_own_program => [words(&defaults["Entrypoint"]), command],
-            // By convention, an entry point passes options on to the image's usual program.
-            (false, false) => {
-                [[&defaults["Entrypoint"], &defaults["Cmd"][0]].map(words).concat(), command]
-            }
-            (false, true) => [words(&defaults["Entrypoint"]), words(&defaults["Cmd"])],
+        let words = if has_entrypoint {
+            [entrypoint, command]
+        } else if command.is_empty() {
+            [words(&defaults["Entrypoint"]), words(&defaults["Cmd"])]
+        } else if has_own_program {
+            [words(&defaults["Entrypoint"]), command]
+        } else {
+            // The command has only options. By convention, an entry point passes them on to the image's usual program.
+            let usual_program =
+                [words(&defaults["Entrypoint"]), words(&defaults["Cmd"][0])].concat();
+            [usual_program, command]
         };
         let inherited = texts(&defaults["Env"]);
         let inherited = inherited.iter().filter_map(|variable| variable.split_once('='));

@@ -93,19 +93,21 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Returns what cannot be honoured in a key, and why.
+/// Checks one key of a service with this many `replicas`. Returns the first part of it that a run cannot honour, such
+/// as `networks.ipv6_address`, with the reason.
 fn obstacle(key: &str, value: &Value, replicas: u16) -> Option<(String, &'static str)> {
     match SERVICE_KEYS.iter().find(|(_, keys)| is_among(key, keys)) {
         None => return Some((key.to_owned(), "the harness does not know this key")),
         Some((Support::Refused(why), _)) => return Some((key.to_owned(), why)),
         Some(_) => {}
     }
-    let foreign = text(value).filter(|mode| mode.starts_with("container:"));
-    if let Some(mode) = foreign
-        && matches!(key, "pid" | "ipc")
+    if matches!(key, "pid" | "ipc")
+        && let Some(mode) = text(value)
+        && mode.starts_with("container:")
     {
         return Some((format!("{key}: {mode}"), "that container is no part of the run"));
     }
+    // Some keys hold a list or a mapping of entries, whose own keys are checked too.
     let (_, known) = ENTRY_KEYS.iter().find(|(name, _)| *name == key)?;
     let all = items(value).chain(entries(value).map(|(_, entry)| entry));
     all.flat_map(stated).find_map(|(inner, _)| {

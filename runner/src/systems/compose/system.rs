@@ -33,7 +33,9 @@ struct ComposeSystem {
     warning: Option<String>,
 }
 
-/// Chooses the nodes and the client of a project.
+/// Builds the system of a project: chooses its nodes and its client, protects the user's data, and limits the faults to
+/// those that the containers allow. Without a client of the user, a built-in system lends its own. If none fits, the
+/// user's programs or test templates are the workload.
 pub(super) fn create(
     selection: &Selection,
     mut inputs: Inputs,
@@ -42,19 +44,20 @@ pub(super) fn create(
     mut client: ClientKind,
     has_templates: &dyn Fn(&Project) -> bool,
 ) -> Result<Box<dyn System + Send>, Failure> {
-    let program = inputs.keys.get("client");
-    let own = inputs.keys.get("programs").unwrap_or(&Value::Null);
-    let client_service = program.unwrap_or(&own["workload"])["in"].as_str();
+    let client_key = inputs.keys.get("client");
+    let programs_key = inputs.keys.get("programs").unwrap_or(&Value::Null);
+    let client_service = client_key.unwrap_or(&programs_key["workload"])["in"].as_str();
     let kinds = Kinds::choose(&project, services, &inputs, client_service)?;
-    let mut chosen = kinds.all();
+    let mut node_services = kinds.all();
     project.client_service = client_service.map(str::to_owned);
-    let has_own_workload = !own["workload"].is_null() || !own["template"].is_null();
-    project.drivers = nodes::drivers(services, &chosen);
+    let has_own_workload =
+        !programs_key["workload"].is_null() || !programs_key["template"].is_null();
+    project.drivers = nodes::drivers(services, &node_services);
     let has_programs = has_own_workload || client == ClientKind::Unused;
     let mut built_in = None;
     let mut adapter = None;
-    if program.is_none() && client != ClientKind::Rust {
-        match adapt(&mut chosen, selection) {
+    if client_key.is_none() && client != ClientKind::Rust {
+        match adapt(&mut node_services, selection) {
             Ok((name, found)) => {
                 built_in = Some(name);
                 adapter = Some(found);
@@ -64,10 +67,12 @@ pub(super) fn create(
         }
     }
     inputs.keys.check(built_in).map_err(|why| inputs.wrong(&why))?;
-    number_nodes(&mut project, &chosen);
-    project.jobs = nodes::jobs(services, &chosen, project.client_service.as_deref());
-    // A workload must still run when the faults begin.
-    project.jobs.retain(|job| client != ClientKind::Unused || !project.drivers.contains(job));
+    number_nodes(&mut project, &node_services);
+    project.jobs = nodes::jobs(services, &node_services, project.client_service.as_deref());
+    if client == ClientKind::Unused {
+        // The drivers are the workload, which must still run when the faults begin. So they are not awaited as jobs.
+        project.jobs.retain(|job| !project.drivers.contains(job));
+    }
     project.has_setup = inputs.keys.get("setup").is_some();
     project.record.built_in = built_in.map(str::to_owned);
     let folders = adapter.as_ref().map(|adapter| adapter.data.clone()).unwrap_or_default();
@@ -89,7 +94,8 @@ pub(super) fn create(
     if let Some(adapter) = &adapter {
         adopt(profile, adapter);
     }
-    if has_own_workload && inputs.keys.get("client").is_none() || client == ClientKind::Unused {
+    let has_only_own_workload = has_own_workload && inputs.keys.get("client").is_none();
+    if has_only_own_workload || client == ClientKind::Unused {
         profile.clients.default_workload = PROGRAMS;
     }
     if client == ClientKind::Unused {
@@ -102,7 +108,7 @@ pub(super) fn create(
     // A shell that is the first process of a container ignores SIGTERM.
     profile.nodes.is_killed_at_the_end = true;
     profile.nodes.containers = Some(Arc::clone(&project));
-    let version = version(&chosen[0], built_in);
+    let version = version(&node_services[0], built_in);
     let built_in = adapter.map(|adapter| adapter.system);
     Ok(Box::new(ComposeSystem { described, built_in, project, version, warning }))
 }
@@ -174,7 +180,8 @@ fn version(node: &ServiceConfig, built_in: Option<&str>) -> String {
     }
 }
 
-/// Checks the keys as those of a system file.
+/// Fills in defaults for the keys `ports`, `name` and `about`, and reads all keys as a system file. `port` is the
+/// default port for clients, if one is known.
 fn describe(
     inputs: &mut Inputs,
     project: &Arc<Project>,
@@ -207,34 +214,34 @@ fn describe(
 
 /// Takes over the client, the probe and the claims of a built-in system.
 fn adopt(profile: &mut Profile, adapter: &Adapter) {
-    let theirs = adapter.system.profile();
+    let built_in = adapter.system.profile();
     profile.clients = ClientProfile {
-        workloads: theirs.clients.workloads.clone(),
-        operations: theirs.clients.operations.clone(),
-        described: theirs.clients.described.clone(),
-        set_up: theirs.clients.set_up.clone(),
-        connector: theirs.clients.connector.clone(),
+        workloads: built_in.clients.workloads.clone(),
+        operations: built_in.clients.operations.clone(),
+        described: built_in.clients.described.clone(),
+        set_up: built_in.clients.set_up.clone(),
+        connector: built_in.clients.connector.clone(),
         // Only verdicts need it, and they ask the built-in system.
-        ..theirs.clients
+        ..built_in.clients
     };
-    let excluded = std::mem::take(&mut profile.faults.not_survived);
+    let not_survived_by_file = std::mem::take(&mut profile.faults.not_survived);
     let survives_downgrade = profile.faults.survives_downgrade;
-    profile.faults = FaultProfile { survives_downgrade, ..theirs.faults.clone() };
+    profile.faults = FaultProfile { survives_downgrade, ..built_in.faults.clone() };
     // The other abilities need nodes that the built-in system starts itself.
     let abilities =
         [Capability::Cut, Capability::Kill, Capability::Pause, Capability::Disk, Capability::Clock];
     profile.faults.capabilities.retain(|capability| abilities.contains(capability));
     profile.faults.try_backup = None;
-    profile.faults.not_survived.extend(excluded);
+    profile.faults.not_survived.extend(not_survived_by_file);
     // The entry points of images do not sync what they create.
     profile.faults.is_set_up_durable = true;
     // Containers restart slowly, so drawn faults rarely come to an outage by themselves.
     profile.faults.opens_with_outage = true;
-    profile.nodes.has_leaders = theirs.nodes.has_leaders;
-    profile.nodes.may_have_replicas = theirs.nodes.may_have_replicas;
+    profile.nodes.has_leaders = built_in.nodes.has_leaders;
+    profile.nodes.may_have_replicas = built_in.nodes.may_have_replicas;
     profile.nodes.is_probe_a_program = false;
-    profile.nodes.timing = adapter.timing.unwrap_or(theirs.nodes.timing);
-    profile.nodes.crash_marks.extend(theirs.nodes.crash_marks.clone());
+    profile.nodes.timing = adapter.timing.unwrap_or(built_in.nodes.timing);
+    profile.nodes.crash_marks.extend(built_in.nodes.crash_marks.clone());
 }
 
 /// Leaves out the faults that containers do not allow. The key `powers` overrides the guess about data in memory.

@@ -55,7 +55,7 @@ impl<'a> Reader<'a> {
 
     /// Reads the value that begins with `event`, and remembers it if it has an anchor.
     fn value(&mut self, event: Event<'a>, span: Span) -> Result<Value, String> {
-        let before = self.count;
+        let count_before = self.count;
         let line = span.start.line();
         self.count += 1;
         if self.path.len() > MAX_DEPTH || self.count > MAX_VALUES {
@@ -68,13 +68,14 @@ impl<'a> Reader<'a> {
             Event::MappingStart(anchor, _) => (self.mapping()?, anchor),
             Event::Alias(anchor) if self.anchors.contains_key(&anchor) => {
                 let (anchored, count) = &self.anchors[&anchor];
+                // An alias counts as all the values that it copies.
                 self.count += count;
                 (anchored.clone(), NO_ANCHOR)
             }
             _ => return Err(format!("line {line}: expected a value")),
         };
         if anchor != NO_ANCHOR {
-            self.anchors.insert(anchor, (value.clone(), self.count - before));
+            self.anchors.insert(anchor, (value.clone(), self.count - count_before));
         }
         Ok(value)
     }
@@ -99,6 +100,8 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Reads the members of a mapping up to its end. The merge key `<<` adds those of another mapping, or of a list of
+    /// mappings.
     fn mapping(&mut self) -> Result<Value, String> {
         let mut members = Map::new();
         loop {

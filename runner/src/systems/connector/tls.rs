@@ -45,7 +45,7 @@ impl TlsSettings {
         let signer = crypto::ring::sign::any_supported_type(&keys[0])
             .map_err(|_| format!("{key} must be RSA 2048 to 4096, P-256, P-384 or Ed25519"))?;
         let identity = CertifiedKey::new(read(certificate, "certificate")?, signer);
-        // The server judges all else. It may accept X.509 version 1, which rustls cannot parse.
+        // Only a mismatch is an error here. The server may accept what rustls cannot parse, such as X.509 version 1.
         if let Err(Error::InconsistentKeys(_)) = identity.keys_match() {
             return Err(format!("{key} is not the key of {certificate}; check `client.tls`"));
         }
@@ -74,6 +74,8 @@ struct Verifier {
 }
 
 impl ServerCertVerifier for Verifier {
+    /// Accepts a certificate that is trusted or signed by a trusted authority, and is valid for `name` or for one of
+    /// `self.hosts`. Without an authority, accepts every certificate.
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
@@ -87,10 +89,10 @@ impl ServerCertVerifier for Verifier {
         roots.add_parsable_certificates(trusted.iter().cloned());
         let parsed = ParsedCertificate::try_from(certificate)?;
         let algorithms = self.algorithms.all;
-        let is_trusted = trusted.iter().any(|known| known[..] == certificate[..]);
+        let is_itself_trusted = trusted.iter().any(|known| known[..] == certificate[..]);
         match verify_server_cert_signed_by_trust_anchor(&parsed, &roots, chain, now, algorithms) {
             // `openssl req -x509` marks a self-signed certificate as an authority, which rustls refuses from a server.
-            Err(Error::InvalidCertificate(CertificateError::Other(_))) if is_trusted => {}
+            Err(Error::InvalidCertificate(CertificateError::Other(_))) if is_itself_trusted => {}
             verified => verified?,
         }
         let mut hosts = self.hosts.iter().flat_map(|host| ServerName::try_from(host.as_str()));

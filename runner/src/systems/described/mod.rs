@@ -80,10 +80,10 @@ pub fn is_file(name: &str) -> bool {
     name.contains('/') || is_toml || is_compose_file(name)
 }
 
-/// Reads the system that a file describes.
+/// Reads the system that a file describes, and applies `--bin` and the words after `--` to it.
 ///
 /// # Errors
-/// The file cannot be read or is invalid, the selection sets an unknown variable, or only one of them has a program.
+/// The file cannot be read or is invalid, the selection sets an unknown variable, or `--bin` and `{bin}` are not used together.
 pub(super) fn create_for(
     selection: &Selection,
     client: ClientKind,
@@ -150,7 +150,8 @@ pub(super) struct DescribedSystem {
 }
 
 impl DescribedSystem {
-    /// Creates the part of a compose file's system that keys describe. `words` set its variables and claims.
+    /// Creates a system from the harness's keys for a compose file, and refuses what containers do not support.
+    /// `words`, from the command line, set its variables and claims.
     pub(super) fn of_containers(
         file: &str,
         mut description: Description,
@@ -171,13 +172,18 @@ impl DescribedSystem {
             return Err(unusable(file, why));
         }
         system.lifecycle.check_environment().map_err(|why| unusable(file, &why))?;
-        match ["data", "folder", "bin"].into_iter().find(|name| system.lifecycle.uses(name)) {
-            Some(name) => Err(unusable(file, &format!("containers have no `{{{name}}}`"))),
-            None if system.lifecycle.shares_folder() => {
-                Err(unusable(file, "containers have no `{shared}`; let them share a named volume"))
+        for name in ["data", "folder", "bin"] {
+            if system.lifecycle.uses(name) {
+                return Err(unusable(file, &format!("containers have no `{{{name}}}`")));
             }
-            None => Ok(system),
         }
+        if system.lifecycle.shares_folder() {
+            return Err(unusable(
+                file,
+                "containers have no `{shared}`; let them share a named volume",
+            ));
+        }
+        Ok(system)
     }
 
     pub(super) fn profile_mut(&mut self) -> &mut Profile {
@@ -213,12 +219,18 @@ impl DescribedSystem {
         client: ClientKind,
     ) -> Result<(), String> {
         let file = &self.description;
-        let typed = self.lifecycle.typed_variables();
+        let command_line_variables = self.lifecycle.typed_variables();
         let Some(table) = &file.protocol else { return Ok(()) };
         let create = standard::find(table)?;
         let mut settings = ProtocolSettings {
             table,
-            variables: file.lifecycle.variables.clone().into_iter().chain(typed.clone()).collect(),
+            variables: file
+                .lifecycle
+                .variables
+                .clone()
+                .into_iter()
+                .chain(command_line_variables.clone())
+                .collect(),
             user: None,
             password: None,
             isolation,
@@ -226,9 +238,10 @@ impl DescribedSystem {
             hosts: Arc::clone(&self.lifecycle.hosts),
             lifecycle: &self.lifecycle,
         };
-        settings.read_login(typed, client == ClientKind::Program)?;
+        let uses_client_of_file = client == ClientKind::Program;
+        settings.read_login(command_line_variables, uses_client_of_file)?;
         let protocol = create(&settings)?;
-        if client == ClientKind::Program {
+        if uses_client_of_file {
             self.profile.clients = standard::clients(&*protocol, table, file)?;
         }
         self.profile.secrets = settings.secrets();

@@ -111,7 +111,8 @@ impl Names<'_> {
         self.check_with(text, &[])
     }
 
-    /// Like [`Self::check`], and also accepts the names in `listed`, which the text of a list may use.
+    /// Checks that every placeholder and list in `text` is available in this scope. `listed` has further valid names:
+    /// those of the listed node, if `text` is the item of a list.
     fn check_with(self, text: &str, listed: &[&str]) -> Result<(), String> {
         pieces(text).into_iter().try_for_each(|piece| match piece {
             Piece::Name(name) if !self.has(name) && !listed.contains(&name) => {
@@ -263,16 +264,26 @@ fn list_at(text: &str) -> Option<(Piece<'_>, usize)> {
         _ => return None,
     };
     // The item has braces of its own, so it ends at the brace that matches the opening one.
-    let mut depth = 1;
-    let end = rest.find(|c| {
-        depth += i32::from(c == '{') - i32::from(c == '}');
-        depth == 0
-    })?;
+    let end = closing_brace(rest)?;
     let item = &rest[..end];
     let list = NodeList { is_of_peers: form.contains("peer"), kind, separator, item };
     // Without a placeholder for the listed node, this is some other language's object, as in `{all: true}`.
     let is_list = LISTED.iter().any(|name| item.contains(&format!("{{{name}}}")));
     is_list.then_some((Piece::List(list), text.len() - rest.len() + end + 1))
+}
+
+/// Returns the position of the brace that closes one which was opened before `text`.
+fn closing_brace(text: &str) -> Option<usize> {
+    let mut depth = 1;
+    for (position, character) in text.char_indices() {
+        match character {
+            '{' => depth += 1,
+            '}' if depth == 1 => return Some(position),
+            '}' => depth -= 1,
+            _ => {}
+        }
+    }
+    None
 }
 
 #[cfg(test)]

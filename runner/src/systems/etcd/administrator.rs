@@ -84,24 +84,24 @@ impl EtcdAdministrator {
         Some(Member { node, life })
     }
 
-    /// etcd does not report the index of its configuration. The applied index stands in for it, and is read first, so that
-    /// the list is at least as new.
+    /// Reads the members and the leader as one member sees them. etcd does not report the index of its configuration.
+    /// The applied index stands in for it, and is read first, so that the list of members is at least as new.
     async fn read_view(&self, mut stub: Stub) -> Result<AdministratorView, Status> {
         let status = stub.status(StatusRequest {}).await?;
         let members = list(&mut stub).await?;
-        let with_id = |id| self.member(members.iter().find(|listed| listed.id == id)?);
-        let of_kind = |is_learner| {
+        let member_with_id = |id| self.member(members.iter().find(|listed| listed.id == id)?);
+        let members_where_is_learner = |is_learner| {
             let listed = members.iter().filter(|listed| listed.is_learner == is_learner);
             listed.filter_map(|listed| self.member(listed)).collect()
         };
-        let own = status.header.map_or(0, |header| header.member_id);
+        let own_id = status.header.map_or(0, |header| header.member_id);
         Ok(AdministratorView {
-            member: with_id(own).ok_or_else(|| Status::not_found("it is no member"))?,
-            leads: status.leader == own,
+            member: member_with_id(own_id).ok_or_else(|| Status::not_found("it is no member"))?,
+            leads: status.leader == own_id,
             term: status.raft_term,
-            leader: with_id(status.leader).map(|leader| leader.node),
-            voters: of_kind(false),
-            learners: of_kind(true),
+            leader: member_with_id(status.leader).map(|leader| leader.node),
+            voters: members_where_is_learner(false),
+            learners: members_where_is_learner(true),
             configured: status.raft_applied_index,
             settled: true,
             snapshot: 0,
@@ -116,15 +116,15 @@ impl EtcdAdministrator {
                 AddRequest { peer_urls: vec![format!("http://{address}")], is_learner: true };
             return stub.call(PathAndQuery::from_static(ADD), request).await;
         }
-        let is_meant = |listed: &&ListedMember| match (&change, self.member(listed)) {
+        let is_to_change = |listed: &&ListedMember| match (&change, self.member(listed)) {
             (Change::Promote(meant) | Change::Remove(meant), Some(member)) => member == *meant,
-            // etcd changes one member at a time. The deployment asks again for the others.
+            // This removes the first voter that is not kept. etcd changes one member at a time, so the deployment asks again.
             (Change::KeepVoters(kept), Some(member)) => {
                 !listed.is_learner && !kept.contains(&member)
             }
             _ => false,
         };
-        let id = list(&mut stub).await?.iter().find(is_meant).map(|listed| listed.id);
+        let id = list(&mut stub).await?.iter().find(is_to_change).map(|listed| listed.id);
         let id = id.ok_or_else(|| Status::not_found("the leader does not list the member"))?;
         let path = if matches!(change, Change::Promote(_)) { PROMOTE } else { REMOVE };
         stub.call(PathAndQuery::from_static(path), MemberRequest { id }).await

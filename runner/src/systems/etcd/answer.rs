@@ -165,7 +165,8 @@ pub fn of_range(key: &str, response: &RangeResponse) -> Result<Answer, AttemptEr
             return Err(AttemptError::new(PROTOCOL, format!("the values of {} keys", pairs.len())));
         }
     };
-    Ok(answered(KvAnswer::Value(value), response.header.as_ref(), false))
+    let wrote = false;
+    Ok(answered(KvAnswer::Value(value), response.header.as_ref(), wrote))
 }
 
 /// Converts the answer to a write.

@@ -31,7 +31,7 @@ fn adapt(nodes: &mut [ServiceConfig], _: &Selection) -> Result<Adapter, String> 
     let mut hosts = BTreeMap::new();
     let mut number = 1;
     for node in nodes.iter() {
-        // Replicas share their names.
+        // The replicas of a service share their host names, so these identify no node.
         if node.service.replicas == 1 {
             hosts.extend(node.hosts().map(|host| (host, NodeId(number))));
         }
@@ -79,15 +79,15 @@ fn check_one_cluster(nodes: &[ServiceConfig]) -> Result<(), String> {
             lists.push(members.split(',').map(str::to_owned).collect());
         }
     }
-    // A bare program or a script may get its cluster from somewhere that the file does not show.
     let is_alone = |node: &ServiceConfig| {
-        node.words.len() > 1
-            && node.words.iter().all(|word| !word.ends_with(".sh"))
-            && CLUSTER_SETTINGS.iter().all(|name| setting(node, name).is_none())
+        // A bare program or a script may get its cluster from somewhere that the file does not show.
+        let may_hide_settings =
+            node.words.len() <= 1 || node.words.iter().any(|word| word.ends_with(".sh"));
+        !may_hide_settings && CLUSTER_SETTINGS.iter().all(|name| setting(node, name).is_none())
     };
-    let are_apart = lists.iter().any(|list| list.is_disjoint(&lists[0]));
-    let are_several = nodes.len() > 1 || nodes[0].service.replicas > 1;
-    if are_several && (are_apart || nodes.iter().any(is_alone)) {
+    let has_disjoint_lists = lists.iter().any(|list| list.is_disjoint(&lists[0]));
+    let has_several_members = nodes.len() > 1 || nodes[0].service.replicas > 1;
+    if has_several_members && (has_disjoint_lists || nodes.iter().any(is_alone)) {
         let why = "the members do not form one cluster; name those of one with `-- nodes=a,b,c`";
         return Err(why.to_owned());
     }

@@ -158,8 +158,8 @@ impl Probe for EtcdProbe {
         })
     }
 
-    /// etcd cannot be read at an index of its log, so this waits for the next multiple of a revision instead. `limit`
-    /// holds for each request, and `REVISION_LOOKS` bounds the wait.
+    /// Waits until the member has passed a new multiple of `REVISION_STEP`, and returns its state at that revision.
+    /// The index is ignored, because etcd cannot be read at an index of its log. `limit` holds for each request.
     fn state_at(
         &mut self,
         _index: u64,
@@ -170,8 +170,8 @@ impl Probe for EtcdProbe {
             for _ in 0..REVISION_LOOKS {
                 tokio::time::sleep(REVISION_PAUSE).await;
                 let header = within(limit, stub.status(StatusRequest {})).await?.header;
-                let revision =
-                    header.map_or(0, |header| header.revision) / REVISION_STEP * REVISION_STEP;
+                let current = header.map_or(0, |header| header.revision);
+                let revision = current - current % REVISION_STEP;
                 if revision > self.compared {
                     self.compared = revision;
                     return within(limit, replica::at(&mut stub, revision, replica::KEYS))

@@ -25,11 +25,12 @@ pub(super) struct LineSplitter {
 }
 
 impl LineSplitter {
-    /// Adds bytes, and returns the lines that they complete.
+    /// Adds bytes, and returns the lines that they complete. A line is returned as too long as soon as it exceeds the
+    /// limit, and its rest is skipped.
     pub(super) fn push(&mut self, bytes: &[u8]) -> Vec<Line> {
         let mut complete = Vec::new();
         for part in bytes.split_inclusive(|byte| *byte == b'\n') {
-            let (text, ends) = match part.strip_suffix(b"\n") {
+            let (text, ends_line) = match part.strip_suffix(b"\n") {
                 Some(text) => (text, true),
                 None => (part, false),
             };
@@ -39,11 +40,11 @@ impl LineSplitter {
                 if text.len() > room {
                     complete.push(Line::TooLong(std::mem::take(&mut self.pending)));
                     self.skipping = true;
-                } else if ends {
+                } else if ends_line {
                     complete.push(Line::Complete(std::mem::take(&mut self.pending)));
                 }
             }
-            if ends {
+            if ends_line {
                 self.skipping = false;
             }
         }

@@ -24,7 +24,9 @@ fn adapt(nodes: &mut [ServiceConfig], selection: &Selection) -> Result<Adapter, 
     let is_alone = nodes.len() == 1;
     nodes.sort_by_key(|node| is_replica(node, &names));
     let primaries = nodes.iter().filter(|node| is_alone || !is_replica(node, &names));
-    if primaries.map(|node| node.service.replicas).sum::<u16>() != 1 {
+    // In Compose, `replicas` is the number of a service's containers.
+    let primary_containers: u16 = primaries.map(|node| node.service.replicas).sum();
+    if primary_containers != 1 {
         return Err(format!(
             "it needs one primary and its replicas, and {} do not look like that; name one server with `-- nodes={}`",
             names.join(", "),
@@ -37,8 +39,9 @@ fn adapt(nodes: &mut [ServiceConfig], selection: &Selection) -> Result<Adapter, 
         return Err("the servers listen on different ports".to_owned());
     }
     let login = login(primary);
+    let has_failover = false;
     let mut system =
-        Postgres::new(&Selection { arguments: Vec::new(), ..selection.clone() }, false);
+        Postgres::new(&Selection { arguments: Vec::new(), ..selection.clone() }, has_failover);
     let connections = setting(primary, "max_connections").or_else(|| primary.option("-N"));
     if let Some(most) = connections {
         system.arguments.push(format!("max_connections={most}"));
@@ -100,6 +103,7 @@ fn login(primary: &ServiceConfig) -> Login {
 /// Creates the tables on the primary, and checks that the other servers are replicas.
 async fn set_up(login: Login, addresses: BTreeMap<NodeId, SocketAddr>) -> Result<(), SetUpError> {
     let advice = "the client logs in without TLS, as POSTGRES_USER with POSTGRES_PASSWORD";
+    // In reverse order, the tables are created only after all other servers have proved to be replicas.
     for (node, address) in addresses.into_iter().rev() {
         let step = async {
             let mut sql = Connection::open(address, &login).await?;

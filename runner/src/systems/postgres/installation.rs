@@ -23,12 +23,12 @@ pub(super) struct Installation {
 }
 
 impl Installation {
-    /// Finds and checks the `postgres` binary. Uses `--bin` if given, then the PATH, then Debian's
-    /// newest version.
-    pub(super) fn find(typed: Option<&Path>) -> Result<Self, Failure> {
-        let name = typed.unwrap_or(Path::new("postgres"));
+    /// Finds and checks the `postgres` binary, and draws a random password. Uses `bin` if given, or else the PATH, and
+    /// then Debian's newest version.
+    pub(super) fn find(bin: Option<&Path>) -> Result<Self, Failure> {
+        let name = bin.unwrap_or(Path::new("postgres"));
         let server =
-            if typed.is_some() { locate(name) } else { locate(name).or_else(newest_of_debian) };
+            if bin.is_some() { locate(name) } else { locate(name).or_else(newest_of_debian) };
         let missing =
             |path: &Path| unusable(format!("PostgreSQL's program `{}` is missing", path.display()));
         let server = server.ok_or_else(|| missing(name))?;
@@ -84,7 +84,8 @@ fn newest_of_debian() -> Option<PathBuf> {
     servers.filter(|(_, server)| server.is_file()).max().map(|(_, server)| server)
 }
 
-/// Extracts `15.18` from the output `postgres (PostgreSQL) 15.18 (Debian 15.18-0+deb12u1)`.
+/// Runs `server --version`, and extracts `15.18` from `postgres (PostgreSQL) 15.18 (Debian 15.18-0+deb12u1)`. Refuses a
+/// version before [`OLDEST_VERSION`].
 fn read_version(server: &Path) -> Result<String, Failure> {
     let name = server.display();
     let wrong = |why: &str| {

@@ -34,7 +34,8 @@ pub(super) async fn perform(
         }
         return sql.query(CHECKPOINT).await.map(|_| "wrote a checkpoint".to_owned());
     }
-    // A statement that waits for a lock holds a snapshot, and a concurrent reindex would deadlock with it.
+    // An advisory lock lets one maintenance session run at a time. It is polled, because a statement that waits for a
+    // lock holds a snapshot, and a concurrent reindex would deadlock with it.
     while sql.query("select pg_try_advisory_lock(0)").await? != ["t"] {
         tokio::time::sleep(TURN_PAUSE).await;
     }

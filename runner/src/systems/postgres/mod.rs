@@ -227,7 +227,9 @@ fn profile(has_failover: bool, isolation: Isolation) -> Profile {
     // The failover is the harness's own, so PostgreSQL is not to blame if it is slow.
     faults.recovery.is_claimed = !has_failover;
     faults.capabilities.push(Capability::Clock);
-    faults.capabilities.extend((!has_failover).then_some(Capability::Disk));
+    if !has_failover {
+        faults.capabilities.push(Capability::Disk);
+    }
     Profile {
         nodes: NodeProfile {
             default_count: Some(if has_failover { 3 } else { 1 }),

@@ -194,6 +194,7 @@ async fn write(
 /// Executes the steps of the workload `predicate`, and fills in the rows that each read found.
 async fn on_rows(sql: &mut Connection, mut steps: Vec<Value>) -> Result<Value, SqlError> {
     // A step is `["insert", row]`, `["delete", row]` or `["r", [low, high], rows]`.
+    // The sum of the rows and upper bounds stands in for a random draw: it selects scan or index, and the pause.
     let choice: u64 =
         steps.iter().filter_map(|step| step[1].as_u64().or(step[1][1].as_u64())).sum();
     let column = if choice.is_multiple_of(TRANSACTIONS_PER_SCAN) { "unindexed" } else { "id" };

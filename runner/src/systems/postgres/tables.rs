@@ -52,7 +52,8 @@ async fn accepted_settings(sql: &mut Connection) -> Result<Vec<&'static str>, Sq
     Ok(accepted)
 }
 
-/// Converts the error of a node. `login_advice` says what to do if the node refuses the login.
+/// Converts the error of a node. An error that the user must mend is final and gets advice; any other may be retried.
+/// `login_advice` says what to do if the node refuses the login.
 pub(super) fn explain(node: NodeId, error: &SqlError, login_advice: &str) -> SetUpError {
     const INSUFFICIENT_PRIVILEGE: &str = "42501";
     const DEPENDENT_OBJECTS_EXIST: &str = "2BP01";

@@ -147,7 +147,7 @@ fn capture(
     output
 }
 
-/// Reads the child's output until it ends.
+/// Reads the child's output into `output` until the child ends or `is_over` returns true.
 fn watch(
     child: &mut ChildProcess,
     output: &mut CommandOutput,
@@ -168,6 +168,7 @@ fn watch(
         if is_over(output) {
             return Ok(Ending::Cancelled);
         }
+        // Wait for output or the exit, and then for the rest of `READ_PAUSE`, which slows a flood of output down.
         let next_read = Instant::now() + READ_PAUSE;
         exit.wait(CANCEL_INTERVAL, &[stdout.as_fd(), stderr.as_fd()]);
         exit.wait(next_read.saturating_duration_since(Instant::now()), &[]);

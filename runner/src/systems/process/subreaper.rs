@@ -84,7 +84,9 @@ pub(super) fn check_parent(parent: Pid) -> io::Result<()> {
     if getppid() == parent { Ok(()) } else { Err(Errno::ESRCH.into()) }
 }
 
-/// Runs the subreaper until it exits.
+/// Waits until the program ends or the subreaper is told to end it. Then kills all descendants, and exits with the
+/// program's status. With `success`, a program that succeeds is reported by a byte on that descriptor, and its
+/// descendants may run on until the subreaper is told to end them.
 fn watch(program: Pid, success: Option<RawFd>) -> ! {
     // Close all pipes, because the harness and the readers of the program's output wait until every
     // copy is closed.
@@ -111,18 +113,18 @@ fn watch(program: Pid, success: Option<RawFd>) -> ! {
     unsafe { libc::_exit(code) }
 }
 
-/// Waits until the program ends and returns its status. Returns `None` if the subreaper is told to end
-/// the program, or has no child left.
+/// Reaps children until `program` ends, and returns its status. Returns `None` on SIGTERM, or when no child is left.
+/// Without a `program`, only these two end the wait.
 fn await_end(program: Option<Pid>) -> Option<WaitStatus> {
-    let mut news = SigSet::empty();
-    news.add(Signal::SIGCHLD);
-    news.add(Signal::SIGTERM);
+    let mut awaited_signals = SigSet::empty();
+    awaited_signals.add(Signal::SIGCHLD);
+    awaited_signals.add(Signal::SIGTERM);
     loop {
         match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
             Ok(WaitStatus::StillAlive) => {
                 // If a child has ended since `waitpid`, its SIGCHLD is pending, because the signal
                 // is blocked. The wait below then returns at once.
-                if news.wait() != Ok(Signal::SIGCHLD) {
+                if awaited_signals.wait() != Ok(Signal::SIGCHLD) {
                     return None;
                 }
             }

@@ -44,7 +44,8 @@ const READ_PAUSE: Duration = Duration::from_millis(10);
 /// A revision of the running cluster, with the interval of the linearizable read that returned it.
 type ReadRevision = (Nanos, Nanos, u64);
 
-/// Implements [`TryBackup`](crate::systems::TryBackup).
+/// Takes a backup, restores it, and returns the keys of the restored node. The error says whether the backup was not
+/// taken, is unusable, or could not be judged. Implements [`TryBackup`](crate::systems::TryBackup).
 pub(super) fn try_backup(
     trial: BackupTrial<'_>,
 ) -> BoxFuture<'_, Result<RestoredState, RestoreOutcome>> {
@@ -77,6 +78,7 @@ async fn take(trial: &BackupTrial<'_>, file: &Path) -> Result<RestoredState, Bac
         None => lagging_node(trial).await,
     };
     let mut source = Source::new(trial.nodes.clone());
+    // Moves `first` to the front.
     source.nodes.sort_by_key(|node| Some(*node) != first);
     source.timeout = SOURCE_LIMIT;
     source.follow = trial.mode != BackupMode::Copy;
@@ -89,6 +91,7 @@ async fn take(trial: &BackupTrial<'_>, file: &Path) -> Result<RestoredState, Bac
         }
     };
     let mut random = Random::new(from.0, 0);
+    // A backup that follows the cluster stops when this future ends.
     let stop = async {
         following.notified().await;
         sleep(random.between(SHORTEST_FOLLOW, LONGEST_FOLLOW)).await;
@@ -100,11 +103,13 @@ async fn take(trial: &BackupTrial<'_>, file: &Path) -> Result<RestoredState, Bac
         from = (trial.now)();
     };
     let summary = backup::take(&source, file, stop, progress).await?;
-    // A revision after the end of the archive is asked for too: the archive must hold it, so a refusal is a violation.
-    let chosen = chosen.filter(|(.., revision)| *revision >= summary.first_revision);
+    // The chosen revision is restored unless the archive begins after it. If the archive ends before it, the restore
+    // is refused, which is a violation: the archive must hold that revision.
     let (from, until, revision) = match chosen {
-        Some((from, until, revision)) => (from, until, Some(revision)),
-        None => (from, (trial.now)(), None),
+        Some((from, until, revision)) if revision >= summary.first_revision => {
+            (from, until, Some(revision))
+        }
+        _ => (from, (trial.now)(), None),
     };
     Ok(RestoredState { from, until, revision, keys: BTreeMap::new() })
 }

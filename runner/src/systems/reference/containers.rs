@@ -13,7 +13,9 @@ fn adapt(nodes: &mut [ServiceConfig], _: &Selection) -> Result<Adapter, String> 
     // A client follows a redirect by the ID of the leader, so the IDs must be the numbers of the nodes.
     let id = |node: &ServiceConfig| node.option("--id")?.parse::<usize>().ok();
     nodes.sort_by_key(id);
-    if !nodes.iter().map(id).eq((1..=nodes.len()).map(Some)) {
+    let is_numbered_from_one =
+        nodes.iter().enumerate().all(|(index, node)| id(node) == Some(index + 1));
+    if !is_numbered_from_one {
         return Err(
             "the services must run `harness node` with the `--id`s 1, 2, 3 and so on".to_owned()
         );

@@ -106,8 +106,12 @@ fn replica_state(response: ReadStateResponse) -> ReplicaState {
     ReplicaState { index: applied, digests: digests.into(), content }
 }
 
+/// Extracts a node's Raft state from its status. Returns `None` if the ID of the node or of a voter cannot be decoded.
 fn raft_state(response: &StatusResponse) -> Option<RaftState> {
     let snapshot = response.snapshot.as_ref().map_or(0, |snapshot| snapshot.index);
+    let has_applied_configuration = response.applied >= response.configured;
+    let is_voter =
+        response.voters.contains(&response.id) || response.outgoing.contains(&response.id);
     Some(RaftState {
         member: decode_id(response.id)?,
         term: response.term,
@@ -126,8 +130,8 @@ fn raft_state(response: &StatusResponse) -> Option<RaftState> {
         voters: response.voters.iter().map(|id| decode_id(*id)).collect::<Option<_>>()?,
         configured: response.configured,
         is_non_voter: response.role() == proto::Role::Follower
-            && response.applied >= response.configured
-            && !response.voters.iter().chain(&response.outgoing).any(|id| *id == response.id),
+            && has_applied_configuration
+            && !is_voter,
     })
 }
 

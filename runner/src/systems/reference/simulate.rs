@@ -158,7 +158,7 @@ impl Simulation {
             let hint = format!("real processes have it: `harness hunt --bugs {name}`");
             return Err(Failure::usage(text).hint(hint));
         }
-        let (layer, hint) = match self.bugs()?.iter().next() {
+        let (real_file, hint) = match self.bugs()?.iter().next() {
             Some(bug) if !bug.needs().locks && !super::workloads_for(bug).is_empty() => {
                 let workload = super::workloads_for(bug)[0];
                 let text = format!("`{name}` is in an operation that no simulated client uses");
@@ -178,7 +178,7 @@ impl Simulation {
             _ => return Ok(()),
         };
         Err(Failure::usage(format!(
-            "`{name}` is in the code of {layer}, which no simulated node has: nothing would be found"
+            "`{name}` is in the code of {real_file}, which no simulated node has: nothing would be found"
         ))
         .hint(format!("real processes have it: {hint}")))
     }

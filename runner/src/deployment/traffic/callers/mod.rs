@@ -168,25 +168,26 @@ fn search_due(
 }
 
 /// Answers a request, and adds its result and its response time to the statistics.
-fn reply(request: Request, seen: SearchResult, stats: &Mutex<LookupStats>) {
-    let took = u32::try_from(request.since.elapsed().as_micros()).unwrap_or(u32::MAX);
+fn reply(request: Request, result: SearchResult, stats: &Mutex<LookupStats>) {
+    let elapsed_us = u32::try_from(request.since.elapsed().as_micros()).unwrap_or(u32::MAX);
     let mut stats = stats.lock();
-    let found = &mut stats.found;
-    let (counter, who) = match seen {
-        SearchResult::Node(node) => (&mut found.found, Some(node)),
-        SearchResult::Gone => (&mut found.gone, None),
-        _ => (&mut found.unknown, None),
+    let counts = &mut stats.found;
+    let (counter, caller) = match result {
+        SearchResult::Node(node) => (&mut counts.found, Some(node)),
+        SearchResult::Gone => (&mut counts.gone, None),
+        _ => (&mut counts.unknown, None),
     };
     *counter += 1;
-    let answers = found.found + found.gone + found.unknown;
-    let place = (answers - 1) as usize % MAX_TIMES;
-    match stats.times.get_mut(place) {
-        Some(oldest) => *oldest = took,
-        None => stats.times.push(took),
+    let answers = counts.found + counts.gone + counts.unknown;
+    // `times` is a ring buffer of the latest response times.
+    let slot = (answers - 1) as usize % MAX_TIMES;
+    match stats.times.get_mut(slot) {
+        Some(oldest) => *oldest = elapsed_us,
+        None => stats.times.push(elapsed_us),
     }
     drop(stats);
     // The requester may have stopped waiting.
-    let _ = request.reply.send(who);
+    let _ = request.reply.send(caller);
 }
 
 /// The result of one caller lookup.
@@ -210,30 +211,33 @@ struct SocketSearch {
 impl SocketSearch {
     /// Looks up the caller of each connection. Lists the processes again if a socket has no known holder.
     fn search(&mut self, calls: &[AcceptedConnection]) -> Vec<SearchResult> {
-        let inodes: Vec<Result<Option<u64>, SearchResult>> = calls
-            .iter()
-            .map(|call| {
-                self.sock_diag.inode(call.from, call.to).map_err(|_| SearchResult::KernelError)
-            })
-            .collect();
-        let wanted: BTreeSet<u64> = inodes.iter().flatten().flatten().copied().collect();
-        let mut holders = holders(&self.known, &wanted);
-        if wanted.iter().any(|inode| !holders.contains_key(inode)) {
-            self.known = snapshot::processes(&(self.running)()).unwrap_or_default();
-            holders = self::holders(&self.known, &wanted);
+        let mut lookups = Vec::new();
+        let mut wanted = BTreeSet::new();
+        for call in calls {
+            let lookup = self.sock_diag.inode(call.from, call.to);
+            if let Ok(Some(inode)) = lookup {
+                wanted.insert(inode);
+            }
+            lookups.push(lookup);
         }
-        let seen = |inode: Result<Option<u64>, SearchResult>| match inode {
-            Err(seen) => seen,
-            Ok(None) => SearchResult::Gone,
-            Ok(Some(inode)) => {
-                match holders.get(&inode).map(|nodes| (nodes.len(), nodes.first())) {
-                    Some((1, Some(node))) => SearchResult::Node(*node),
-                    Some(_) => SearchResult::SeveralNodes,
-                    None => SearchResult::NotFound,
-                }
+        let mut nodes_by_inode = holders(&self.known, &wanted);
+        if wanted.iter().any(|inode| !nodes_by_inode.contains_key(inode)) {
+            self.known = snapshot::processes(&(self.running)()).unwrap_or_default();
+            nodes_by_inode = holders(&self.known, &wanted);
+        }
+        let holder_of = |inode: u64| {
+            let Some(nodes) = nodes_by_inode.get(&inode) else { return SearchResult::NotFound };
+            match nodes.first() {
+                Some(node) if nodes.len() == 1 => SearchResult::Node(*node),
+                _ => SearchResult::SeveralNodes,
             }
         };
-        inodes.into_iter().map(seen).collect()
+        let results = lookups.into_iter().map(|lookup| match lookup {
+            Ok(Some(inode)) => holder_of(inode),
+            Ok(None) => SearchResult::Gone,
+            Err(_) => SearchResult::KernelError,
+        });
+        results.collect()
     }
 }
 

@@ -80,12 +80,14 @@ impl SockDiag {
         let mut answer = [0; 4096];
         for _ in 0..MAX_STALE {
             let bytes = recv(self.socket.as_raw_fd(), &mut answer, MsgFlags::empty())?;
-            if let Some(reply) = parse(&answer[..bytes], self.sequence)? {
-                let ends = [SocketAddr::from(local), remote.into()];
-                return Ok(reply
-                    .filter(|reply| reply.ends == ends && reply.inode != 0)
-                    .map(|s| s.inode));
-            }
+            let socket = match parse(&answer[..bytes], self.sequence)? {
+                ParsedReply::Stale => continue,
+                ParsedReply::NoSocket => return Ok(None),
+                ParsedReply::Socket(socket) => socket,
+            };
+            let has_same_ends = socket.ends == [SocketAddr::from(local), SocketAddr::from(remote)];
+            let is_held = socket.inode != 0;
+            return Ok((has_same_ends && is_held).then_some(socket.inode));
         }
         Err(invalid("the reply does not match the request"))
     }
@@ -124,17 +126,25 @@ struct SocketReply {
     inode: u64,
 }
 
-/// Parses a netlink message. Returns `None` if it answers another request, and `Some(None)` if
-/// there is no such socket.
-fn parse(message: &[u8], sequence: u32) -> io::Result<Option<Option<SocketReply>>> {
-    let word = |at: usize| Some(u32::from_ne_bytes(message.get(at..at + 4)?.try_into().ok()?));
-    let half = |at: usize| Some(u16::from_ne_bytes(message.get(at..at + 2)?.try_into().ok()?));
+/// What a netlink message says about the requested socket.
+#[derive(Debug, PartialEq, Eq)]
+enum ParsedReply {
+    /// The message answers another request.
+    Stale,
+    NoSocket,
+    Socket(SocketReply),
+}
+
+/// Parses a netlink message that should answer the request with the number `sequence`.
+fn parse(message: &[u8], sequence: u32) -> io::Result<ParsedReply> {
+    let u32_at = |at: usize| Some(u32::from_ne_bytes(message.get(at..at + 4)?.try_into().ok()?));
+    let u16_at = |at: usize| Some(u16::from_ne_bytes(message.get(at..at + 2)?.try_into().ok()?));
     let truncated = || invalid("truncated header");
-    let length = word(0).ok_or_else(truncated)? as usize;
-    let kind = half(4).ok_or_else(truncated)?;
-    let answered_sequence = word(8).ok_or_else(truncated)?;
+    let length = u32_at(0).ok_or_else(truncated)? as usize;
+    let kind = u16_at(4).ok_or_else(truncated)?;
+    let answered_sequence = u32_at(8).ok_or_else(truncated)?;
     if answered_sequence != sequence {
-        return Ok(None);
+        return Ok(ParsedReply::Stale);
     }
     if !(HEADER_BYTES..=message.len()).contains(&length) {
         return Err(invalid("wrong message length"));
@@ -142,14 +152,15 @@ fn parse(message: &[u8], sequence: u32) -> io::Result<Option<Option<SocketReply>
     let body = &message[HEADER_BYTES..length];
     match kind {
         NLMSG_ERROR => {
+            // The body begins with a negated errno.
             match body.get(..4).and_then(|code| code.try_into().ok()).map(i32::from_ne_bytes) {
-                Some(code) if code == -(Errno::ENOENT as i32) => Ok(Some(None)),
+                Some(code) if code == -(Errno::ENOENT as i32) => Ok(ParsedReply::NoSocket),
                 Some(code @ ..0) => Err(io::Error::from_raw_os_error(code.wrapping_neg())),
                 _ => Err(invalid("invalid error code")),
             }
         }
         SOCK_DIAG_BY_FAMILY => parse_socket(body)
-            .map(|reply| Some(Some(reply)))
+            .map(ParsedReply::Socket)
             .ok_or_else(|| invalid("truncated socket record")),
         _ => Err(invalid("unexpected message type")),
     }
@@ -227,8 +238,8 @@ mod tests {
     fn an_answer_is_read_whole_or_not_at_all() {
         let whole = message(SOCK_DIAG_BY_FAMILY, 5, &body());
         let ends = ["127.0.0.2:40000", "127.0.0.1:2380"].map(|end| end.parse().unwrap());
-        assert_eq!(parse(&whole, 5).unwrap(), Some(Some(SocketReply { ends, inode: 77 })));
-        assert_eq!(parse(&whole, 6).unwrap(), None, "of another question");
+        assert_eq!(parse(&whole, 5).unwrap(), ParsedReply::Socket(SocketReply { ends, inode: 77 }));
+        assert_eq!(parse(&whole, 6).unwrap(), ParsedReply::Stale, "of another question");
         for length in 0..whole.len() {
             assert!(parse(&whole[..length], 5).is_err(), "{length} bytes");
         }
@@ -247,7 +258,7 @@ mod tests {
     #[test]
     fn an_error_is_an_error_but_for_one() {
         let refused = |code: i32| parse(&message(NLMSG_ERROR, 1, &code.to_ne_bytes()), 1);
-        assert_eq!(refused(-(Errno::ENOENT as i32)).unwrap(), Some(None));
+        assert_eq!(refused(-(Errno::ENOENT as i32)).unwrap(), ParsedReply::NoSocket);
         let error = refused(-(Errno::EPERM as i32)).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::PermissionDenied);
         assert!(refused(0).is_err() && refused(1).is_err() && refused(i32::MIN).is_err());

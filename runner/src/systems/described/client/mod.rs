@@ -190,8 +190,9 @@ impl ChildClient {
         self.answered = None;
         // Wait for at most half of the time. If the process is not ready by then, a later operation
         // can still use it.
-        let soon = Instant::now() + deadline.saturating_duration_since(Instant::now()) / 2;
-        let ready = match timeout_at(soon, self.await_ready()).await {
+        let ready_deadline =
+            Instant::now() + deadline.saturating_duration_since(Instant::now()) / 2;
+        let ready = match timeout_at(ready_deadline, self.await_ready()).await {
             Ok(Ok(())) => self.conversation.take(),
             Ok(Err(error)) => return Err(error),
             Err(_) => None,

@@ -80,40 +80,41 @@ impl ChildClient {
         }
     }
 
-    /// Reads what the process has written since the last operation, without waiting.
+    /// Decides whether the process can take an operation, without waiting. Reads what it has written since the last
+    /// one: only the line `ready` and a late answer to that operation are allowed.
     fn readiness(&self, conversation: &mut Conversation) -> Readiness {
         while let Some(output) = conversation.process.whole_output() {
             let UnsolicitedOutput::Line(line) = &output else { return Readiness::Broken(output) };
             if conversation.accept_ready(line, &*self.notes) {
                 continue;
             }
-            let late = conversation.late_since.and_then(|_| protocol::late_answer(line, self.id));
-            let Some(late) = late else { return Readiness::Broken(output) };
+            let late_answer =
+                conversation.late_since.and_then(|_| protocol::late_answer(line, self.id));
+            let Some(late_answer) = late_answer else { return Readiness::Broken(output) };
             self.notes.answered();
             conversation.late_since = None;
-            conversation.allows_reuse = late.reuse.unwrap_or(conversation.allows_reuse);
+            conversation.allows_reuse = late_answer.reuse.unwrap_or(conversation.allows_reuse);
             // A process that answers `info` relies on being replaced, unless it has said otherwise.
-            if !conversation.allows_reuse && (late.is_info || conversation.asked > 1) {
+            if !conversation.allows_reuse && (late_answer.is_info || conversation.asked > 1) {
                 return Readiness::Spent;
             }
         }
-        let has_read = conversation.process.has_read();
+        let has_read_input = conversation.process.has_read();
         let is_starting = conversation.process.started.elapsed() < START_LIMIT;
         if let Some(since) = conversation.late_since {
-            let may_be_loading = !has_read && is_starting;
-            return match since.elapsed() < LATE_LIMIT || may_be_loading {
-                true => Readiness::Waiting,
-                false => Readiness::Spent,
-            };
+            let may_be_loading = !has_read_input && is_starting;
+            let may_still_answer = since.elapsed() < LATE_LIMIT || may_be_loading;
+            return if may_still_answer { Readiness::Waiting } else { Readiness::Spent };
         }
-        let lacks_line = !conversation.has_said_ready && self.notes.has_ready_line();
-        let has_started = has_read && !lacks_line;
+        let owes_ready_line = !conversation.has_said_ready && self.notes.has_ready_line();
+        let has_started = has_read_input && !owes_ready_line;
         if conversation.asked > 0 || has_started {
             Readiness::Ready
         } else if is_starting {
             Readiness::Waiting
         } else {
-            let step = if has_read { "write the line `ready`" } else { "read its first line" };
+            let step =
+                if has_read_input { "write the line `ready`" } else { "read its first line" };
             Readiness::Overdue(format!("it did not {step} in {} s", START_LIMIT.as_secs()))
         }
     }

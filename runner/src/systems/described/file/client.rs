@@ -47,8 +47,9 @@ impl fmt::Debug for ClientKey {
 }
 
 impl ClientKey {
-    /// Builds a key with all keys within it. `written` and `value` are the same value, with and without its offsets in
-    /// `text`.
+    /// Builds a key, with the keys of its table or the items of its list as children. `path` is its dotted name, and
+    /// `offset` its position in `text`. `written` and `value` are the same value, with and without positions. The items
+    /// of a list share its path and name.
     fn new(
         text: &str,
         (path, offset): (String, usize),

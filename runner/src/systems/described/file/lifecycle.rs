@@ -130,7 +130,8 @@ fn variable(name: &str, value: &toml::Value) -> Result<String, String> {
         return wrong("is not a valid name; use lowercase letters, digits and `_`");
     }
     // Released files may have a variable such as `shared` or `certificate`, which then hides the placeholder.
-    if template::is_built_in(name) && name != SHARED && !template::is_certificate(name) {
+    let may_hide_placeholder = name == SHARED || template::is_certificate(name);
+    if template::is_built_in(name) && !may_hide_placeholder {
         return wrong("gets its value from the harness; choose another name");
     }
     if Claims::default().flag(name).is_some() {

@@ -64,31 +64,34 @@ pub(in crate::systems) fn parse(
         .map_err(|(offset, why)| format!("line {}: {why}", line_of(text, offset)))
 }
 
+/// Parses the text of a file that lies in the folder `here`. The keys are read in two passes, because commands are
+/// checked against the names of the variables and kinds, which must be known first.
 fn describe(text: &str, here: &Path, client: ClientKind) -> Parsed<Description> {
     let table = syntax::parse(text, client)?;
-    let mut file = Description::new(here, folders::Folders::new(&table));
+    let mut description = Description::new(here, folders::Folders::new(&table));
     let (first_keys, other_keys): (Vec<_>, Vec<_>) =
         keys::known().partition(|key| key.has(Rule::ReadFirst));
+    // Collects the nodes whose addresses the commands use.
     let named = RefCell::default();
     let context = Context { text, client, variables: &[], kinds: &[], named: &named };
-    read(&first_keys, &table, context, &mut file)?;
+    read(&first_keys, &table, context, &mut description)?;
 
-    let defaults = file.lifecycle.variables.clone();
+    let defaults = description.lifecycle.variables.clone();
     let variables = Vec::from_iter(defaults.keys().map(String::as_str));
-    let kind_names = kinds::names(&file.main().name, context.entry(&table, "kind"))?;
+    let kind_names = kinds::names(&description.main().name, context.entry(&table, "kind"))?;
     let context = Context { variables: &variables, kinds: &kind_names, ..context };
-    read(&other_keys, &table, context, &mut file)?;
+    read(&other_keys, &table, context, &mut description)?;
 
     if let Some(ports) = context.entry(&table, "ports")
-        && file.kinds.iter().all(|kind| kind.ports.client.is_none())
+        && description.kinds.iter().all(|kind| kind.ports.client.is_none())
     {
         return Err(
             ports.wrong(&format!("there is no `client`; write it like {}", ports.key.example))
         );
     }
-    service::check_order(&file.kinds)?;
-    file.named = named.take();
-    Ok(file)
+    service::check_order(&description.kinds)?;
+    description.named = named.take();
+    Ok(description)
 }
 
 /// Runs the parsers of those `keys` that stand at the top of the file.

@@ -74,13 +74,13 @@ fn fault(
         (Join, table.join),
         (CaughtUp, table.caught_up),
     ];
-    let mut given = Vec::from_iter(
+    let mut given_keys = Vec::from_iter(
         texts.iter().filter(|(_, text)| text.is_some()).map(|(step, _)| step.name()),
     );
-    given.extend(table.loses_node.and(Some("loses_node")));
-    given.extend(table.target.and(Some("target")));
-    given.extend(table.lasts.and(Some("lasts")));
-    check_keys(name.get_ref(), &given).map_err(wrong)?;
+    given_keys.extend(table.loses_node.is_some().then_some("loses_node"));
+    given_keys.extend(table.target.is_some().then_some("target"));
+    given_keys.extend(table.lasts.is_some().then_some("lasts"));
+    check_keys(name.get_ref(), &given_keys).map_err(wrong)?;
     let mut commands = Vec::new();
     for (step, text) in texts {
         let command = context.optional(&format!("{key}.{}", step.name()), text, Scope::Node)?;
@@ -92,11 +92,11 @@ fn fault(
 
 /// Checks the name and the settings of a fault, and creates its class. It hits the main kind unless it names another.
 fn class(name: &str, table: &Table, kinds: &[KindKeys]) -> Result<&'static OwnClass, String> {
-    let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    if !name.starts_with(|c: char| c.is_ascii_lowercase())
-        || name.len() > 24
-        || !name.chars().all(plain)
-    {
+    let is_name_character = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    let is_valid_name = name.starts_with(|c: char| c.is_ascii_lowercase())
+        && name.len() <= 24
+        && name.chars().all(is_name_character);
+    if !is_valid_name {
         return Err(
             "a name has up to 24 lowercase letters, digits and `-`, and begins with a letter"
                 .to_owned(),
@@ -122,6 +122,7 @@ fn class(name: &str, table: &Table, kinds: &[KindKeys]) -> Result<&'static OwnCl
     if let Some(kind) = kind.filter(|kind| !known.contains(kind)) {
         return Err(format!("there is no kind `{kind}`, only {}", known.join(", ")));
     }
+    // The class names its kind only if there are several.
     let kind = if known.len() > 1 { kind } else { None };
     Ok(OwnClass::new(name, kind, loses_node, table.target, lasts))
 }

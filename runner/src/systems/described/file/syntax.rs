@@ -27,10 +27,11 @@ pub(super) fn parse(text: &str, client: ClientKind) -> Parsed<DeTable<'_>> {
     let has_workload =
         programs.is_some_and(|own| own.contains_key("workload") || own.contains_key("template"));
     let needs_client = client == ClientKind::Program && !has_workload;
-    let mut missing = keys::known().filter(|key| is_missing(key, &table));
-    if let Some(Key { name, example, .. }) =
-        missing.find(|key| key.name != "client" || needs_client)
-    {
+    for key in keys::known().filter(|key| is_missing(key, &table)) {
+        if key.name == "client" && !needs_client {
+            continue;
+        }
+        let Key { name, example, .. } = key;
         return Err((text.len(), format!("there is no `{name}`; write it like {example}")));
     }
     Ok(table)
@@ -56,22 +57,24 @@ fn check_misplaced(file: &DeTable<'_>) -> Parsed {
             let value = value.get_ref();
             let is_misplaced = match name.split('.').next().unwrap_or_default() {
                 "variables" | "files" | "programs" => {
-                    !known.has(Rule::MayNameVariable) || value.is_table()
+                    let may_be_own_name = known.has(Rule::MayNameVariable) && !value.is_table();
+                    !may_be_own_name
                 }
-                // The user chooses the names in these tables.
+                // The user chooses the names in these tables, and their values are texts. A text counts as misplaced only
+                // if the top of the file lacks a required key of that name.
                 "environment" | "needs" => {
-                    !value.is_str() || is_missing(known, file) && word != "client"
+                    !value.is_str() || (is_missing(known, file) && word != "client")
                 }
                 // `client` is also the name of a port, but a port is never a list.
-                "ports" => word != "client" || value.is_array() && is_missing(known, file),
+                "ports" => word != "client" || (value.is_array() && is_missing(known, file)),
                 "node" => !["start", "restart", "prepare", "variables"].contains(&word),
                 _ => false,
             };
             if is_misplaced {
-                let is_free = ["variables", "files"].contains(&name.as_str());
-                let other = if is_free { ", or choose another name" } else { "" };
+                let can_be_renamed = ["variables", "files"].contains(&name.as_str());
+                let alternative = if can_be_renamed { ", or choose another name" } else { "" };
                 let why = format!(
-                    "`{word}` is a key of the file, but stands in `[{name}]`; move it above the first table{other}"
+                    "`{word}` is a key of the file, but stands in `[{name}]`; move it above the first table{alternative}"
                 );
                 return Err((key.span().start, why));
             }

@@ -91,6 +91,8 @@ impl RetriedCommand {
 }
 
 impl Lifecycle {
+    /// Looks up the accounts under which the nodes run, which only root can switch to. Also decides whether the run
+    /// makes certificates, and whether each node runs in a folder of its own. `project` is `Some` for containers.
     pub(super) fn new(
         description: Description,
         variant: Variant,
@@ -406,6 +408,8 @@ impl Lifecycle {
         kinds.try_fold(None, |warning, kind| Ok(warning.or(self.check_user_of(kind)?)))
     }
 
+    /// Checks that the nodes of `kind` can run as its `user`. Returns a warning if they will run as the current user
+    /// instead, because the harness is not root.
     fn check_user_of(&self, kind: &KindKeys) -> Result<Option<String>, Failure> {
         let Some(user) = &kind.user else { return Ok(None) };
         let system = &self.description.name;
@@ -452,12 +456,19 @@ impl Lifecycle {
     fn fill_with(&self, command: &Command, values: &Values, more: &[String]) -> NodeCommand {
         let environment = &mut self.description.main().environment.clone();
         let kind = values.node().map(|node| self.description.kind_of(node));
-        environment.extend(kind.into_iter().flat_map(|kind| kind.environment.clone()));
+        if let Some(kind) = kind {
+            environment.extend(kind.environment.clone());
+        }
         if let (Some(project), Some(service)) = (&self.project, command.service()) {
-            let own = if service == OWN_CONTAINER { values.node() } else { None };
-            let own = own.and_then(|node| project.nodes.get(&node)).cloned();
-            let container = own.unwrap_or(Container { service: service.to_owned(), replica: 1 });
-            // The engine refuses an empty ID, whereas a name could be that of the user's own container.
+            let container = if service == OWN_CONTAINER
+                && let Some(node) = values.node()
+                && let Some(of_node) = project.nodes.get(&node)
+            {
+                of_node.clone()
+            } else {
+                Container { service: service.to_owned(), replica: 1 }
+            };
+            // An unknown container gets an empty ID, which the engine refuses. Its name could hit a container of the user.
             let id = project.id(&container).unwrap_or_default();
             return in_container(id, command.to_node_command(values, more, environment));
         }
@@ -465,7 +476,7 @@ impl Lifecycle {
             let command = command.to_node_command(values, more, environment);
             return NodeCommand { program: anchored(command.program), ..command };
         }
-        // Braces in the environment of an older file are plain text.
+        // A file that uses neither node folders nor containers keeps the older rule: braces in its environment are plain text.
         let command = command.to_node_command(values, more, &Default::default());
         NodeCommand { env: environment.clone().into_iter().chain(command.env).collect(), ..command }
     }

@@ -178,15 +178,17 @@ impl Lifecycle {
         *self.shared.lock() = Some(shared_folder(data));
     }
 
-    /// Returns the certificates and keys of a node, or else those of the clients. Empty if the file uses none.
+    /// Returns the certificate of the authority, and the certificate and key of the clients. With `spec`, also returns
+    /// those of that node. Empty if the file uses no certificates.
     pub(crate) fn certificates(&self, spec: Option<&NodeSpec>) -> Result<Vec<NodeFile>, String> {
         if !self.has_certificates {
             return Ok(Vec::new());
         }
-        let filled = |key: &ClientKey| Some(self.file_values().fill(key.value.as_str()?));
+        let filled_text = |key: &ClientKey| Some(self.file_values().fill(key.value.as_str()?));
         let file = |name, text| NodeFile { is_data: false, path: path_of(name), text };
         let authority = Authority::get()?;
-        let user = self.client_key("user").and_then(filled).unwrap_or_else(|| CLIENT.to_owned());
+        let user =
+            self.client_key("user").and_then(filled_text).unwrap_or_else(|| CLIENT.to_owned());
         let key = authority.key(CLIENT)?;
         let mut files = vec![
             file("authority", authority.certificate.clone()),
@@ -197,7 +199,9 @@ impl Lifecycle {
             let values = self.node_values(spec);
             let hosts = ["{node}", "{address}", "{known_as}", "localhost", "127.0.0.1"];
             let mut hosts = BTreeSet::from(hosts.map(|host| values.fill(host)));
-            hosts.extend(self.client_key("tls").and_then(|tls| tls.get("name")).and_then(filled));
+            hosts.extend(
+                self.client_key("tls").and_then(|tls| tls.get("name")).and_then(filled_text),
+            );
             let node = spec.node.to_string();
             let key = authority.key(&node)?;
             files.push(file("certificate", authority.sign(&key, &node, Vec::from_iter(hosts))?));

@@ -171,11 +171,12 @@ impl ProbeRun {
 
     /// Records the answers of a process until it ends, falls silent, or is no longer wanted.
     async fn read(&mut self, process: &mut Process, program: &Program) -> Result<(), String> {
-        let start_time = self.last.lock().start_time;
-        let mut limit = start_time.map_or(START_LIMIT, |time| SILENCE_LIMIT + 2 * time);
-        let mut heard = Instant::now();
+        let usual_start_duration = self.last.lock().start_time;
+        let mut silence_limit =
+            usual_start_duration.map_or(START_LIMIT, |time| SILENCE_LIMIT + 2 * time);
+        let mut last_heard = Instant::now();
         // The first answer is held back for a tick, because it does not count if the command then fails.
-        let mut first = None;
+        let mut held_answer = None;
         // A power loss leaves the command behind in the old network of its node.
         let network_inode = || {
             let (_user, network) = program.host.as_ref()?.descriptors();
@@ -187,31 +188,37 @@ impl ProbeRun {
                 Ok(Reply::Line(line)) if line.trim().is_empty() => {}
                 Ok(Reply::Line(line)) => {
                     if let Some(answer) = self.add(&line)? {
+                        let is_first_answer = self.objects == 1;
                         let has_role = answer.as_ref().is_ok_and(|new| new.role != Role::Candidate);
                         // Further lines without a settled role count as silence, so that the command is restarted.
-                        if has_role || self.objects == 1 {
-                            heard = Instant::now();
+                        if has_role || is_first_answer {
+                            last_heard = Instant::now();
                         }
-                        limit = SILENCE_LIMIT;
-                        first = None;
-                        match self.objects {
-                            1 => first = Some(answer),
-                            _ => self.last.lock().set(answer),
+                        silence_limit = SILENCE_LIMIT;
+                        if is_first_answer {
+                            held_answer = Some(answer);
+                        } else {
+                            held_answer = None;
+                            self.last.lock().set(answer);
                         }
                     }
                 }
                 Ok(Reply::TooLong(_)) => return Err(too_much_output()),
-                Ok(Reply::End(rest)) => return self.end(process, &rest, heard + limit).await,
+                Ok(Reply::End(rest)) => {
+                    return self.end(process, &rest, last_heard + silence_limit).await;
+                }
                 Err(_) => {
-                    if let Some(answer) = first.take() {
+                    if let Some(answer) = held_answer.take() {
                         self.last.lock().set(answer);
                     }
                 }
             }
-            if heard.elapsed() >= limit {
+            if last_heard.elapsed() >= silence_limit {
                 // A command may print only when the role changes. Its last line holds until the next process answers.
                 return match (self.objects, self.output.trim()) {
-                    (0, "") => Err(format!("the probe printed nothing in {} s", limit.as_secs())),
+                    (0, "") => {
+                        Err(format!("the probe printed nothing in {} s", silence_limit.as_secs()))
+                    }
                     (0, output) => parse(output).map(drop),
                     _ => Ok(()),
                 };

@@ -153,7 +153,7 @@ impl<T: Transport> RoutingClient<T> {
     async fn perform<R: Request>(
         &mut self,
         operation: &R,
-        deadline: Duration,
+        time_limit: Duration,
     ) -> Result<R::Output, ClientError> {
         let fields = operation.fields();
         let mut call = Call {
@@ -164,7 +164,7 @@ impl<T: Transport> RoutingClient<T> {
             is_key_moving: false,
             limit: self.settings.attempt,
         };
-        let end = Instant::now() + deadline;
+        let end = Instant::now() + time_limit;
         let (node, reply) = if call.f == "cas" && self.transport.compares_versions() {
             self.read_and_swap(&mut call, end).await?
         } else {
@@ -190,32 +190,36 @@ impl<T: Transport> RoutingClient<T> {
         outcome.inspect_err(|error| self.note_error(node, call.f, error))
     }
 
-    /// Performs a `cas` by version. A version may move while the value stays, so a refusal is a mismatch only if the
-    /// read has found another value. Every consistency model judges a mismatch as such a read.
+    /// Performs a `cas` on a store that compares versions: reads the key, and then sends the conditional write. A
+    /// refused write is a mismatch if the read has found another value, because the checkers treat a mismatch as such a
+    /// read. Otherwise it is a conflict, because a version may change while the value stays.
     async fn read_and_swap(
         &mut self,
         cas: &mut Call<'_>,
         end: Instant,
     ) -> Result<(NodeId, Reply), ClientError> {
         let mut read = Call { f: "read", value: &Value::Null, ..*cas };
-        let (node, reply) = self.follow(&mut read, end).await?;
+        let (read_node, reply) = self.follow(&mut read, end).await?;
         let found = match reply {
             Reply::Done(value) => results::of_value(read.workload, read.f, &value),
             Reply::Missing => Some(Value::Null),
             Reply::Empty => None,
             // The write has not been sent, whatever became of the read.
             Reply::Error(error) if error.code != WRONG_ANSWER => {
-                return Ok((node, Reply::Error(ClientError::definite(error.code, error.message))));
+                return Ok((
+                    read_node,
+                    Reply::Error(ClientError::definite(error.code, error.message)),
+                ));
             }
-            other => return Ok((node, other)),
+            other => return Ok((read_node, other)),
         };
         let has_other_value = found.is_some_and(|value| Some(&value) != cas.expected());
         match self.follow(cas, end).await? {
-            (node, Reply::Mismatch) if !has_other_value => Ok((node, Reply::Conflict)),
+            (write_node, Reply::Mismatch) if !has_other_value => Ok((write_node, Reply::Conflict)),
             (_, Reply::Mismatch) => {
-                // The write may have been redirected, but this node has shown the other value.
-                self.asked = Some(node);
-                Ok((node, Reply::Mismatch))
+                // The write may have been redirected, but the node of the read has shown the other value.
+                self.asked = Some(read_node);
+                Ok((read_node, Reply::Mismatch))
             }
             answered => Ok(answered),
         }
@@ -237,35 +241,38 @@ impl<T: Transport> RoutingClient<T> {
                 return Ok((node, reply));
             };
             call.is_key_moving |= *is_key_moving;
-            let named = to.as_deref().and_then(|host| self.hosts.node(host));
-            let named = named.filter(|to| *to != node && self.settings.addresses.contains_key(to));
-            let next = named.or_else(|| self.others(node).find(|other| !asked.contains(other)));
-            let has_requests = asked.len() < self.settings.addresses.len() + SPARE_REQUESTS;
+            let suggested = to.as_deref().and_then(|host| self.hosts.node(host));
+            let suggested =
+                suggested.filter(|to| *to != node && self.settings.addresses.contains_key(to));
+            let next = suggested.or_else(|| self.others(node).find(|other| !asked.contains(other)));
+            let may_ask_again = asked.len() < self.settings.addresses.len() + SPARE_REQUESTS;
             match next {
-                Some(next) if has_requests && Instant::now() < end => node = next,
+                Some(next) if may_ask_again && Instant::now() < end => node = next,
                 _ => return Ok((node, reply)),
             }
         }
     }
 
-    /// Sends an operation to one node.
+    /// Sends an operation to one node. Connecting and sending may each take `call.limit`, but must finish by `end`. The
+    /// connection is kept if the node has served the operation, or has answered on a connection younger than
+    /// [`RECONNECT_AGE`].
     async fn ask(&mut self, node: NodeId, call: &Call<'_>, end: Instant) -> Reply {
         self.asked = Some(node);
-        let limit = || end.min(Instant::now() + call.limit);
+        let step_deadline = || end.min(Instant::now() + call.limit);
         // The node counts as lost until it has answered.
         let was_lost = !self.lost.insert(node);
         let late = "no answer in time";
-        let opened = timeout_at(limit(), self.connection(node, call, was_lost)).await;
-        let (mut connection, since) = match opened.unwrap_or_else(|_| Err(late.to_owned())) {
+        let opened = timeout_at(step_deadline(), self.connection(node, call, was_lost)).await;
+        let (mut connection, opened_at) = match opened.unwrap_or_else(|_| Err(late.to_owned())) {
             Ok(connection) => connection,
             Err(why) => return Reply::Error(not_sent(why)),
         };
-        match timeout_at(limit(), self.transport.send(&mut connection, call)).await {
+        match timeout_at(step_deadline(), self.transport.send(&mut connection, call)).await {
             Ok(Ok(reply)) => {
                 self.lost.remove(&node);
                 let is_served = !matches!(reply, Reply::Redirect { .. } | Reply::Error(_));
-                if is_served || since.elapsed() < RECONNECT_AGE {
-                    self.idle.insert(node, (connection, since));
+                if is_served || opened_at.elapsed() < RECONNECT_AGE {
+                    self.idle.insert(node, (connection, opened_at));
                 }
                 reply
             }

@@ -62,8 +62,8 @@ impl ProtocolSettings<'_> {
     pub(crate) fn connector(&self, preamble: Preamble) -> Result<Connector, String> {
         let Some(tls) = self.table.get("tls") else { return Ok(Connector { tls: None, preamble }) };
         tls.allow(&["authority", "certificate", "key", "name", "verify"])?;
-        let path = |name: &str, placeholder: &str| -> Result<String, String> {
-            let key = tls.require(name, &format!("\"{{{placeholder}}}\""))?;
+        let required_path = |name: &str, example: &str| -> Result<String, String> {
+            let key = tls.require(name, &format!("\"{{{example}}}\""))?;
             self.lifecycle.check_client_text(key.text()?).map_err(|why| key.wrong(&why))?;
             key.text().map(str::to_owned)
         };
@@ -71,11 +71,13 @@ impl ProtocolSettings<'_> {
             Some(key) => key.value.as_bool().ok_or_else(|| key.wrong("expected true or false"))?,
             None => true,
         };
-        let authority = if verifies { Some(path("authority", "authority")?) } else { None };
+        let authority =
+            if verifies { Some(required_path("authority", "authority")?) } else { None };
         let identity = match tls.get("certificate").or(tls.get("key")) {
-            Some(_) => {
-                Some((path("certificate", "client_certificate")?, path("key", "client_key")?))
-            }
+            Some(_) => Some((
+                required_path("certificate", "client_certificate")?,
+                required_path("key", "client_key")?,
+            )),
             None => None,
         };
         let name = match tls.get("name") {
@@ -85,8 +87,9 @@ impl ProtocolSettings<'_> {
             }
             None => None,
         };
+        // The paths may hold placeholders, which are filled in only when the settings are used.
         let lifecycle = Arc::clone(self.lifecycle);
-        let of_run = move || {
+        let fill_settings = move || {
             let fill = |path: &String| lifecycle.fill_client_text(path);
             TlsSettings {
                 authority: authority.as_ref().map(fill),
@@ -95,7 +98,7 @@ impl ProtocolSettings<'_> {
                 hosts: lifecycle.hosts.all(),
             }
         };
-        Ok(Connector { tls: Some(Arc::new(of_run)), preamble })
+        Ok(Connector { tls: Some(Arc::new(fill_settings)), preamble })
     }
 
     /// Returns the forms of the password that must not be recorded.

@@ -63,6 +63,8 @@ fn is_headers(bytes: &[u8]) -> bool {
 }
 
 impl<W: AsyncWrite + Unpin> AsyncWrite for CallWriter<W> {
+    /// Holds back two kinds of frame, and reports them as written. The answer to the bandwidth ping waits for the first
+    /// headers after [`PONG_DELAY`]. Headers wait in `held`, and go out together with the next write.
     fn poll_write(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,

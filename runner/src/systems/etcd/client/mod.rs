@@ -165,7 +165,7 @@ impl EtcdClient {
         mut send: impl FnMut(NodeId, Stub) -> F,
     ) -> Result<T, ClientError> {
         let deadline = self.deadline;
-        let mut worst = None::<AttemptError>;
+        let mut error_to_report = None::<AttemptError>;
         let mut pause = FIRST_PAUSE;
         let time_left = || {
             let left = deadline.saturating_duration_since(Instant::now());
@@ -179,17 +179,17 @@ impl EtcdClient {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
-            let indefinite = error.row.class == ErrorClass::Indefinite;
-            let retries = repeat == Repeat::Always || (self.retries_writes && !indefinite);
-            let is_last_attempt = error.row.next == Next::Stop || !retries;
+            let is_indefinite = error.row.class == ErrorClass::Indefinite;
+            let may_retry = repeat == Repeat::Always || (self.retries_writes && !is_indefinite);
+            let is_last_attempt = error.row.next == Next::Stop || !may_retry;
             let is_timeout = error.row == TIMEOUT;
             self.select_next(is_timeout);
             // Keep the error to report if no attempt succeeds: the last indefinite one, or else the
             // last definite one.
-            if indefinite
-                || worst.as_ref().is_none_or(|kept| kept.row.class == ErrorClass::Definite)
-            {
-                worst = Some(error);
+            let has_indefinite_error =
+                error_to_report.as_ref().is_some_and(|kept| kept.row.class != ErrorClass::Definite);
+            if is_indefinite || !has_indefinite_error {
+                error_to_report = Some(error);
             }
             if is_last_attempt {
                 break;
@@ -199,7 +199,7 @@ impl EtcdClient {
                 pause = (pause * 2).min(LONGEST_PAUSE);
             }
         }
-        Err(final_error(worst))
+        Err(final_error(error_to_report))
     }
 
     /// Makes one attempt, and records the revision of the answer.
@@ -320,7 +320,8 @@ fn final_error(worst: Option<AttemptError>) -> ClientError {
     }
 }
 
-/// Makes one attempt of a key-value operation. A write with `ballast` becomes a transaction.
+/// Makes one attempt of a key-value operation, and returns the answer with the revision that it showed. `ballast` holds
+/// extra requests, which a write carries along in one transaction.
 async fn send(
     mut stub: Stub,
     operation: &KvOperation,

@@ -19,7 +19,8 @@ const RENEWAL_KEY: &str = "renewal";
 const NO_LEASE: u64 = 0;
 
 impl EtcdClient {
-    /// Executes a transaction. Attaches the written keys to `lease`, unless it is [`NO_LEASE`].
+    /// Executes a transaction, and returns `None` if one of the `guards` does not hold. Attaches the written keys to
+    /// `lease`, unless it is [`NO_LEASE`].
     async fn txn(
         &mut self,
         guards: Vec<Guard>,
@@ -120,6 +121,7 @@ impl Store for EtcdClient {
         Box::pin(async move {
             let mut open = self.watch.take();
             let prefix = prefix.as_str();
+            // The attempt also needs time to open the stream, and to ask for the status if nothing has changed.
             let wait = self.attempt / 3;
             let send = |node, mut stub| {
                 // Only the first attempt may continue the stream of the last call.
@@ -129,7 +131,9 @@ impl Store for EtcdClient {
                         Some(open) => open,
                         None => OpenWatch::open(&mut stub, node, prefix, from).await?,
                     };
-                    Ok(((open.next(&mut stub, wait).await?, open), None))
+                    let progress = open.next(&mut stub, wait).await?;
+                    let seen_revision = None;
+                    Ok(((progress, open), seen_revision))
                 }
             };
             match self.perform(Repeat::Always, send).await? {

@@ -54,7 +54,8 @@ impl OpenWatch {
         !self.is_cancelled && self.node == node && self.prefix == prefix && self.from == from
     }
 
-    /// Waits up to `wait` for a change. Returns all changes that have arrived by then.
+    /// Waits up to `wait` for a change, and returns all changes that have arrived by then. If there are none because
+    /// the revision to watch from was compacted, returns the oldest revision instead.
     pub(super) async fn next(
         &mut self,
         stub: &mut Stub,
@@ -82,7 +83,7 @@ impl OpenWatch {
             }
         }
         if changes.is_empty() {
-            // Report an empty batch only if the member is still reachable. It may keep its status from this user.
+            // Report an empty batch only if the member is still reachable. A refusal to tell its status shows that too.
             if let Err(error) = stub.status(StatusRequest {}).await
                 && error.code() != Code::Unimplemented
                 && !error.message().ends_with("permission denied")

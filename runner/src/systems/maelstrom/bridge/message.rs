@@ -135,7 +135,8 @@ pub(super) fn node_name(node: u16) -> String {
     format!("n{}", node.saturating_sub(1))
 }
 
-/// Finds the receiver that `dest` names in a cluster of `nodes` nodes.
+/// Finds the receiver that `dest` names in a cluster of `nodes` nodes. A client is returned with the node to which it
+/// is connected. Maelstrom counts nodes from `n0`, and the result counts them from 1.
 pub(super) fn addressee(dest: &str, nodes: u16) -> Addressee {
     if dest == INITIATOR {
         return Addressee::Initiator;
@@ -185,7 +186,7 @@ pub(super) fn check_answer(body: &Value) -> Result<(), String> {
     if body.get("msg_id").is_some_and(|id| !id.is_i64() && !id.is_u64()) {
         return Err("its `msg_id` is not an integer".to_owned());
     }
-    let own: &[&str] = match kind {
+    let required_fields: &[&str] = match kind {
         // In the workload `broadcast`, the answer to a read holds all messages instead of a value.
         "read_ok" if body.contains_key("messages") => &["messages"],
         "read_ok" => &["value"],
@@ -205,12 +206,13 @@ pub(super) fn check_answer(body: &Value) -> Result<(), String> {
         "error" => return Err("the `code` of its error is not an integer".to_owned()),
         other => return Err(format!("nothing is answered with a `{other}` here")),
     };
-    if let Some(missing) = own.iter().find(|name| !body.contains_key(**name)) {
+    if let Some(missing) = required_fields.iter().find(|name| !body.contains_key(**name)) {
         return Err(format!("a `{kind}` without `{missing}`, which is needed even if empty or 0"));
     }
-    let known =
-        |name: &str| ["type", "in_reply_to", "msg_id"].contains(&name) || own.contains(&name);
-    match body.keys().find(|name| !known(name)) {
+    let is_allowed = |name: &str| {
+        ["type", "in_reply_to", "msg_id"].contains(&name) || required_fields.contains(&name)
+    };
+    match body.keys().find(|name| !is_allowed(name)) {
         Some(extra) => Err(format!("a `{kind}` has no `{extra}`")),
         None => Ok(()),
     }

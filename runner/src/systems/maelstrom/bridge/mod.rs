@@ -120,7 +120,7 @@ fn bridge_failure(what: &str, error: &std::io::Error) -> Failure {
 
 /// Starts the program and carries its messages, until SIGTERM arrives or the program ends.
 async fn run(args: &Args) -> Result<Exit, Failure> {
-    let ready = args.ready_fd.map(take_descriptor).transpose()?;
+    let ready_pipe = args.ready_fd.map(take_descriptor).transpose()?;
     let mut terminate =
         signal(SignalKind::terminate()).map_err(|e| bridge_failure("handle signals", &e))?;
     std::fs::create_dir_all(&args.data)
@@ -159,7 +159,7 @@ async fn run(args: &Args) -> Result<Exit, Failure> {
     let serving = async {
         await_init(&router).await?;
         router.mark_initialized();
-        if let Some(pipe) = ready {
+        if let Some(pipe) = ready_pipe {
             announce(pipe, addresses)?;
         }
         // Never complete, so that the `select!` below keeps waiting on its other branches.
@@ -167,23 +167,25 @@ async fn run(args: &Args) -> Result<Exit, Failure> {
     };
     let ended = tokio::select! {
         _ = terminate.recv() => None,
-        how = process.ended() => Some(how),
+        own_exit = process.ended() => Some(own_exit),
         Err(failure) = serving => return Err(failure),
     };
-    let how = await_end(ended, process, &mut terminate).await;
+    let own_exit = await_end(ended, process, &mut terminate).await;
     // A child process of the program may keep the pipe open. Then it is unknown whether all output
     // was read.
-    if let Ok(Ok(rest)) = timeout(SIGNAL_GRACE, &mut reading).await {
+    if let Ok(Ok(unfinished_line)) = timeout(SIGNAL_GRACE, &mut reading).await {
         // An unfinished last line is logged only if the program ended by itself, because SIGTERM
         // may interrupt the program in the middle of a line.
-        if let (Some(line), Some(_)) = (&rest, &how) {
+        if own_exit.is_some()
+            && let Some(line) = &unfinished_line
+        {
             router.log_unfinished_line(line);
         }
         router.log().ended();
     }
-    match how {
-        Some(how) => {
-            Err(Failure::environment(format!("the node's program ended by itself ({how})")))
+    match own_exit {
+        Some(own_exit) => {
+            Err(Failure::environment(format!("the node's program ended by itself ({own_exit})")))
         }
         None => Ok(Exit::Valid),
     }

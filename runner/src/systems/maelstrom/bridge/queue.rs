@@ -56,13 +56,14 @@ impl Queue {
         self.push_traced(line, Trace::None);
     }
 
-    /// Like [`push`](Self::push), for a line that may be a recorded message.
+    /// Appends a line, and drops the oldest lines while the queue is over its limits. The new line always stays.
+    /// `trace` identifies the line among the recorded messages, so that its loss can be recorded.
     pub(super) fn push_traced(&self, line: Vec<u8>, trace: Trace) {
         let (newly_dropped, total_to_log) = {
             let mut state = self.state.lock();
             state.bytes += line.len();
             state.lines.push_back((line, trace));
-            let before = state.dropped;
+            let dropped_before = state.dropped;
             while state.lines.len() > MAX_MESSAGES
                 || (state.bytes > MAX_BYTES && state.lines.len() > 1)
             {
@@ -74,8 +75,9 @@ impl Queue {
                 state.dropped += 1;
             }
             // Log the total only when it reaches another power of two.
-            let grown = before.checked_ilog2() != state.dropped.checked_ilog2();
-            (state.dropped - before, grown.then_some(state.dropped))
+            let has_reached_power_of_two =
+                dropped_before.checked_ilog2() != state.dropped.checked_ilog2();
+            (state.dropped - dropped_before, has_reached_power_of_two.then_some(state.dropped))
         };
         self.log.dropped(newly_dropped);
         self.filled.notify_one();

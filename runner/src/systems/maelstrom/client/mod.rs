@@ -55,9 +55,9 @@ impl MaelstromClient {
     async fn exchange(
         &mut self,
         mut body: Value,
-        deadline: Duration,
+        time_limit: Duration,
     ) -> Result<Value, ClientError> {
-        let end = Instant::now() + deadline.min(self.attempt);
+        let end = Instant::now() + time_limit.min(self.attempt);
         let Some((node, address)) = self.nodes.get(self.target).copied() else {
             return Err(UNREACHED.error("there is no such node"));
         };
@@ -73,9 +73,9 @@ impl MaelstromClient {
                 }
             },
         };
-        let number = REQUESTS.fetch_add(1, Relaxed);
-        body["msg_id"] = json!(number);
-        match timeout_at(end, connection.ask(&body, number)).await {
+        let message_id = REQUESTS.fetch_add(1, Relaxed);
+        body["msg_id"] = json!(message_id);
+        match timeout_at(end, connection.ask(&body, message_id)).await {
             Ok(Ok(body)) => {
                 self.connection = Some(connection);
                 Ok(body)

@@ -33,13 +33,15 @@ impl Eventual {
             return;
         }
         for key in std::mem::take(&mut self.differ) {
-            let gossiped = self.replicas[from].values.get(&key).cloned();
-            let known = &mut self.replicas[to].values;
-            match gossiped {
-                Some((time, value)) if known.get(&key).is_none_or(|(own, _)| *own <= time) => {
-                    let old = known.get(&key).map_or(0, |(_, old)| entry_bytes(&key, old));
+            let sent = self.replicas[from].values.get(&key).cloned();
+            let receiver = &mut self.replicas[to].values;
+            match sent {
+                Some((sent_clock, value))
+                    if receiver.get(&key).is_none_or(|(own_clock, _)| *own_clock <= sent_clock) =>
+                {
+                    let old = receiver.get(&key).map_or(0, |(_, old)| entry_bytes(&key, old));
                     size.replace_unlimited(old, entry_bytes(&key, &value));
-                    known.insert(key, (time, value));
+                    receiver.insert(key, (sent_clock, value));
                 }
                 // The receiver's value is newer, so the sender still lacks it.
                 _ => {
@@ -52,6 +54,7 @@ impl Eventual {
 }
 
 impl Store for Eventual {
+    /// Replicates between two random replicas, executes the request on a random one, and returns the answer.
     fn perform(
         &mut self,
         _: &str,
@@ -63,19 +66,19 @@ impl Store for Eventual {
         let (from, to) = (draw(), draw());
         self.replicate(from, to, size);
         let replica = &mut self.replicas[draw()];
-        let held = replica.values.get(request.key()).map(|(_, value)| value);
+        let current = replica.values.get(request.key()).map(|(_, value)| value);
         // As in Maelstrom, a `cas` never creates a key here.
         let effect = match request {
             Request::Cas { key, from, to, .. } => {
                 let key = key.clone();
                 let from = from.clone();
                 let to = to.clone();
-                Request::Cas { key, from, to, create: false }.effect(held)
+                Request::Cas { key, from, to, create: false }.effect(current)
             }
-            other => other.effect(held),
+            other => other.effect(current),
         };
         if let Some(value) = effect.put {
-            let old = held.map_or(0, |held| entry_bytes(request.key(), held));
+            let old = current.map_or(0, |current| entry_bytes(request.key(), current));
             if !size.replace(old, entry_bytes(request.key(), &value)) {
                 return full_error();
             }

@@ -63,18 +63,19 @@ impl Store for Sequential {
         size: &mut StoreSize,
     ) -> Value {
         if !self.last_used.contains_key(node) {
+            // The record of a new node counts towards the size limit of the store.
             if !size.replace(0, entry_bytes(node, &Value::Null)) {
                 return full_error();
             }
             self.last_used.insert(node.to_owned(), 0);
         }
-        let from = self.last_used.get(node).copied().unwrap_or(0).max(self.oldest());
-        let state = from + draw(self.newest - from + 1);
-        let held = self.at(state, request.key());
+        let oldest_allowed = self.last_used.get(node).copied().unwrap_or(0).max(self.oldest());
+        let picked_state = oldest_allowed + draw(self.newest - oldest_allowed + 1);
+        let held = self.at(picked_state, request.key());
         let effect = request.effect(held);
-        let changes = effect.put.as_ref().is_some_and(|value| held != Some(value));
-        if !changes {
-            self.last_used.insert(node.to_owned(), state);
+        let changes_value = effect.put.as_ref().is_some_and(|value| held != Some(value));
+        if !changes_value {
+            self.last_used.insert(node.to_owned(), picked_state);
             return effect.answer;
         }
         // An old state cannot change, so the request is executed again on the newest one.

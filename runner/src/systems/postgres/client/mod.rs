@@ -97,8 +97,8 @@ impl PostgresClient {
         transaction: &Transaction,
         end: Instant,
     ) -> Result<Value, ClientError> {
-        let left = || end.saturating_duration_since(Instant::now());
-        let routed = within(left(), self.route(transaction.writes())).await;
+        let time_left = || end.saturating_duration_since(Instant::now());
+        let routed = within(time_left(), self.route(transaction.writes())).await;
         let mut session = routed.map_err(|error| before_commit(&error))?;
         let statements = async {
             let answer = transaction.execute(&mut session.sql, self.isolation).await?;
@@ -107,21 +107,21 @@ impl PostgresClient {
             }
             Ok(answer)
         };
-        let executed = within(left(), statements).await;
-        let (outcome, is_idle) = match executed {
+        let executed = within(time_left(), statements).await;
+        let (outcome, is_transaction_closed) = match executed {
             Ok(answer) => {
-                let ended = within(left(), session.sql.commit()).await;
+                let ended = within(time_left(), session.sql.commit()).await;
                 (ended.map(|()| answer).map_err(|error| after_commit(&error)), true)
             }
             Err(error @ SqlError::Unanswered(_)) => return Err(before_commit(&error)),
             Err(error) => {
-                let ended = within(left(), session.sql.rollback()).await;
+                let ended = within(time_left(), session.sql.rollback()).await;
                 (Err(before_commit(&error)), ended.is_ok())
             }
         };
-        // Any other error may be due to the session, so the next transaction gets a new one.
+        // The session is kept after a success, a conflict or a lack of funds. Any other error may be due to the session.
         match outcome.as_ref().map_err(|error| error.code) {
-            Ok(_) | Err(CONFLICT | INSUFFICIENT_FUNDS) if is_idle => {
+            Ok(_) | Err(CONFLICT | INSUFFICIENT_FUNDS) if is_transaction_closed => {
                 self.idle.insert(session.node, session);
             }
             Err(READ_ONLY) => self.try_next_node(),

@@ -28,12 +28,14 @@ pub(super) fn decide(
     nodes: usize,
 ) -> Option<RoleChange> {
     let status = seen.get(&own)?;
-    let primary = if status.role == Role::Leader { own } else { source };
-    let current = (status.term, Reverse(primary));
+    let current_primary = if status.role == Role::Leader { own } else { source };
+    let current_rank = (status.term, Reverse(current_primary));
     let primaries = seen.iter().filter(|(_, status)| status.role == Role::Leader);
     match primaries.map(|(node, status)| (status.term, Reverse(*node))).max() {
-        Some(best) if best == current => None,
-        Some(best @ (_, Reverse(node))) if best > current => Some(RoleChange::Follow(node)),
+        Some(best_rank) if best_rank == current_rank => None,
+        Some(best_rank @ (_, Reverse(node))) if best_rank > current_rank => {
+            Some(RoleChange::Follow(node))
+        }
         _ => {
             let (most_advanced, _) = seen
                 .iter()

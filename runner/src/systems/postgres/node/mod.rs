@@ -156,7 +156,7 @@ impl<'a> PostgresNode<'a> {
                 SETTINGS.join(" ")
             ));
             args.extend(self.args.arguments.iter().cloned());
-            let running = server.insert(self.sandbox.spawn(&self.args.bin, &args)?);
+            let process = server.insert(self.sandbox.spawn(&self.args.bin, &args)?);
             let serve = async {
                 self.await_server(self.args.id).await;
                 if let Some(pipe) = ready_pipe.take() {
@@ -165,13 +165,13 @@ impl<'a> PostgresNode<'a> {
                 }
                 io::Result::Ok(self.await_new_primary(source).await)
             };
-            let primary = tokio::select! {
-                ended = succeeds("the server", running) => return ended,
-                primary = serve => primary?,
+            let new_primary = tokio::select! {
+                ended = succeeds("the server", process) => return ended,
+                new_primary = serve => new_primary?,
             };
             stop(server).await?;
             // A fault may break the copy. The old database then starts again, and the next poll repeats the attempt.
-            let _ = timeout(STEP_LIMIT, self.copy_database(primary)).await;
+            let _ = timeout(STEP_LIMIT, self.copy_database(new_primary)).await;
         }
     }
 
@@ -221,7 +221,8 @@ impl<'a> PostgresNode<'a> {
         }
     }
 
-    /// Polls all servers until this node must follow another primary. Promotes this node's server when that is due.
+    /// Polls all servers until this node must follow another primary than `source`, from which its data was copied.
+    /// Promotes this node's server when that is due. Without failover, never returns.
     async fn await_new_primary(&self, source: NodeId) -> NodeId {
         if !self.args.failover {
             return std::future::pending().await;
@@ -233,7 +234,9 @@ impl<'a> PostgresNode<'a> {
             sleep(POLL_INTERVAL).await;
             let mut seen = BTreeMap::new();
             for (node, probe) in &mut probes {
-                seen.extend(probe.status(STATUS_LIMIT).await.map(|status| (*node, status)));
+                if let Ok(status) = probe.status(STATUS_LIMIT).await {
+                    seen.insert(*node, status);
+                }
             }
             match failover::decide(self.args.id, source, &seen, probes.len()) {
                 Some(RoleChange::Follow(primary)) => return primary,

@@ -163,11 +163,11 @@ impl ReferenceClient {
             keys::spread_request(&mut operation);
         }
         let mut retry_timer = RetryTimer::until(self.deadline);
-        let writes = !only_reads(&operation);
+        let is_write = !only_reads(&operation);
         let mut request =
             Request { forward: self.forward, operation: Some(operation), ..Request::default() };
-        let retries = self.retries_writes || !writes;
-        if writes {
+        let may_retry = self.retries_writes || !is_write;
+        if is_write {
             let session = self.next_sequence(&mut retry_timer).await?;
             request.session = session.id;
             request.sequence = session.sequence;
@@ -177,26 +177,27 @@ impl ReferenceClient {
         }
         let mut attempt_log = AttemptLog::default();
         // The first attempt is made even if no time is left.
-        let mut first_attempt = Some(SHORTEST_ATTEMPT);
-        while let Some(left) = retry_timer.left().or(first_attempt) {
-            first_attempt = None;
-            let limit = if retries { left.min(self.attempt) } else { left };
+        let mut guaranteed_time = Some(SHORTEST_ATTEMPT);
+        while let Some(left) = retry_timer.left().or(guaranteed_time) {
+            guaranteed_time = None;
+            let limit = if may_retry { left.min(self.attempt) } else { left };
             request.deadline_ms = milliseconds(limit);
             let attempt = self.execute(request.clone(), limit).await.and_then(&convert);
             let error = attempt.as_ref().err().cloned();
-            if let OperationState::Over(end) = attempt_log.record(attempt) {
+            if let OperationState::Over(outcome) = attempt_log.record(attempt) {
                 if error.is_some_and(|error| error.row == answer::SESSION_EXPIRED) {
                     self.session = None;
                 }
-                // Reads have the sequence number 0, so this selects every second write.
+                // With shards, every second write is sent again later, to test that the cluster ignores the duplicate.
+                // Reads have the sequence number 0.
                 let is_odd_write = request.sequence % 2 == 1;
-                if end.is_ok() && self.has_shards && is_odd_write {
+                if outcome.is_ok() && self.has_shards && is_odd_write {
                     self.repeat_later(request);
                 }
-                return end;
+                return outcome;
             }
             let Some(error) = error else { continue };
-            if !retries {
+            if !may_retry {
                 self.choose_target(&error);
                 break;
             }
@@ -224,20 +225,20 @@ impl ReferenceClient {
         &mut self,
         retry_timer: &mut RetryTimer,
     ) -> Result<Session, ClientError> {
-        let mut last = "the deadline passed".to_owned();
+        let mut last_error = "the deadline passed".to_owned();
         while self.session.is_none() {
             let Some(left) = retry_timer.left() else {
                 return Err(ClientError {
                     class: ErrorClass::Definite,
                     code: "no-session",
-                    message: format!("no session could be opened ({last})"),
+                    message: format!("no session could be opened ({last_error})"),
                 });
             };
             match self.open_session(left.min(self.attempt)).await {
                 Ok(id) => self.session = Some(Session { id, sequence: 0 }),
                 Err(error) => {
                     self.recover(&error, retry_timer).await;
-                    last = error.message;
+                    last_error = error.message;
                 }
             }
         }

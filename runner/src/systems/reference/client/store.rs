@@ -55,17 +55,21 @@ impl Store for ReferenceClient {
         Box::pin(async move {
             let result =
                 self.ask(Operation::Transaction(transaction), expect!(Transaction)).await?;
-            let reads = steps.iter().zip(result.results).filter_map(|(step, done)| {
-                let StoreStep::Read(key) = step else { return None };
-                let Some(operation_result::Result::Read(read)) = done.result else { return None };
-                let found = read
-                    .value
-                    .map(|value| entry(key.as_bytes(), &value, read.revision, read.created));
-                Some(found)
-            });
-            Ok(result
-                .succeeded
-                .then(|| Committed { revision: result.revision, reads: reads.collect() }))
+            if !result.succeeded {
+                return Ok(None);
+            }
+            let mut reads = Vec::new();
+            for (step, done) in steps.iter().zip(result.results) {
+                if let StoreStep::Read(key) = step
+                    && let Some(operation_result::Result::Read(read)) = done.result
+                {
+                    let found = read
+                        .value
+                        .map(|value| entry(key.as_bytes(), &value, read.revision, read.created));
+                    reads.push(found);
+                }
+            }
+            Ok(Some(Committed { revision: result.revision, reads }))
         })
     }
 

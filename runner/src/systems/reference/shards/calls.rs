@@ -48,7 +48,8 @@ pub(in crate::systems::reference) async fn list_over(
     }
 }
 
-/// Asks the leader at `address` to split a shard at `key`, or to move the shard of `key`. Returns the new group.
+/// Asks the leader at `address` to split a shard at `key` if `is_split`, or else to move the shard of `key`. `nodes`
+/// are the members of the new Raft group, whose ID is returned.
 pub async fn hand_over(
     address: SocketAddr,
     (is_split, key): (bool, String),

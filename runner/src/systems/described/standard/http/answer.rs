@@ -41,6 +41,7 @@ impl Condition {
             return Ok(Self { status: status(key)?, ..Self::default() });
         }
         key.allow(&["status", "contains", "at", "equals", "lacks"])?;
+        // A JSON pointer with the value expected there, or `None` if it must be absent. The empty pointer is the whole body.
         let field = match (key.get("lacks"), key.get("at"), key.get("equals")) {
             (None, None, None) => None,
             (Some(lacks), None, None) => Some((pointer(lacks)?, None)),
@@ -117,17 +118,23 @@ pub(super) struct AnswerRules {
 }
 
 impl AnswerRules {
-    /// Reads the keys of an operation. `general` is the table `client`, whose keys hold for all operations.
+    /// Reads what each answer to an operation means, and where its value is. `table` is that of the operation, and
+    /// `general` is the table `client`, whose keys hold for all operations. A condition that is listed twice keeps its first meaning.
     pub(super) fn parse(table: &ClientKey, general: &ClientKey) -> Result<Self, String> {
         let f = table.name.as_str();
         if f == "cas" {
             table.require("mismatch", "409")?;
         }
-        let missing = if CREATING.contains(&f) { table.get("missing") } else { None };
-        let is_unconditional = ["read", "write", "delete"].contains(&f);
-        let mismatch = if is_unconditional { table.get("mismatch") } else { None };
-        if let Some(key) = missing.or(mismatch) {
-            return Err(key.wrong(&format!("a `{f}` has no such outcome; did you mean `refused`?")));
+        let impossible_outcomes = [
+            ("missing", CREATING.contains(&f)),
+            ("mismatch", ["read", "write", "delete"].contains(&f)),
+        ];
+        for (outcome, is_impossible) in impossible_outcomes {
+            if is_impossible && let Some(key) = table.get(outcome) {
+                return Err(
+                    key.wrong(&format!("a `{f}` has no such outcome; did you mean `refused`?"))
+                );
+            }
         }
         let mut conditions: Vec<(Condition, Meaning)> = Vec::new();
         for (key, meaning) in [

@@ -216,6 +216,8 @@ impl Transport for Operations {
         self.versions.is_some()
     }
 
+    /// Builds the request of an operation, sends it, and interprets the answer. If the store compares versions, a read
+    /// remembers the version, and a `cas` sends it. `Err` means that the connection failed.
     async fn send(&self, connection: &mut Connection, call: &Call<'_>) -> Result<Reply, String> {
         let not_sent = |code, why| Ok(Reply::Error(ClientError::definite(code, why)));
         let Some((template, rules)) = self.by_name.get(call.f) else {

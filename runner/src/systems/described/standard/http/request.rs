@@ -133,7 +133,9 @@ impl Template {
     }
 }
 
-/// Resolves a placeholder in the request of an operation. Variables are inserted as they are.
+/// Resolves the placeholder `written`, which stands under `key` in the table `operation`. A field of the operation or a
+/// part of a version is filled in for each request. A part of the login becomes escaped text, and a variable is
+/// inserted as it is.
 fn placeholder(
     key: &ClientKey,
     written: &str,
@@ -157,17 +159,26 @@ fn placeholder(
         _ => None,
     };
     let field = Part::Field { name: name.to_owned(), is_base64, escape };
-    match (login, settings.variables.get(written), fields) {
-        _ if fields.unwrap_or(&["key", "value"]).contains(&name) => Ok(field),
-        _ if operation.get(versions::KEY).is_some_and(|parts| parts.get(name).is_some()) => Ok(field),
-        (Some(text), ..) => Ok(Part::Text(escape.apply(&text.into(), is_base64))),
-        (None, Some(text), _) => Ok(Part::Text(text.clone())),
-        (None, None, None) if !name.contains(':') => Ok(field),
-        (None, None, _) => Err(key.wrong(&format!(
-            "unknown name `{{{written}}}`; here there are {{{}}}, also as in {{key:base64}}, the login and the variables",
-            fields.unwrap_or(&["key", "value"]).join("}, {")
-        ))),
+    let known_fields = fields.unwrap_or(&["key", "value"]);
+    let is_version_part =
+        operation.get(versions::KEY).is_some_and(|parts| parts.get(name).is_some());
+    if known_fields.contains(&name) || is_version_part {
+        return Ok(field);
     }
+    if let Some(text) = login {
+        return Ok(Part::Text(escape.apply(&text.into(), is_base64)));
+    }
+    if let Some(text) = settings.variables.get(written) {
+        return Ok(Part::Text(text.clone()));
+    }
+    let may_be_other_field = fields.is_none() && !name.contains(':');
+    if may_be_other_field {
+        return Ok(field);
+    }
+    Err(key.wrong(&format!(
+        "unknown name `{{{written}}}`; here there are {{{}}}, also as in {{key:base64}}, the login and the variables",
+        known_fields.join("}, {")
+    )))
 }
 
 /// The request of one operation.
@@ -226,7 +237,7 @@ impl RequestTemplate {
                 headers.insert(name, value);
             }
         }
-        // Without its condition, a `cas` would make a correct store look wrong.
+        // A `cas` must send every part of its version. An unconditional write would make a correct store look wrong.
         for part in table.get(versions::KEY).into_iter().flat_map(|parts| &parts.children) {
             let mut templates = headers.values().chain(&body).chain([&path]);
             if !templates.any(|template| template.has_field(&part.name)) {
@@ -237,7 +248,8 @@ impl RequestTemplate {
         Ok(Self { method, path, headers, body })
     }
 
-    /// Builds the request. A header has no escapes, so a value with a line break is an error there.
+    /// Builds the request. A placeholder is looked up in `version` first, and then in the key and the value of `call`.
+    /// A header has no escapes, so a value with a line break is an error there.
     pub(super) fn fill(
         &self,
         call: &Call<'_>,

@@ -64,7 +64,9 @@ impl Versions {
         Ok(Some(Self { places, entries: Mutex::default(), reuse: Mutex::default() }))
     }
 
-    /// Remembers the version in the answer to a read that has returned `value`.
+    /// Remembers the version in the answer to a read that has returned `value`, in place of an earlier version of that
+    /// value. If another value of the key had the same version, stores an error in `self.reuse`. Fails if the answer
+    /// lacks a part of the version.
     pub(super) fn remember(
         &self,
         read: &Call<'_>,

@@ -224,9 +224,9 @@ impl Commands {
             is_role_forbidden: false,
         };
         let known = self.servers.lock().queries.get(&address).copied();
-        // Begin with the query that worked before. If none did, all are skipped.
-        let first = known.unwrap_or(Some(RoleQuery::Role));
-        for query in RoleQuery::ALL.into_iter().skip_while(|query| Some(*query) != first) {
+        // A new server gets every query. A known one begins with the query that worked before, or gets none if none did.
+        let first_query = known.unwrap_or(Some(RoleQuery::Role));
+        for query in RoleQuery::ALL.into_iter().skip_while(|query| Some(*query) != first_query) {
             if let Ok(answers) = session.connection.ask_unrecorded(&[query.command()]).await {
                 if let Some(role) = query.read(&answers[0]) {
                     self.servers.lock().queries.entry(address).or_insert(Some(query));
@@ -243,7 +243,7 @@ impl Commands {
             drop(session.connection);
             session.connection = self.greet(address).await?;
         }
-        // A server that is new here is recorded as one without a query.
+        // No query has worked. A new server is recorded as having none, and counts as a master.
         let has_named_role = self.servers.lock().queries.entry(address).or_default().is_some();
         if has_named_role {
             return Err(ConnectError::Failed("the server no longer names its role".to_owned()));
@@ -262,19 +262,22 @@ impl Commands {
         if read_only.contains(&address) { ServerRole::Replica(None) } else { ServerRole::Master }
     }
 
-    /// Waits until the replicas have everything that the operation has written or seen. Returns the error if not.
+    /// Waits until the replicas have everything that the operation has written or seen. Returns `None` if they confirm
+    /// it, and otherwise the operation's indefinite error. `Err` means that the connection failed.
     async fn await_replicas(
         &self,
         connection: &mut Connection,
         call: &Call<'_>,
     ) -> Result<Option<ClientError>, String> {
         let mut commands = Vec::new();
-        // `WAIT` covers only this connection's writes. The braces put the marker into the slot of the key.
+        // `WAIT` covers only this connection's writes, so an operation that may have written nothing writes a marker.
+        // The braces put the marker into the cluster slot of the key.
         if call.f != "write" {
             let marker = format!("{{{}}}:wait", call.key.unwrap_or_default());
             commands.extend(call.is_key_moving.then(|| command(&["ASKING"])));
             commands.push(command(&["SET", &marker, "1"]));
         }
+        // `WAIT` must end before the attempt does, and would take 0 to mean no limit.
         let limit_ms = (call.limit / 2).as_millis().max(1).to_string();
         commands.push(command(&["WAIT", &self.replicas.to_string(), &limit_ms]));
         let answers = connection.ask(&commands).await?;
@@ -306,6 +309,8 @@ impl Transport for Commands {
         }
     }
 
+    /// Sends an operation, or redirects it if the server is a known replica. If replicas must confirm operations, waits
+    /// for them before it reports a result. `Err` means that the connection failed.
     async fn send(&self, session: &mut Session, call: &Call<'_>) -> Result<Reply, String> {
         let Some(operation) = operation(call) else {
             return Ok(Reply::Error(ClientError::definite("unsupported", "it has no command")));
@@ -371,23 +376,23 @@ fn has_only_read(f: &str, answer: &Frame) -> bool {
 fn reply(f: &str, role: &ServerRole, answer: &Frame) -> Reply {
     let is_replica = *role != ServerRole::Master;
     let master = if let ServerRole::Replica(master) = role { master.as_deref() } else { None };
-    let redirect = |to: Option<&str>, is_key_moving| Reply::Redirect {
-        to: to.map(str::to_owned),
-        is_key_moving,
-    };
+    let to_master = || Reply::Redirect { to: master.map(str::to_owned), is_key_moving: false };
     if let Some(error) = error_of(answer) {
         let mut words = error.split(' ');
         let code = words.next().unwrap_or_default().to_ascii_lowercase();
         return match (code.as_str(), REFUSALS.iter().find(|known| **known == code)) {
             // These errors have the form `MOVED SLOT HOST:PORT`.
-            ("moved" | "ask", _) => redirect(words.nth(1), code == "ask"),
-            ("readonly", _) => redirect(master, false),
+            ("moved" | "ask", _) => Reply::Redirect {
+                to: words.nth(1).map(str::to_owned),
+                is_key_moving: code == "ask",
+            },
+            ("readonly", _) => to_master(),
             (_, Some(code)) => Reply::Error(ClientError::definite(code, error)),
             (_, None) => Reply::Error(unknown("server-error", error)),
         };
     }
     match (f, answer) {
-        _ if is_replica && has_only_read(f, answer) => redirect(master, false),
+        _ if is_replica && has_only_read(f, answer) => to_master(),
         _ if is_replica => Reply::Error(unknown("demoted", "a replica has executed it")),
         ("cas", Frame::Integer(0)) => Reply::Mismatch,
         ("read" | "contains" | "dequeue" | "drain", _) => Reply::Done(value_of(answer)),
@@ -417,6 +422,7 @@ impl Probe for RoleProbe {
             let Some(query) = session.query else {
                 return Err("neither `ROLE`, `INFO` nor `HELLO` names a role; a system without replicas says `failover = \"none\"`".to_owned());
             };
+            // Without commands, only the query of the role is sent.
             let answer = session.ask(Vec::new()).await?;
             if let Some(error) = error_of(&answer) {
                 return Err(error.to_owned());

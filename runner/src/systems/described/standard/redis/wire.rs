@@ -49,18 +49,21 @@ impl Connection {
         Ok(answers)
     }
 
-    /// Like [`Self::ask`], for commands that a proof must not show, such as the login.
+    /// Sends the commands together, and reads one answer for each. Unlike [`Self::ask`], does not record them, so that
+    /// a report cannot show the login.
     pub(super) async fn ask_unrecorded(
         &mut self,
         commands: &[Command],
     ) -> Result<Vec<Frame>, String> {
+        const INTEGERS_AS_STRINGS: bool = false;
         let mut output = Vec::new();
         for command in commands {
             let words = command.iter().map(|word| Frame::BulkString(word.clone().into()));
             let frame = Frame::Array(words.collect());
             let start = output.len();
-            output.resize(start + frame.encode_len(false), 0);
-            encode(&mut output[start..], &frame, false).map_err(|error| error.to_string())?;
+            output.resize(start + frame.encode_len(INTEGERS_AS_STRINGS), 0);
+            encode(&mut output[start..], &frame, INTEGERS_AS_STRINGS)
+                .map_err(|error| error.to_string())?;
         }
         self.stream.write_all(&output).await.map_err(|error| error.to_string())?;
         self.stream.flush().await.map_err(|error| error.to_string())?;

@@ -44,24 +44,24 @@ const READ_BYTES: usize = 64 * 1024;
 
 /// Sends the messages in `queue` to the peer at `address`. Never returns.
 pub(super) async fn send_to_peer(queue: Arc<Queue>, address: SocketAddr) {
-    let mut called: Option<Instant> = None;
-    let mut open: Option<TcpStream> = None;
+    let mut last_dialled: Option<Instant> = None;
+    let mut connection: Option<TcpStream> = None;
     loop {
         let mut line = queue.take().await;
         line.push(b'\n');
         loop {
-            if open.as_ref().is_none_or(has_ended) {
-                if let Some(called) = called {
-                    tokio::time::sleep_until(called + CONNECT_INTERVAL).await;
+            if connection.as_ref().is_none_or(has_ended) {
+                if let Some(last_dialled) = last_dialled {
+                    tokio::time::sleep_until(last_dialled + CONNECT_INTERVAL).await;
                 }
-                called = Some(Instant::now());
-                open = connect(address).await;
+                last_dialled = Some(Instant::now());
+                connection = connect(address).await;
             }
-            let Some(stream) = &mut open else { continue };
+            let Some(stream) = &mut connection else { continue };
             match timeout(WRITE_LIMIT, stream.write_all(&line)).await {
                 Ok(Ok(())) => break,
                 // The line was not written completely, so the peer has discarded it.
-                Ok(Err(_)) | Err(_) => open = None,
+                Ok(Err(_)) | Err(_) => connection = None,
             }
         }
     }
@@ -136,24 +136,27 @@ pub(super) async fn serve_clients(listener: TcpListener, router: Arc<Router>) {
     accept(listener, move |stream| serve(stream, Arc::clone(&router))).await;
 }
 
-/// Greets a client, and carries its requests and their answers until the connection ends.
+/// Tells a client its name, and carries its requests and their answers until the connection ends. An empty line is
+/// echoed.
 async fn serve(stream: TcpStream, router: Arc<Router>) {
     let (number, answers) = router.add_client();
     let (reading, mut writing) = stream.into_split();
     answers.push(format!(r#"{{"client":"c{number}"}}"#).into_bytes());
-    let asking = Arc::clone(&router);
-    let telling = Arc::clone(&answers);
-    let hear = read(reading, move |piece| match piece {
-        Line::Complete(line) if line.is_empty() => telling.push(Vec::new()),
+    let reader_router = Arc::clone(&router);
+    let reader_answers = Arc::clone(&answers);
+    let read_requests = read(reading, move |piece| match piece {
+        Line::Complete(line) if line.is_empty() => reader_answers.push(Vec::new()),
         Line::Complete(line) if line == topology::REQUEST.as_bytes() => {
-            asking.request_topology(number)
+            reader_router.request_topology(number)
         }
-        Line::Complete(line) => asking.handle_client(number, &String::from_utf8_lossy(&line)),
+        Line::Complete(line) => {
+            reader_router.handle_client(number, &String::from_utf8_lossy(&line))
+        }
         Line::TooLong(_) => {}
     });
     // When one direction ends, the whole connection ends.
     tokio::select! {
-        () = hear => {}
+        () = read_requests => {}
         () = write_queued(&answers, &mut writing) => {}
     }
     router.remove_client(number);
@@ -174,18 +177,18 @@ async fn accept<F: Future<Output = ()> + Send + 'static>(
     listener: TcpListener,
     serve: impl Fn(TcpStream) -> F,
 ) {
-    let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     let mut served = JoinSet::new();
     loop {
         // The semaphore is never closed, so the `else` branch is unreachable.
-        let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
+        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
         match listener.accept().await {
             Ok((stream, _)) => {
                 let _ = stream.set_nodelay(true);
                 let serving = serve(stream);
                 served.spawn(async move {
                     serving.await;
-                    drop(place);
+                    drop(permit);
                 });
             }
             Err(_) => tokio::time::sleep(PAUSE).await,
