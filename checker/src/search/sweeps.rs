@@ -240,16 +240,18 @@ impl Search<'_> {
     pub(super) fn sweep(&mut self, budget: &mut Budget<'_>) -> Result<bool, Halt> {
         self.sweeps.has_swept = true;
         while !self.sweeps.is_exhausted && !self.sweeps.deferred.is_empty() {
-            let before = self.farthest;
-            let found = self.sweep_once(budget)?;
+            let farthest_before = self.farthest;
+            let has_legal_order = self.sweep_once(budget)?;
             self.sweeps.at = NONE;
-            if found {
+            if has_legal_order {
                 return Ok(true);
             }
-            if self.farthest > before {
+            if self.farthest > farthest_before {
                 self.sweeps.reset_size();
                 break;
             }
+            // The sweep got no farther. If it began at the first moment, sweeping ends. Otherwise
+            // the next sweep starts earlier (`length`) and takes more configurations (`width`).
             self.sweeps.is_exhausted = self.sweeps.length > self.farthest;
             self.sweeps.length *= 2;
             self.sweeps.width += self.sweeps.width / 2;
@@ -281,19 +283,22 @@ impl Search<'_> {
 
     /// Tries all moves of the only configuration on the stack, and defers the resulting
     /// configurations.
+    ///
+    /// Returns true as soon as a move completes a legal order.
     fn try_moves(&mut self, budget: &mut Budget<'_>) -> Result<bool, Halt> {
         while let Some(frame) = self.frames.first_mut()
             && frame.next < frame.end
         {
             let next = self.moves[frame.next];
             frame.next += 1;
-            let frames = self.frames.len();
+            let depth = self.frames.len();
             if self.make_move(next, budget)? {
                 return Ok(true);
             }
-            if self.frames.len() > frames {
+            // A move that leads to a new configuration pushes a frame for it.
+            if self.frames.len() > depth {
                 budget.spend(self.copy_steps())?;
-                self.sweeps.add(self.deferred(self.frames[frames].node), 0);
+                self.sweeps.add(self.deferred(self.frames[depth].node), 0);
                 self.close_configuration();
             }
         }
@@ -312,6 +317,8 @@ impl Search<'_> {
         let node = deferred.node;
         let moment = deferred.moment as usize;
         budget.spend(self.moment.abs_diff(moment) as u64 + self.copy_steps())?;
+        // `state_uses` counts only calls that are not linearized. Add back the linearized calls of
+        // the old configuration, and subtract those of the restored one afterwards.
         self.count_done(u32::wrapping_add);
         self.go_to(moment);
         self.state = self.memo.state(node);
@@ -387,6 +394,23 @@ impl Search<'_> {
     pub(super) fn retrace(&mut self) -> Result<(), Halt> {
         let limits = Limits { steps: u64::MAX, bytes: u64::MAX };
         let budget = &mut Budget::new(limits, &|| false);
+        let moves = self.moves_from_last_to_first();
+        // Rewind to the first moment, with no call linearized.
+        self.count_done(u32::wrapping_add);
+        self.masks.fill(0);
+        self.go_to(0);
+        self.state = self.problem.initial;
+        self.path.clear();
+        self.advance(budget)?;
+        for next in moves.into_iter().rev() {
+            self.apply(next);
+            self.advance(budget)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the moves that led to the last configuration, by following its ancestors.
+    fn moves_from_last_to_first(&self) -> Vec<Move> {
         let mut chosen = vec![self.last.chosen];
         let mut node = self.last.parent;
         while node != NONE {
@@ -396,16 +420,6 @@ impl Search<'_> {
             }
             node = origin.parent;
         }
-        self.count_done(u32::wrapping_add);
-        self.masks.fill(0);
-        self.go_to(0);
-        self.state = self.problem.initial;
-        self.path.clear();
-        self.advance(budget)?;
-        for next in chosen.into_iter().rev() {
-            self.apply(next);
-            self.advance(budget)?;
-        }
-        Ok(())
+        chosen
     }
 }

@@ -156,6 +156,9 @@ impl CallDependencies {
 
     /// Sets the draft to a sound subset of `whole` without the `dropped` calls. Dependents of a
     /// removed call are removed too. A draft must always be used with the same dependencies.
+    ///
+    /// A *mutator* is a call that sets the state. A kept mutator that ended before a call started
+    /// *shields* that call from everything that ended before the mutator started.
     pub(crate) fn without(
         &self,
         whole: &CallSet,
@@ -173,12 +176,12 @@ impl CallDependencies {
         // Another pass is needed if a removed call changed the state: a call that was already
         // checked may depend on the removed call, or may have been shielded by it. No call depends
         // on one that left the state unchanged.
-        let mut changed = true;
-        while changed {
+        let mut needs_pass = true;
+        while needs_pass {
             budget.spend(1 + self.items.len() as u64 / 2)?;
-            changed = false;
-            let mut latest_shield = 0;
-            let mut ended = 0;
+            needs_pass = false;
+            let mut latest_shield_start = 0;
+            let mut ended_mutators = 0;
             let mut next = 0;
             while let Some(place) = kept.first_from(next) {
                 next = place + 1;
@@ -187,21 +190,23 @@ impl CallDependencies {
                     continue;
                 }
                 let uses_shields = self.uses_shields(item);
+                // Calls are sorted by start and mutators by end, so one cursor serves all calls.
                 while uses_shields
-                    && let Some(&mutator) = self.mutators.get(ended)
+                    && let Some(&mutator) = self.mutators.get(ended_mutators)
                     && self.items[mutator].end < Some(item.start)
                 {
                     if kept.contains(mutator) {
-                        latest_shield = latest_shield.max(self.items[mutator].start);
+                        latest_shield_start = latest_shield_start.max(self.items[mutator].start);
                     }
-                    ended += 1;
+                    ended_mutators += 1;
                 }
-                let shield = if uses_shields { latest_shield } else { 0 };
-                let latest = left_out.latest_for(item).max(item.before);
-                if latest.is_some_and(|end| end >= shield) {
+                let shield_start = if uses_shields { latest_shield_start } else { 0 };
+                // The call must go if it depends on a missing call from which it is not shielded.
+                let latest_missing_end = left_out.latest_for(item).max(item.before);
+                if latest_missing_end.is_some_and(|end| end >= shield_start) {
                     kept.remove(place);
                     left_out.add(item);
-                    changed |= item.leaves != Postcondition::Unchanged;
+                    needs_pass |= item.leaves != Postcondition::Unchanged;
                 }
             }
         }

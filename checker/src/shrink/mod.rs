@@ -134,6 +134,9 @@ pub(crate) enum Start {
 }
 
 /// Shrinks the calls of an illegal key. `spent` is the number of steps that the check took.
+///
+/// `start` says what the check knows about the violation. The history is first cut at a *horizon*,
+/// a timestamp up to which it is already illegal.
 pub(crate) fn shrink(
     history: &KeyHistory<'_>,
     start: Start,
@@ -146,15 +149,17 @@ pub(crate) fn shrink(
     {
         return counterexample;
     }
+    // `earliest` says whether the history before the horizon is known to be legal.
     let (conflicting, (horizon, earliest)) = match start {
         Start::Searched(stuck) => (Vec::new(), earliest_horizon(history, stuck, &mut budget)),
         Start::Whole => (Vec::new(), (u64::MAX, false)),
         Start::Conflict { conflicting, horizon, earliest } => (conflicting, (horizon, earliest)),
     };
     let mut shrinker = Shrinker::new(history, CallDependencies::new(history, horizon), &mut budget);
-    let begun = match conflicting.is_empty() {
-        true => shrinker.begin_at_end().map(|_| ()),
-        false => shrinker.begin_with(&conflicting),
+    let begun = if conflicting.is_empty() {
+        shrinker.begin_at_end().map(|_| ())
+    } else {
+        shrinker.begin_with(&conflicting)
     };
     shrinker.finish(begun, earliest)
 }
@@ -177,26 +182,28 @@ pub(crate) fn guess_counterexample(
     budget: &mut Budget<'_>,
     options: &Options<'_>,
 ) -> Option<Counterexample> {
-    let first = history.span(stuck).end?;
+    let blocked_at = history.span(stuck).end?;
     budget.spend(2 * history.calls.len() as u64).ok()?;
-    let mut ends = distinct_ends(history, first);
-    ends.truncate(MOST_ENDS);
+    let mut horizons = distinct_ends(history, blocked_at);
+    horizons.truncate(MOST_ENDS);
     // All windows leave out mostly the same earlier calls, so these are summarised once.
-    let earlier_calls = EarlierCalls::before(history, first, LONGEST_END);
+    let earlier_calls = EarlierCalls::before(history, blocked_at, LONGEST_END);
     let mut window_length = SHORTEST_END;
     loop {
-        for (place, &horizon) in ends.iter().enumerate() {
+        for (place, &horizon) in horizons.iter().enumerate() {
             budget.spend(earlier_calls.steps(history, horizon)).ok()?;
             let dependencies = earlier_calls.window(history, horizon, window_length);
             let mut shrinker = Shrinker::new(history, dependencies, budget);
-            if shrinker.begin_with_all().ok()? {
+            let is_window_illegal = shrinker.begin_with_all().ok()?;
+            if is_window_illegal {
                 let is_legal = |found| matches!(found, SearchOutcome::Legal(_));
-                let earliest =
-                    place == 0 || is_legal(search_up_to(history, ends[place - 1], shrinker.budget));
+                let is_earliest = place == 0
+                    || is_legal(search_up_to(history, horizons[place - 1], shrinker.budget));
+                // The violation is certain, so shrinking gets a budget of its own.
                 let limits = limits(shrinker.budget.spent(), options);
                 let budget = &mut Budget::new(limits, options.stop);
                 let shrinker = Shrinker { budget, ..shrinker };
-                return Some(shrinker.finish(Ok(()), earliest));
+                return Some(shrinker.finish(Ok(()), is_earliest));
             }
         }
         if window_length >= LONGEST_END.min(history.calls.len()) {
@@ -505,15 +512,17 @@ impl<'a, 'b> Shrinker<'a, 'b> {
     ///
     /// Each call needs to be tried alone only once. If the best set without the call is legal,
     /// later best sets without the call are sound subsets of it, so they are legal too.
+    ///
+    /// `backward` tries the latest calls first.
     fn reduce(&mut self, backward: bool) -> Result<(), Halt> {
         let count = self.best.len();
-        let mut piece = if count > FEW_CALLS { count.div_ceil(2) } else { 1 };
+        let mut chunk_length = if count > FEW_CALLS { count.div_ceil(2) } else { 1 };
         loop {
             let mut order = self.best.members();
             if backward {
                 order.reverse();
             }
-            for calls in order.chunks(piece) {
+            for calls in order.chunks(chunk_length) {
                 let dropped: Vec<usize> =
                     calls.iter().copied().filter(|call| self.best.contains(*call)).collect();
                 if dropped.is_empty() || self.is_legal_without(&dropped) {
@@ -521,10 +530,10 @@ impl<'a, 'b> Shrinker<'a, 'b> {
                 }
                 self.attempt_without(&dropped)?;
             }
-            if piece == 1 {
+            if chunk_length == 1 {
                 return Ok(());
             }
-            piece = piece.div_ceil(4).min(piece - 1).max(1);
+            chunk_length = chunk_length.div_ceil(4);
         }
     }
 }

@@ -98,6 +98,8 @@ impl Accesses {
 
     /// Returns two transactions that read the same version of a key and both wrote the key.
     pub(super) fn lost_update(&self) -> Option<(u32, u32, KeyId)> {
+        // An update is a key, the writer of the version that was read, and the transaction that
+        // read and wrote the key. Sorting makes the updates of one version neighbours.
         let mut updates: Vec<(KeyId, u32, u32)> = Vec::new();
         for place in 0..self.ends.len() as u32 {
             let writes = self.writes(place);

@@ -12,6 +12,9 @@ pub(super) fn ordered(history: &History, transactions: &[TxnId], level: Level) -
 }
 
 /// Returns the same graph as [`ordered`], with a `wr` edge for each read in `accesses`.
+///
+/// Transactions are numbered by their index in `transactions`. The graph has process order and real
+/// time if `level` requires them.
 pub(super) fn with_reads(
     history: &History,
     transactions: &[TxnId],
@@ -35,15 +38,17 @@ pub(super) fn with_reads(
             graph.connect(place, next, Kind::Process, NONE);
         }
         if has_moments {
-            // `count + place` is the moment just before a transaction began; see `dependencies`.
+            // A *moment* is a helper vertex just before a transaction began. A transaction precedes
+            // the first moment after its end, and a moment precedes its transaction and the next one.
+            let moment_before = |place: u32| count + place;
             let end = history.next_after[*txn as usize];
-            let next = transactions.partition_point(|txn| *txn < end) as u32;
-            if next < count {
-                graph.connect(place, count + next, Kind::RealTime, NONE);
+            let first_after_end = transactions.partition_point(|txn| *txn < end) as u32;
+            if first_after_end < count {
+                graph.connect(place, moment_before(first_after_end), Kind::RealTime, NONE);
             }
-            graph.connect(count + place, place, Kind::RealTime, NONE);
+            graph.connect(moment_before(place), place, Kind::RealTime, NONE);
             if place + 1 < count {
-                graph.connect(count + place, count + place + 1, Kind::RealTime, NONE);
+                graph.connect(moment_before(place), moment_before(place + 1), Kind::RealTime, NONE);
             }
         }
     }

@@ -85,23 +85,26 @@ impl Dependencies<'_> {
 
     /// Returns whether `is_met` holds for all successors of a vertex. This is much faster than
     /// listing the successors, but may return false if the vertex leads to a tail.
+    ///
+    /// A *tail* stands for the appends to a key that no read shows. The vertices are numbered in
+    /// this order: all transactions, as many moments, the tails.
     #[inline]
     pub(super) fn leads_only_to(&self, vertex: u32, is_met: impl Fn(u32) -> bool) -> bool {
         let count = self.transactions();
         if vertex >= count {
             // A moment leads to its transaction and to the next moment.
             let next = vertex + 1;
-            return next <= 2 * count
-                && is_met(vertex - count)
-                && (next == 2 * count || is_met(next));
+            let is_moment = next <= 2 * count;
+            let is_last_moment = next == 2 * count;
+            return is_moment && is_met(vertex - count) && (is_last_moment || is_met(next));
         }
         if !self.versions.committed[vertex as usize] {
             return true;
         }
-        let after = self.history.next_after[vertex as usize];
+        let first_after_end = self.history.next_after[vertex as usize];
         let next = self.history.next_in_process[vertex as usize];
-        if after < count
-            && let Some(moment) = self.moment(after)
+        if first_after_end < count
+            && let Some(moment) = self.moment(first_after_end)
             && !is_met(moment)
         {
             return false;
@@ -112,16 +115,16 @@ impl Dependencies<'_> {
         self.history.ops_of(vertex).all(|(place, op)| {
             let version = self.versions.of_op[place];
             let tail = self.versions.tail_version(op.key());
-            let is_met = |txn: &TxnId| *txn == vertex || is_met(*txn);
+            let is_self_or_met = |txn: &TxnId| *txn == vertex || is_met(*txn);
             if version == tail {
                 return true;
             }
             let is_next_writer_met = match self.versions.next_writer(version, tail) {
-                Some(next) => is_met(&next),
+                Some(next) => is_self_or_met(&next),
                 None => !self.versions.tails.contains_key(&op.key()),
             };
             is_next_writer_met
-                && (!op.is_write() || self.versions.readers(version).iter().all(is_met))
+                && (!op.is_write() || self.versions.readers(version).iter().all(is_self_or_met))
         })
     }
 
@@ -133,6 +136,9 @@ impl Dependencies<'_> {
     }
 
     /// Returns the next successor of the frame's vertex.
+    ///
+    /// The frame is a cursor. It passes the successors of each operation, and then those by process
+    /// order and real time. A transaction that did not commit has none.
     #[inline]
     pub(super) fn next(&self, frame: &mut Frame) -> Option<Successor> {
         if !self.is_transaction(frame.vertex) {
@@ -145,11 +151,12 @@ impl Dependencies<'_> {
             let op = self.history.ops[frame.op as usize];
             let version = self.versions.of_op[frame.op as usize];
             let tail = self.versions.tail_version(op.key());
-            while let Some(found) = self.by_operation(frame.vertex, op, version, tail, frame.taken)
+            while let Some(successor) =
+                self.by_operation(frame.vertex, op, version, tail, frame.taken)
             {
                 frame.taken += 1;
-                if found.vertex != frame.vertex && found.vertex != NONE {
-                    return Some(found);
+                if successor.vertex != frame.vertex && successor.vertex != NONE {
+                    return Some(successor);
                 }
             }
             frame.taken = 0;
@@ -160,6 +167,9 @@ impl Dependencies<'_> {
 
     /// Returns the n-th successor that results from an operation, or `None` if there are no more.
     /// The successor may be `NONE` or the transaction itself, which the caller skips.
+    ///
+    /// `number` is n, counted from 0. `version` is the version that `op` read or wrote. `tail` is
+    /// the version that stands for all appends to the key that no read shows.
     #[inline]
     fn by_operation(
         &self,
@@ -174,6 +184,7 @@ impl Dependencies<'_> {
         if version == tail {
             return None;
         }
+        // A read precedes the next writer (`rw`) only at levels above read committed.
         let precedes_next_writer = op.is_write() || self.isolation > Isolation::ReadCommitted;
         // The successors are numbered: first the next writer, then the readers of a write, and then
         // the tail if no next writer is known.
@@ -216,6 +227,9 @@ impl Dependencies<'_> {
     }
 
     /// Returns the next successor by process order or real time.
+    ///
+    /// `frame.taken` counts the candidates that were tried: first the next transaction of the
+    /// process, then the first moment after the transaction's end.
     #[inline]
     fn by_time(&self, frame: &mut Frame) -> Option<Successor> {
         let txn = frame.vertex as usize;

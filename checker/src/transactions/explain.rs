@@ -32,11 +32,12 @@ impl Cases {
             }
         };
         let cases = self.of(anomaly);
-        let first = self.first(anomaly, steps, names.data_type);
-        let mut sentences = names.case(&first, true);
-        if supposes(&first) {
+        let first_case = self.first(anomaly, steps, names.data_type);
+        let mut sentences = names.case(&first_case, /* is_first */ true);
+        // A cycle that supposes an order of writes is a proof only together with the other cases.
+        if supposes(&first_case) {
             let others = cases.iter().take(CASES_SHOWN).skip(1);
-            sentences.extend(others.map(|case| names.case(case, false).join(" ")));
+            sentences.extend(others.map(|case| names.case(case, /* is_first */ false).join(" ")));
             sentences.push(String::from(match cases.len() {
                 2..=CASES_SHOWN => {
                     "There is no other case: whichever write took effect last, a read contradicts it."
@@ -106,24 +107,26 @@ impl Names<'_> {
         case.iter().map(|(step, basis)| self.step(step, basis, is_first)).chain([end]).collect()
     }
 
-    /// Words one step of a cycle. With `concludes`, a fact is followed by the order that it
-    /// implies. That says "must be ordered", because beside a time axis "came before" would read as
-    /// a statement about the clock.
-    fn step(&self, step: &Step, basis: &Basis, concludes: bool) -> String {
+    /// Words one step of a cycle. `basis` says how the order of writes that the step needs is
+    /// known. If `adds_conclusion` is set, the fact is followed by the order that it implies.
+    fn step(&self, step: &Step, basis: &Basis, adds_conclusion: bool) -> String {
         let fact = self.fact(step);
         let [from, to] = [step.from, step.to].map(self.transaction);
+        // Beside a time axis, "came before" would read as a statement about the clock.
         let order = format!("{from} must be ordered before {to}");
-        let so = if concludes { format!(", so {order}") } else { String::new() };
+        let conclusion = if adds_conclusion { format!(", so {order}") } else { String::new() };
         match (&step.reason, basis) {
             (Reason::Write { .. }, Basis::Supposed) => format!("If {fact}, {order}."),
             (Reason::Write { key, .. }, Basis::Follows(cause)) => {
-                let so = if is_overwrite(cause) { "" } else { &so };
-                format!("{fact}, because {}{so}.", self.cause(*key, cause))
+                let conclusion = if is_overwrite(cause) { "" } else { &conclusion };
+                format!("{fact}, because {}{conclusion}.", self.cause(*key, cause))
             }
             (Reason::Write { key, earlier, later }, _) if self.data_type == DataType::List => {
                 let [earlier, later] = [*earlier, *later].map(|value| (self.value)(*key, value));
                 let key = (self.key)(*key);
-                format!("The list in {key} has {from}'s {earlier} ahead of {to}'s {later}{so}.")
+                format!(
+                    "The list in {key} has {from}'s {earlier} ahead of {to}'s {later}{conclusion}."
+                )
             }
             (Reason::Overwrite { key, read, written }, Basis::Supposed) => {
                 let read = self.content(*key, read);
@@ -136,8 +139,9 @@ impl Names<'_> {
                 let cause = self.cause(*key, cause);
                 format!("{fact}. That is newer than {writer}'s {read}, because {cause}.")
             }
+            // The fact of an overwrite already states the order.
             (Reason::Overwrite { .. }, _) => format!("{fact}."),
-            _ => format!("{fact}{so}."),
+            _ => format!("{fact}{conclusion}."),
         }
     }
 

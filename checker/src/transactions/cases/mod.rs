@@ -154,8 +154,13 @@ pub(super) fn open_orders(
 ) -> Vec<WriteOrder> {
     let mut orders = Vec::new();
     for KeyAccesses { key, accesses } in accesses.by_key() {
-        let writes = accesses.iter().filter(|(place, read)| read.is_none() && is_open(key, *place));
-        let mut writers: Vec<u32> = writes.map(|(place, _)| *place).collect();
+        let mut writers = Vec::new();
+        for (place, read_from) in accesses {
+            let is_write = read_from.is_none();
+            if is_write && is_open(key, place) {
+                writers.push(place);
+            }
+        }
         writers.sort_unstable();
         for (index, later) in writers.iter().copied().enumerate() {
             orders.extend(writers[..index].iter().map(|&earlier| WriteOrder {
@@ -204,11 +209,14 @@ pub(super) fn prove(
             return by_cases(evidence, level, cycles);
         }
     }
+    // Fall back to the contradiction's own cycle. If that needs an order of writes that no read
+    // shows, it is no proof alone, so all supporting transactions are listed too.
     let mut anomaly = of_cycle(evidence, level, &links);
     if links.iter().any(|link| evidence.is_open(*link)) {
         anomaly.kind = AnomalyKind::CyclicVersions;
         for txn in support {
-            anomaly.transactions.extend([txn].into_iter().chain(evidence.witness(txn)));
+            anomaly.transactions.push(txn);
+            anomaly.transactions.extend(evidence.witness(txn));
         }
         anomaly.transactions.sort_unstable();
         anomaly.transactions.dedup();
@@ -252,13 +260,8 @@ fn by_cases(evidence: &dyn Evidence, level: Level, cycles: Vec<Cycle>) -> Findin
     // opposite order.
     let causes: Vec<_> = cycles.iter().filter_map(cause).collect();
     let mut cycles: Vec<_> = cycles.into_iter().filter(|cycle| cause(cycle).is_none()).collect();
-    // Of the mildest cycles, show first the one that best agrees with the order of the invocations.
-    let first = (0..cycles.len()).min_by_key(|place| {
-        let orders = cycles[*place].iter().filter_map(|(_, order)| *order);
-        let inversions = orders.filter(|order| order.earlier > order.later).count();
-        (std::cmp::Reverse(class(&cycles[*place])), inversions)
-    });
-    cycles[..=first.unwrap_or(0)].rotate_right(1);
+    move_mildest_to_front(&mut cycles);
+    // `evidence.step` adds the transactions that show each step.
     let mut transactions = Vec::new();
     let mut explain = |(link, order): &(Link, Option<WriteOrder>)| {
         let basis = match causes.iter().find(|(caused, _)| Some(*caused) == *order) {
@@ -274,6 +277,17 @@ fn by_cases(evidence: &dyn Evidence, level: Level, cycles: Vec<Cycle>) -> Findin
     transactions.dedup();
     let proof = Proof::Cycle(cases[0].iter().map(|(step, _)| step.clone()).collect());
     Finding { anomaly: Anomaly { kind: class(&cycles[0]), rules_out, transactions, proof }, cases }
+}
+
+/// Moves the mildest cycle to the front, and keeps the order of the others. Of equally mild cycles,
+/// takes the one that best agrees with the order of the invocations.
+fn move_mildest_to_front(cycles: &mut [Cycle]) {
+    let first = (0..cycles.len()).min_by_key(|place| {
+        let orders = cycles[*place].iter().filter_map(|(_, order)| *order);
+        let inversions = orders.filter(|order| order.earlier > order.later).count();
+        (std::cmp::Reverse(class(&cycles[*place])), inversions)
+    });
+    cycles[..=first.unwrap_or(0)].rotate_right(1);
 }
 
 /// Returns the opposite order and the dependency that causes it, if a cycle consists only of a

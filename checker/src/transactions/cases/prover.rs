@@ -103,41 +103,43 @@ impl Prover<'_, '_> {
             }
             // If one order of a pair closes a cycle, the opposite order is forced.
             let mut forced = Vec::new();
-            let mut rest = Vec::new();
+            let mut still_open = Vec::new();
             for order in open {
-                let against = [self.against(order)?, self.against(order.reversed())?];
-                match against.into_iter().flatten().min_by_key(|closing| closing.cost) {
+                let closings = [self.against(order)?, self.against(order.reversed())?];
+                let cheapest = closings.into_iter().flatten().min_by_key(|closing| closing.cost);
+                match cheapest {
                     Some(closing) => {
-                        let holds =
+                        let forced_order =
                             if closing.order == Some(order) { order.reversed() } else { order };
-                        forced.push((holds, self.refutation(closing)));
+                        forced.push((forced_order, self.refutation(closing)));
                     }
-                    None => rest.push(order),
+                    None => still_open.push(order),
                 }
             }
-            open = rest;
+            open = still_open;
             if forced.is_empty() {
                 // Suppose an order. If its refutation uses the supposition, the opposite is forced.
                 let Some(order) = open.pop() else { return Ok(None) };
-                let edges = self.graph.edges.len();
+                let first_supposed_edge = self.graph.edges.len();
                 self.add(
                     order,
                     Refutation {
-                        suppositions: [edges].into(),
+                        suppositions: [first_supposed_edge].into(),
                         cost: SUPPOSITION,
                         ..Refutation::default()
                     },
                 );
                 let Some(mut found) = self.refute(open.clone())? else { return Ok(None) };
-                if !found.suppositions.remove(&edges) {
+                let uses_supposition = found.suppositions.remove(&first_supposed_edge);
+                if !uses_supposition {
                     return Ok(Some(found));
                 }
-                self.graph.truncate(edges);
-                self.premises.truncate(edges - self.certain);
+                self.graph.truncate(first_supposed_edge);
+                self.premises.truncate(first_supposed_edge - self.certain);
                 forced.push((order.reversed(), found));
             }
-            for (order, opposite) in forced {
-                self.add(order, opposite);
+            for (order, refutation_of_opposite) in forced {
+                self.add(order, refutation_of_opposite);
             }
         }
     }
@@ -166,19 +168,23 @@ impl Prover<'_, '_> {
 
     /// Returns the cheapest forbidden cycle of the graph, with all that it rests on.
     fn cheapest_cycle(&mut self) -> Result<Option<Refutation>, Halt> {
+        // The total cost of the best cycle, the number of its closing edge, and that edge.
         let mut best: Option<(u32, u32, Closing)> = None;
         for number in 0..self.graph.edges.len() as u32 {
             let Edge { from, to, kind, key, .. } = self.graph.edges[number as usize];
-            let premise = self.premise(number).map(|(order, opposite)| (*order, opposite.cost));
-            if (premise.is_some() || kind == Kind::Overwrite)
-                && let Some(cost) = self.way_back((from, to), kind)?
-            {
-                let total = cost.saturating_add(premise.map_or(0, |(_, cost)| cost));
-                if best.is_none_or(|(least, ..)| total < least) {
-                    let order = premise.map(|(order, _)| order);
-                    best =
-                        Some((total, number, Closing { ends: (from, to), kind, key, order, cost }));
-                }
+            // An edge that needs an order of writes also costs the refutation of the opposite.
+            let (order, premise_cost) = match self.premise(number) {
+                Some((order, opposite)) => (Some(*order), opposite.cost),
+                None => (None, 0),
+            };
+            let may_close_cycle = order.is_some() || kind == Kind::Overwrite;
+            if !may_close_cycle {
+                continue;
+            }
+            let Some(cost) = self.way_back((from, to), kind)? else { continue };
+            let total = cost.saturating_add(premise_cost);
+            if best.is_none_or(|(least, ..)| total < least) {
+                best = Some((total, number, Closing { ends: (from, to), kind, key, order, cost }));
             }
         }
         Ok(best.map(|(total, number, closing)| {
@@ -202,38 +208,45 @@ impl Prover<'_, '_> {
     }
 
     /// Returns the cost of the cheapest forbidden cycle that an edge closes.
+    ///
+    /// The rest of the cycle is a path from `to` back to `from`. Returns `None` if there is no such
+    /// path. The paths from `to` are cached in `paths`.
     fn way_back(&mut self, (from, to): (u32, u32), kind: Kind) -> Result<Option<u32>, Halt> {
         self.budget.spend(1)?;
         let graph = &self.graph;
         let premises = &self.premises;
-        let is_overwrite = kind == Kind::Overwrite;
+        let closes_with_overwrite = kind == Kind::Overwrite;
         let cost = |number: u32, edge: &Edge| {
-            let is_used = match self.isolation {
+            let is_allowed = match self.isolation {
                 Isolation::Snapshot | Isolation::Serializable => true,
                 // At the weaker levels, a reader need only see the writers that are visible to it.
-                Isolation::Causal if is_overwrite => {
+                Isolation::Causal if closes_with_overwrite => {
                     matches!(edge.kind, Kind::Read | Kind::Process)
                 }
-                _ if is_overwrite => edge.kind == Kind::Read && edge.from == to,
+                _ if closes_with_overwrite => edge.kind == Kind::Read && edge.from == to,
                 _ => edge.kind != Kind::Overwrite,
             };
+            // Edges beyond the `certain` ones need an order of writes, and include its proof.
             let cost = match (number as usize).checked_sub(self.certain) {
                 Some(premise) => {
                     let (_, opposite) = &premises[premise];
                     opposite.cost.saturating_add(STEP)
                 }
+                // A run of process edges is shown as one step, and a helper vertex is not shown.
                 None if edge.kind == Kind::Process => 1,
                 None if graph.place(edge.from).is_none() => 0,
                 None => STEP,
             };
-            is_used.then_some(cost)
+            is_allowed.then_some(cost)
         };
-        let paths = match self.paths.entry((to, is_overwrite)) {
+        let paths = match self.paths.entry((to, closes_with_overwrite)) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => entry.insert(Paths::new(graph, to, cost, self.budget)?),
         };
         // A `ww` edge needs no reader, so it is preferred.
-        Ok(paths.cost(from).map(|cost| cost.saturating_add(STEP + u32::from(is_overwrite))))
+        Ok(paths
+            .cost(from)
+            .map(|cost| cost.saturating_add(STEP + u32::from(closes_with_overwrite))))
     }
 
     /// Records the cycle that a dependency closes, and returns it with all that it rests on.
@@ -246,10 +259,13 @@ impl Prover<'_, '_> {
         let mut cycle =
             vec![(Link { from: transaction(from), to: transaction(to), kind, key }, order)];
         for link in self.graph.links(&path) {
-            let leaves =
+            // A link may stand for several edges. It needs the order of writes of the edge that
+            // leaves its first transaction.
+            let starts_at_link =
                 |edge: &&u32| transaction(self.graph.edges[**edge as usize].from) == link.from;
-            let premise = path.iter().filter(leaves).find_map(|edge| self.premise(*edge));
+            let premise = path.iter().filter(starts_at_link).find_map(|edge| self.premise(*edge));
             match cycle.last_mut() {
+                // Consecutive steps of one process are merged.
                 Some((last, _)) if (last.kind, link.kind) == (Kind::Process, Kind::Process) => {
                     last.to = link.to;
                 }

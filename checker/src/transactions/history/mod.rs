@@ -207,12 +207,14 @@ impl History {
             is_kept[*key as usize] = false;
             rest.longest[*key as usize].clear();
         }
+        // Odd reads disagree with the longest list, and are stored apart. `after` counts the
+        // earlier operations of their transaction, so it must be counted again.
         let odd_reads = self.odd_reads.iter().filter(|read| is_kept[read.key as usize]);
-        rest.odd_reads.extend(odd_reads.map(|read| {
+        for read in odd_reads {
             let earlier = self.ops_of(read.txn).take(read.after);
             let after = earlier.filter(|(_, op)| is_kept[op.key() as usize]).count();
-            OddRead { after, ..read.clone() }
-        }));
+            rest.odd_reads.push(OddRead { after, ..read.clone() });
+        }
         for txn in 0..self.len() as TxnId {
             for (_, op) in self.ops_of(txn).filter(|(_, op)| is_kept[op.key() as usize]) {
                 Operations { history: &mut rest, txn }.push(op);

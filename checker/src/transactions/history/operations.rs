@@ -39,20 +39,21 @@ impl Operations<'_> {
 
     /// Adds a read of a list from its text, without the brackets, such as `1, 2, 3`.
     ///
-    /// Only the part of the text that no earlier read of the key showed is parsed. `next` receives
+    /// Only the part of the text that no earlier read of the key showed is parsed. `parse_next` receives
     /// the remaining text. It returns the first value and the number of bytes consumed, or `None`
     /// if there is no further value.
     pub fn read_text(
         &mut self,
         key: KeyId,
         text: &[u8],
-        mut next: impl FnMut(&[u8]) -> Option<(ValueId, usize)>,
+        mut parse_next: impl FnMut(&[u8]) -> Option<(ValueId, usize)>,
     ) -> &mut Self {
         if !self.is_observation() {
             return self;
         }
         self.add_key(key);
         let texts = &mut self.history.texts;
+        // Make room for this key. Each new key frees the cached text of an old one.
         while texts.len() <= key as usize {
             if let Some(old) = texts.len().checked_sub(RECENT_KEYS) {
                 texts[old] = ListText::default();
@@ -63,17 +64,18 @@ impl Operations<'_> {
             self.push(PackedOp { key, data: length });
             return self;
         }
-        let (known, bytes) = texts[key as usize].shared_with(text);
-        let mut rest = Vec::new();
+        let (known_values, known_bytes) = texts[key as usize].shared_with(text);
+        let mut new_values = Vec::new();
         let mut ends = Vec::new();
-        let mut end = bytes;
-        while let Some((value, length)) = next(&text[end..]) {
+        let mut end = known_bytes;
+        while let Some((value, length)) = parse_next(&text[end..]) {
             end += length;
-            rest.push(value);
+            new_values.push(value);
             ends.push(end as u32);
         }
-        if self.read_after(key, known, &rest) {
-            self.history.texts[key as usize].extend(known, &text[..end], &ends);
+        let agrees_with_longest = self.read_after(key, known_values, &new_values);
+        if agrees_with_longest {
+            self.history.texts[key as usize].extend(known_values, &text[..end], &ends);
         }
         self
     }

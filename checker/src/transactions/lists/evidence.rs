@@ -84,16 +84,19 @@ fn reason(history: &History, versions: &Versions, link: Link) -> (Reason, Option
         ops.filter(move |(_, op)| op.key() == key && op.is_write() == is_write)
             .map(|(place, op)| ListAccess { version: versions.of_op[place], data: op.data })
     };
+    let reads = |txn| accesses(txn, false);
+    let appends = |txn| accesses(txn, true);
     if kind == Kind::Read {
-        let read = accesses(to, false).find(|read| versions.writer[read.version as usize] == from);
+        let read = reads(to).find(|read| versions.writer[read.version as usize] == from);
         let seen = read.map(|read| read.version);
-        let written = accesses(from, true).find(|write| Some(write.version) == seen);
+        let written = appends(from).find(|write| Some(write.version) == seen);
         return (Reason::Read { key, value: written.map_or(0, |write| write.data) }, None);
     }
     // Report the closest pair of operations that is in the right order, or may be.
     let tail = versions.tail_version(key);
-    let pairs = accesses(from, kind == Kind::Write)
-        .flat_map(|first| accesses(to, true).map(move |second| (first, second)))
+    let first_is_append = kind == Kind::Write;
+    let pairs = accesses(from, first_is_append)
+        .flat_map(|first| appends(to).map(move |second| (first, second)))
         .filter(|(first, second)| {
             let are_both_unread = first.version == tail && second.version == tail;
             first.version < second.version || are_both_unread
@@ -107,6 +110,7 @@ fn reason(history: &History, versions: &Versions, link: Link) -> (Reason, Option
         let read = history.longest[key as usize][..first.data as usize].to_vec();
         return (Reason::Overwrite { key, read, written: second.data }, None);
     }
+    // The tail stands for all unread appends, so a read shows at most the version before it.
     let shown = second.version.min(tail - 1);
     let reason = Reason::Write { key, earlier: first.data, later: second.data };
     (reason, versions.witness(key, shown))

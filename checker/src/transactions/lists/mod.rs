@@ -116,6 +116,7 @@ impl<'a> Component<'a> {
         if self.holds.is_some_and(|stronger| stronger.implies(level)) {
             return Ok(None);
         }
+        // In a huge component, first look for a cycle among the earliest transactions.
         if self.members.len() > PART {
             let members = self.dependencies.first(&self.members, PART / 2);
             let found = self.with_graph(level, &members, budget, |graph, budget| {
@@ -161,10 +162,11 @@ impl<'a> Component<'a> {
             Isolation::Snapshot => Visibility::Everything,
             _ => return Ok(None),
         };
-        // Only snapshot isolation depends on the unknown order of appends that no read shows.
-        if findings.is_broken(level)
-            || (visibility == Visibility::Everything && !self.has_open_order())
-        {
+        if findings.is_broken(level) {
+            return Ok(None);
+        }
+        // Without a cycle, snapshot isolation can fail only by the order of appends that no read shows.
+        if level.isolation() == Isolation::Snapshot && !self.has_open_order() {
             return Ok(None);
         }
         let accesses = self.accesses(&graph.transactions);
@@ -174,6 +176,7 @@ impl<'a> Component<'a> {
             let [txn, other] = [txn, other].map(|place| graph.transactions[place as usize]);
             return Ok(Some(Self::lost_update(txn, other, key).into()));
         }
+        // The solver's first guess is the order of the invocations.
         let ranks = graph.by_vertex(|place| place);
         let Some(mut solver) = Solver::new(graph, &accesses, visibility, &ranks, budget) else {
             return Ok(None);

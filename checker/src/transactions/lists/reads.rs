@@ -82,18 +82,26 @@ impl ListReads<'_> {
     /// Finds values in lists that occur twice, or that no committed transaction appended.
     fn check_values(&mut self) {
         let versions = self.versions;
-        for &(key, value) in
-            versions.duplicates.first().into_iter().chain(versions.unwritten.first())
-        {
+        // One example of each kind is enough.
+        let examples = versions.duplicates.first().into_iter().chain(versions.unwritten.first());
+        for &(key, value) in examples {
             let Some((first, last)) = self.versions_of(key, value) else { continue };
             let Some(reader) = versions.witness(key, last) else { continue };
             let access = (reader, key, Some(value));
-            if first == last {
+            let occurs_once = first == last;
+            if occurs_once {
                 self.add(AnomalyKind::UnwrittenValue, access, None, []);
             } else {
                 self.add(AnomalyKind::DuplicateElements, access, None, versions.any_writer(first));
             }
         }
+        self.check_aborted_appends();
+    }
+
+    /// Finds appends of failed transactions that were read (G1a), or that a committed transaction
+    /// appended to (dirty update). Stops at the first dirty update.
+    fn check_aborted_appends(&mut self) {
+        let versions = self.versions;
         for &(version, failed) in &versions.aborted {
             let key = versions.first.partition_point(|first| *first <= version) as KeyId - 1;
             let value = self.value_of(key, version);
@@ -165,12 +173,14 @@ impl ListReads<'_> {
         seen.has_gap = false;
     }
 
-    /// Checks an append against the earlier operations of its transaction on the key. They must not
-    /// have read it or come after it in the list. No other transaction may have read the version
-    /// that the previous append made.
+    /// Checks the append that made `version` against `seen`, the earlier operations of its
+    /// transaction on the key. Reports if they already read the append, if they come after it in
+    /// the list, or if another transaction read the intermediate version of the previous append.
     fn check_write(&mut self, key: KeyId, version: u32, seen: &mut KeyAccessSummary) {
         let tail = self.versions.tail_version(key);
-        if version != tail && seen.read != NONE && version <= seen.read {
+        // All appends that no read shows share the version `tail`.
+        let was_read_before_written = version != tail && seen.read != NONE && version <= seen.read;
+        if was_read_before_written {
             let value = self.value_of(key, version);
             self.add(AnomalyKind::FutureRead, (seen.txn, key, value), None, []);
         } else if version < seen.version {
@@ -179,7 +189,8 @@ impl ListReads<'_> {
             self.add(AnomalyKind::IncompatibleOrder, (seen.txn, key, value), reader, []);
         }
         seen.has_gap |= version != seen.version + 1;
-        if seen.written != NONE && seen.written != tail {
+        let is_previous_append_shown = seen.written != NONE && seen.written != tail;
+        if is_previous_append_shown {
             let readers = self.versions.readers(seen.written);
             if let Some(reader) = readers.iter().find(|reader| **reader != seen.txn) {
                 let value = self.value_of(key, seen.written);
@@ -199,41 +210,48 @@ impl ListReads<'_> {
     fn check_odd_reads(&mut self) {
         for OddRead { txn, key, list, .. } in &self.history.odd_reads {
             let longest = &self.history.longest[*key as usize];
-            let Some(place) = list.iter().zip(longest).position(|(a, b)| a != b) else {
+            let Some(first_difference) = list.iter().zip(longest).position(|(a, b)| a != b) else {
                 continue;
             };
             let writer = |value| self.versions.odd_writer(*key, value);
             // The first version of the longest list that this read disagrees with.
-            let disputed = self.versions.first[*key as usize] + place as u32 + 1;
-            let other = self.versions.witness(*key, disputed);
-            let rival_writers = [writer(list[place]), self.versions.any_writer(disputed)];
-            if let Some(other) = other {
+            let disputed = self.versions.first[*key as usize] + first_difference as u32 + 1;
+            let other_reader = self.versions.witness(*key, disputed);
+            let rival_writers =
+                [writer(list[first_difference]), self.versions.any_writer(disputed)];
+            if let Some(other_reader) = other_reader {
                 let transactions =
-                    [*txn, other].into_iter().chain(rival_writers.into_iter().flatten());
-                let shown = &longest[..self.length_shown(other, *key, place)];
+                    [*txn, other_reader].into_iter().chain(rival_writers.into_iter().flatten());
+                let shown = &longest[..self.length_shown(other_reader, *key, first_difference)];
                 let proof = Proof::Conflict {
                     key: *key,
                     first: (*txn, Access::Read(list.clone())),
-                    second: (other, Access::Read(shown.to_vec())),
+                    second: (other_reader, Access::Read(shown.to_vec())),
                 };
                 self.add_proof(AnomalyKind::IncompatibleOrder, transactions.collect(), proof);
             }
-            let mut sorted = list.clone();
-            sorted.sort_unstable();
-            if let Some(pair) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
-                let access = (*txn, *key, Some(pair[0]));
-                self.add(AnomalyKind::DuplicateElements, access, None, writer(pair[0]));
-            }
-            for value in list {
-                match writer(*value) {
-                    None => {
-                        self.add(AnomalyKind::UnwrittenValue, (*txn, *key, Some(*value)), None, []);
-                    }
-                    Some(failed) if self.history.outcome[failed as usize] == Outcome::Fail => {
-                        self.add(AnomalyKind::G1a, (*txn, *key, Some(*value)), Some(failed), []);
-                    }
-                    Some(_) => {}
+            self.check_odd_values(*txn, *key, list);
+        }
+    }
+
+    /// Checks the `list` that `txn` read for values that are repeated, unwritten or aborted.
+    fn check_odd_values(&mut self, txn: TxnId, key: KeyId, list: &[ValueId]) {
+        let versions = self.versions;
+        let writer = |value| versions.odd_writer(key, value);
+        let mut sorted = list.to_vec();
+        sorted.sort_unstable();
+        if let Some(pair) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
+            let access = (txn, key, Some(pair[0]));
+            self.add(AnomalyKind::DuplicateElements, access, None, writer(pair[0]));
+        }
+        for value in list {
+            let access = (txn, key, Some(*value));
+            match writer(*value) {
+                None => self.add(AnomalyKind::UnwrittenValue, access, None, []),
+                Some(failed) if self.history.outcome[failed as usize] == Outcome::Fail => {
+                    self.add(AnomalyKind::G1a, access, Some(failed), []);
                 }
+                Some(_) => {}
             }
         }
     }

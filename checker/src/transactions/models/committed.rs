@@ -81,7 +81,9 @@ impl<'a> Committed<'a> {
         Self::new(history, writers, transactions.collect())
     }
 
-    /// Collects the operations. Reads from transactions that are not in `transactions` are left out.
+    /// Collects the operations of the sorted `transactions`, each with the index (*place*) of the
+    /// transaction that wrote its version. Leaves out reads of a transaction's own writes, and
+    /// reads from transactions that are not listed.
     pub(super) fn new(
         history: &'a History,
         writers: &'a Writers,
@@ -93,7 +95,7 @@ impl<'a> Committed<'a> {
             ops.extend(history.ops_of(*txn).filter_map(|(index, op)| {
                 let key = op.key();
                 let is_write = op.is_write();
-                let find = |writer| match writer {
+                let place_of_writer = |writer| match writer {
                     NONE => Some(INITIAL),
                     _ if writer == *txn => None,
                     _ => Some(transactions.binary_search(&writer).ok()? as u32),
@@ -101,9 +103,11 @@ impl<'a> Committed<'a> {
                 let writer = match writers {
                     _ if is_write => place,
                     Writers::Lists(versions) => {
-                        find(versions.writer[versions.of_op[index] as usize])?
+                        place_of_writer(versions.writer[versions.of_op[index] as usize])?
                     }
-                    Writers::Registers(reads) => find(reads.writer(key, op.data).unwrap_or(NONE))?,
+                    Writers::Registers(reads) => {
+                        place_of_writer(reads.writer(key, op.data).unwrap_or(NONE))?
+                    }
                 };
                 Some(Op { key, is_write, writer, index: index as u32 })
             }));

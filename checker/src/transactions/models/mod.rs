@@ -60,6 +60,7 @@ pub fn check_model(
     stop: &(dyn Fn() -> bool + Sync),
 ) -> ModelReport {
     let budget = &mut Budget::new(limits, stop);
+    // The check of read committed finds the basic anomalies. Keep those that the model forbids.
     let (Report { levels, mut anomalies }, mut cases) =
         check_within(history, &[Level::ReadCommitted], budget);
     anomalies.retain(|anomaly| match model.weaker_level() {
@@ -78,10 +79,13 @@ pub fn check_model(
             Err(halt) => undecided = Some(Undecided::Halted(halt)),
         }
     }
-    let (verdict, undecided) = match undecided {
-        _ if !anomalies.is_empty() => (Verdict::Invalid, None),
-        Some(_) => (Verdict::Unknown, undecided),
-        None => (Verdict::Valid, None),
+    let verdict = if !anomalies.is_empty() {
+        undecided = None;
+        Verdict::Invalid
+    } else if undecided.is_some() {
+        Verdict::Unknown
+    } else {
+        Verdict::Valid
     };
     ModelReport { ruling: verdict, anomalies, cases, undecided }
 }
@@ -124,28 +128,28 @@ fn decide_isolation(
         return Ok(Some(anomaly.into()));
     }
     let history = committed.history;
-    let mut steps = match history.data_type {
+    let mut steps_per_turn = match history.data_type {
         DataType::List => u64::MAX,
         DataType::Register => STEPS_PER_OPERATION * (history.ops.len() as u64 + 1),
     };
     loop {
-        match budget.at_most(steps, |budget| search::decide(committed, rule, budget)) {
+        match budget.at_most(steps_per_turn, |budget| search::decide(committed, rule, budget)) {
             // This fails only if the whole budget is spent, not just this turn.
             Err(Halt::Steps) => budget.spend(0)?,
-            found => {
-                return Ok(
-                    found?.map(|found| proof::prove(committed, rule, stronger, found, budget))
-                );
+            Err(halt) => return Err(halt),
+            Ok(None) => return Ok(None),
+            Ok(Some(refutation)) => {
+                return Ok(Some(proof::prove(committed, rule, stronger, refutation, budget)));
             }
         }
         // `with_reserved` takes back what `check_within` reserves.
         let (report, _) = budget.with_reserved(0, |budget| {
-            Ok(budget.at_most(steps, |budget| check_within(history, &[stronger], budget)))
+            Ok(budget.at_most(steps_per_turn, |budget| check_within(history, &[stronger], budget)))
         })?;
-        steps = match report.levels[0].ruling {
+        steps_per_turn = match report.levels[0].ruling {
             Verdict::Valid => return Ok(None),
             Verdict::Invalid => u64::MAX,
-            Verdict::Unknown => steps.saturating_mul(4),
+            Verdict::Unknown => steps_per_turn.saturating_mul(4),
         };
     }
 }

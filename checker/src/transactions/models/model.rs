@@ -103,11 +103,16 @@ impl Model {
         })
     }
 
+    /// Returns which writes a read must see under this model.
     pub(super) fn rule(self) -> Rule {
         use Scope::{All, Earlier, Nothing, SameKey};
         use Source::{Read, Written};
+        // `reads` and `writes` say which operations of the reader make other transactions visible.
+        // `closure` says what becomes visible along with those.
         let isolation =
             |reads, writes, closure| Rule::Isolation(Isolation { reads, writes, closure });
+        // `own` is what a session must see of its own past. `carried` is what it must see of the
+        // past of a write that it has seen.
         let session = |own, carried| Rule::Session(Guarantees { own, carried });
         match self {
             Self::CursorStability => isolation(Nothing, SameKey, Closure::Direct),

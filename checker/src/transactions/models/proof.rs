@@ -48,14 +48,48 @@ pub(super) fn lost_update(committed: &Committed<'_>, rule: Isolation) -> Option<
     None
 }
 
-/// Removes ever smaller runs of transactions while the rest is refuted, and describes what is left.
+/// Shrinks a refutation, and describes it as an anomaly that rules out the level `rules_out`.
 pub(super) fn prove(
     all: &Committed<'_>,
     rule: Isolation,
     rules_out: Level,
-    mut best: Refutation,
+    refutation: Refutation,
     budget: &mut Budget<'_>,
 ) -> Finding {
+    let (best, part) = shrink_refutation(all, rule, refutation, budget);
+    let part = part.as_ref().unwrap_or(all);
+    let case = |cycle: &Vec<Hop>| {
+        Case::from_iter(cycle.iter().map(|hop| (step(part, *hop), basis(part, *hop))))
+    };
+    // A premise is an order of two commits that the cycle needs, but that no read shows.
+    let premises = best.cycle.iter().filter_map(|hop| part.premise(*hop)).count();
+    let has_premises = premises > 0;
+    let mut cases = vec![case(&best.cycle)];
+    // If the opposite of every premise has a cycle, these cycles are the other cases.
+    if premises == best.opposites.len() {
+        // A single read is given as the basis of its step instead.
+        cases.extend(best.opposites.iter().filter(|cycle| cycle.len() > 2).map(case));
+    }
+    let mut members = BTreeSet::from_iter(cases.iter().flatten().map(|(step, _)| step.from));
+    if has_premises {
+        members.extend(best.support.iter());
+    }
+    let members = Committed::new(all.history, all.writers, Vec::from_iter(members));
+    let needs_order = |key| {
+        has_premises
+            || best.cycle.iter().any(|hop| matches!(hop.cause, Cause::Write(other) if other == key))
+    };
+    Finding::from_cases(cases, rules_out, with_witnesses(&members, needs_order))
+}
+
+/// Removes ever smaller runs of transactions while the rest is refuted. Returns the last refutation,
+/// and the transactions that its places refer to, or `None` if these are still `all`.
+fn shrink_refutation<'a>(
+    all: &Committed<'a>,
+    rule: Isolation,
+    mut best: Refutation,
+    budget: &mut Budget<'_>,
+) -> (Refutation, Option<Committed<'a>>) {
     let mut part = None;
     budget.at_most(STEPS, |budget| {
         for shift in (0..best.support.len().ilog2()).rev() {
@@ -73,27 +107,7 @@ pub(super) fn prove(
             }
         }
     });
-    let part = part.as_ref().unwrap_or(all);
-    let case = |cycle: &Vec<Hop>| {
-        Case::from_iter(cycle.iter().map(|hop| (step(part, *hop), basis(part, *hop))))
-    };
-    let premises = best.cycle.iter().filter_map(|hop| part.premise(*hop)).count();
-    let is_shown = premises == 0;
-    let mut cases = vec![case(&best.cycle)];
-    if premises == best.opposites.len() {
-        // A single read is given as the basis of its step instead.
-        cases.extend(best.opposites.iter().filter(|cycle| cycle.len() > 2).map(case));
-    }
-    let mut members = BTreeSet::from_iter(cases.iter().flatten().map(|(step, _)| step.from));
-    if !is_shown {
-        members.extend(best.support.iter());
-    }
-    let members = Committed::new(all.history, all.writers, Vec::from_iter(members));
-    let is_ordered = |key| {
-        !is_shown
-            || best.cycle.iter().any(|hop| matches!(hop.cause, Cause::Write(other) if other == key))
-    };
-    Finding::from_cases(cases, rules_out, with_witnesses(&members, is_ordered))
+    (best, part)
 }
 
 /// Describes a hop by its transactions and the values that they read and wrote.
@@ -137,26 +151,27 @@ fn basis(committed: &Committed<'_>, hop: Hop) -> Basis {
 fn with_witnesses(members: &Committed<'_>, is_ordered: impl Fn(KeyId) -> bool) -> Vec<TxnId> {
     let history = members.history;
     let mut all = members.transactions.clone();
-    let is_unknown = |place: u32| {
+    let has_unknown_outcome = |place: u32| {
         history.outcome[members.transactions[place as usize] as usize] == Outcome::Info
     };
     match members.writers {
         Writers::Registers(reads) => {
-            let read = BTreeSet::from_iter(
+            let read_writers = BTreeSet::from_iter(
                 members.places().flat_map(|place| members.reads(place)).map(|op| op.writer),
             );
-            let unread = members.places().filter(|place| !read.contains(place));
-            all.extend(
-                unread
-                    .filter_map(|place| reads.shown_by.get(&members.transactions[place as usize])),
-            );
+            let unread = members.places().filter(|place| !read_writers.contains(place));
+            // A member that another member read from needs no further reader.
+            for place in unread {
+                all.extend(reads.shown_by.get(&members.transactions[place as usize]));
+            }
         }
         Writers::Lists(versions) => {
             let writes = members.places().flat_map(|place| members.writes(place));
-            let needed = writes.filter(|op| is_unknown(op.writer) || is_ordered(op.key));
+            let needed = writes.filter(|op| has_unknown_outcome(op.writer) || is_ordered(op.key));
             let needed = BTreeSet::from_iter(
                 needed.filter_map(|op| Some((members.version(op.writer, op.key)?, op.key))),
             );
+            // The newest versions go first, because their readers also show the older ones.
             for (version, key) in needed.into_iter().rev() {
                 let mut ops = all.iter().rev().flat_map(|txn| history.ops_of(*txn));
                 let is_shown = ops.any(|(index, op)| {

@@ -29,7 +29,7 @@ pub(super) struct Refutation {
     pub(super) support: Vec<TxnId>,
 }
 
-/// Decides a model. Returns `None` once all reads were checked in one order.
+/// Returns a refutation of the model, or `None` if some order of the commits satisfies `rule`.
 pub(super) fn decide(
     committed: &Committed<'_>,
     rule: Isolation,
@@ -49,6 +49,7 @@ pub(super) fn decide(
     if violators(&mut search.view, rule, budget)?.is_empty() {
         return Ok(None);
     }
+    // Three stages: deduce from the reads alone, deduce by the whole rule, and then also assume.
     for (rule, can_assume) in [(by_reads, false), (rule, false), (rule, true)] {
         if let Some(refutation) = search.run(rule, can_assume, budget)? {
             return Ok(Some(refutation));
@@ -77,6 +78,8 @@ struct Search<'a> {
 
 impl Search<'_> {
     /// Resolves cycles until none is left, or until the rest needs an assumption that is not allowed.
+    ///
+    /// Returns a refutation if the model is violated.
     fn run(
         &mut self,
         rule: Isolation,
@@ -86,7 +89,7 @@ impl Search<'_> {
         loop {
             self.pending.extend(violators(&mut self.view, rule, budget)?);
             let is_solved = self.pending.is_empty();
-            let edges = self.edges();
+            let edges_before = self.edges();
             while let Some(reader) = self.pending.pop_first() {
                 for read in self.committed.reads(reader) {
                     if let Some(cycle) = self.view.cycle(reader, read, rule, budget)?
@@ -96,7 +99,8 @@ impl Search<'_> {
                     }
                 }
             }
-            let needs_assumption = !can_assume && edges == self.edges();
+            let is_stuck = edges_before == self.edges();
+            let needs_assumption = is_stuck && !can_assume;
             if is_solved || needs_assumption {
                 return Ok(None);
             }
@@ -108,25 +112,17 @@ impl Search<'_> {
     }
 
     /// Adds an edge that works against a forbidden cycle, or refutes the model.
+    ///
+    /// If the graph implies all premises but one, the edge is the opposite of that open premise.
+    /// Several open premises need an assumption, so without `can_assume` nothing is added.
     fn resolve(
         &mut self,
         cycle: &[Hop],
         can_assume: bool,
         budget: &mut Budget<'_>,
     ) -> Result<Option<Refutation>, Halt> {
-        let mut reason = Reason::default();
-        let mut open = Vec::<Hop>::new();
-        for hop in cycle {
-            let writer = if let Cause::Miss(read) = hop.cause { read.writer } else { hop.to };
-            let ids =
-                [hop.from, writer].map(|place| self.committed.transactions.get(place as usize));
-            reason.transactions.extend(ids.into_iter().flatten());
-            let Some(premise) = self.committed.premise(*hop) else { continue };
-            match self.path(premise, budget)? {
-                Some(path) => reason.path.extend(path),
-                None => open.push(premise),
-            }
-        }
+        let (mut reason, open) = self.examine_premises(cycle, budget)?;
+        // The hops that the new edge stands for.
         let path = match open[..] {
             // All premises hold, so the latest assumption behind them was wrong.
             [] => {
@@ -157,6 +153,29 @@ impl Search<'_> {
             self.pending.extend(moved);
         }
         Ok(None)
+    }
+
+    /// Returns what a cycle rests on (its transactions, and the paths that imply its premises), and
+    /// the *open* premises, which the graph does not imply.
+    fn examine_premises(
+        &mut self,
+        cycle: &[Hop],
+        budget: &mut Budget<'_>,
+    ) -> Result<(Reason, Vec<Hop>), Halt> {
+        let mut reason = Reason::default();
+        let mut open = Vec::<Hop>::new();
+        for hop in cycle {
+            let writer = if let Cause::Miss(read) = hop.cause { read.writer } else { hop.to };
+            let ids =
+                [hop.from, writer].map(|place| self.committed.transactions.get(place as usize));
+            reason.transactions.extend(ids.into_iter().flatten());
+            let Some(premise) = self.committed.premise(*hop) else { continue };
+            match self.path(premise, budget)? {
+                Some(path) => reason.path.extend(path),
+                None => open.push(premise),
+            }
+        }
+        Ok((reason, open))
     }
 
     /// Returns the edges by which the graph implies a premise, if it does.
@@ -200,6 +219,8 @@ impl Search<'_> {
         budget: &mut Budget<'_>,
     ) -> Result<Refutation, Halt> {
         let mut cycle = hops.to_vec();
+        // Only the second hop can be a bare order of commits. Replace it by the dependencies that
+        // imply this order.
         if let Cause::Commit = hops[1].cause {
             let path = self.path(hops[1], budget)?.unwrap_or_default();
             cycle.splice(
@@ -207,6 +228,8 @@ impl Search<'_> {
                 path.iter().flat_map(|edge| self.view.meanings[*edge as usize].clone()),
             );
         }
+        // If a chain of reads implies a premise, the opposite order closes a cycle with that
+        // chain.
         let mut opposites = Vec::new();
         for premise in cycle.iter().filter_map(|hop| self.committed.premise(*hop)) {
             let is_read = |kind| kind == Kind::Read;
@@ -215,8 +238,9 @@ impl Search<'_> {
                 opposites.push([reversed(premise)].into_iter().chain(reads).collect());
             }
         }
-        let known = reason.path.iter().flat_map(|edge| &self.view.meanings[*edge as usize]);
-        let ends = known
+        let supporting_hops =
+            reason.path.iter().flat_map(|edge| &self.view.meanings[*edge as usize]);
+        let ends = supporting_hops
             .flat_map(|hop| [hop.from, hop.to])
             .map(|place| self.committed.transactions[place as usize]);
         let support = BTreeSet::from_iter(ends.chain(reason.transactions));

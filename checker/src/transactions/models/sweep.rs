@@ -30,15 +30,35 @@ pub(super) fn violators(
         for read in committed.reads(reader) {
             budget.spend(1)?;
             if !view.follows_dependencies(reader, rule) {
-                found.extend(view.cycle(reader, read, rule, budget)?.map(|_| reader));
+                // No chain of dependencies has to be followed, so the read is checked at once.
+                if view.cycle(reader, read, rule, budget)?.is_some() {
+                    found.push(reader);
+                }
             } else if let Some(first) = view.between(read.key, read.writer, reader).first() {
                 stale.push(StaleRead { first: view.position(*first), reader, read });
             }
         }
     }
-    if stale.is_empty() {
-        return Ok(found);
+    if !stale.is_empty() {
+        found.extend(readers_that_saw_newer(view, stale, rule, budget)?);
     }
+    Ok(found)
+}
+
+/// Returns the readers of those `stale` reads to which a newer version is visible through a chain
+/// of dependencies.
+///
+/// The versions are handled in batches, with one bit each. The bit is set at the writers of newer
+/// versions, handed on along the dependencies, and looked up at what each reader sees directly.
+/// `bits` and `edges` identify a transaction by its position in the order of the commits.
+fn readers_that_saw_newer(
+    view: &View<'_>,
+    mut stale: Vec<StaleRead>,
+    rule: Isolation,
+    budget: &mut Budget<'_>,
+) -> Result<Vec<u32>, Halt> {
+    let committed = view.committed;
+    let mut found = Vec::new();
     let position = |place| view.position(place) as usize;
     let hops = committed.places().flat_map(|place| view.dependencies(place, rule.closure));
     let mut edges = Vec::from_iter(hops.map(|hop| (position(hop.to), position(hop.from))));

@@ -45,13 +45,17 @@ impl<'a> View<'a> {
                 hops.push(Hop { from: read.writer, to: place, cause: Cause::Read(read) });
             }
         }
+        // Chain the writers whose versions a list shows. The other writers sort last, and each
+        // follows the end of that chain.
         for (key, writers) in &mut writers {
             writers.dedup();
             sort::by_key(writers, |place| committed.version(*place, *key).unwrap_or(NONE).into());
             let mut from = INITIAL;
             for to in writers.iter().copied() {
                 hops.push(Hop { from, to, cause: Cause::Write(*key) });
-                from = committed.version(to, *key).map_or(from, |_| to);
+                if committed.version(to, *key).is_some() {
+                    from = to;
+                }
             }
         }
         hops.retain(|hop| hop.from != INITIAL);
@@ -81,12 +85,13 @@ impl<'a> View<'a> {
         self.meanings.truncate(self.order.graph.edges.len());
         self.meanings.push(path);
         self.order.add(from, to, Kind::Write, NONE, budget)?;
-        let mut moved = std::mem::take(&mut self.order.moved);
+        let mut affected = std::mem::take(&mut self.order.moved);
         let mut writes =
-            Vec::from_iter(moved.iter().flat_map(|place| self.committed.writes(*place)));
-        moved.extend(
+            Vec::from_iter(affected.iter().flat_map(|place| self.committed.writes(*place)));
+        affected.extend(
             writes.iter().flat_map(|op| self.readers(op.key, op.writer)).map(|&(reader, _)| reader),
         );
+        // For each key that a moved transaction wrote, sort its writers by the new order.
         writes.sort_unstable_by_key(|op| op.key);
         writes.dedup_by_key(|op| op.key);
         let position = |place: &u32| self.order.position[*place as usize];
@@ -97,7 +102,7 @@ impl<'a> View<'a> {
             writers[start..end].sort_by_key(position);
             budget.spend((end - start) as u64)?;
         }
-        Ok(moved)
+        Ok(affected)
     }
 
     fn readers(&self, key: KeyId, writer: u32) -> &[(u32, Op)] {
@@ -127,6 +132,8 @@ impl<'a> View<'a> {
     }
 
     /// Returns the path to the reader from a transaction that the read should have seen.
+    ///
+    /// Returns `None` if the read misses no visible write.
     fn missed(
         &mut self,
         reader: u32,
@@ -135,30 +142,36 @@ impl<'a> View<'a> {
         budget: &mut Budget<'_>,
     ) -> Result<Option<Vec<Hop>>, Halt> {
         budget.spend(1)?;
-        let Some(&first) = self.between(read.key, read.writer, reader).first() else {
+        let Some(&first_overwriter) = self.between(read.key, read.writer, reader).first() else {
             return Ok(None);
         };
         let mut visible = self.directly_visible(reader, read, rule, budget)?;
-        visible.retain(|hop| self.position(hop.from) >= self.position(first));
+        visible.retain(|hop| self.position(hop.from) >= self.position(first_overwriter));
+        // A directly visible transaction may itself have overwritten the version.
         if let Some(hop) =
             visible.iter().find(|hop| self.committed.write(hop.from, read.key).is_some())
         {
             return Ok(Some(vec![*hop]));
         }
-        let before = |to| Hop { from: first, to, cause: Cause::Commit };
+        let committed_before = |to| Hop { from: first_overwriter, to, cause: Cause::Commit };
         if self.follows_dependencies(reader, rule) {
-            let writer = self.find_writer(visible.into(), read.key, first, rule.closure, budget)?;
-            let hop = |place: u32| match self.visits[place as usize] {
+            let writer =
+                self.find_writer(visible.into(), read.key, first_overwriter, rule.closure, budget)?;
+            let Some(writer) = writer else { return Ok(None) };
+            let hop_towards_reader = |place: u32| match self.visits[place as usize] {
                 Some((_, hop)) if place != reader => Some(hop),
                 _ => None,
             };
-            return Ok(writer
-                .map(|writer| std::iter::successors(hop(writer), |last| hop(last.to)).collect()));
+            let path = std::iter::successors(hop_towards_reader(writer), |last| {
+                hop_towards_reader(last.to)
+            });
+            return Ok(Some(path.collect()));
         }
+        // Otherwise only the order of the commits can make the overwriter visible.
         let latest = visible.into_iter().max_by_key(|hop| self.position(hop.from));
         Ok(match rule.closure {
-            Closure::Commits => latest.map(|hop| vec![before(hop.from), hop]),
-            Closure::Updates => Some(vec![before(reader)]),
+            Closure::Commits => latest.map(|hop| vec![committed_before(hop.from), hop]),
+            Closure::Updates => Some(vec![committed_before(reader)]),
             _ => None,
         })
     }
@@ -183,7 +196,8 @@ impl<'a> View<'a> {
         let mut hops = Vec::new();
         for op in self.committed.ops(reader) {
             budget.spend(1)?;
-            let is_in_scope = match if op.is_write { rule.writes } else { rule.reads } {
+            let scope = if op.is_write { rule.writes } else { rule.reads };
+            let is_in_scope = match scope {
                 Scope::Nothing => false,
                 Scope::SameKey => op.key == read.key,
                 Scope::Earlier => op.index < read.index,
@@ -193,12 +207,13 @@ impl<'a> View<'a> {
                 continue;
             }
             let mut hop = self.source(reader, *op);
-            // Without a closure, the previous writer does not stand for the earlier ones.
+            // A write normally sees the previous writer of its key, and earlier writers through that
+            // one. `Closure::Direct` follows no chains, so the writer that matters is looked up here.
             if op.is_write && rule.closure == Closure::Direct {
                 // Find the last writer of both keys, by scanning the key with fewer writers.
                 let read_writers = self.between(read.key, read.writer, reader);
                 let op_writers = self.between(op.key, read.writer, reader);
-                let (writers, key) = if read_writers.len() <= op_writers.len() {
+                let (writers, other_key) = if read_writers.len() <= op_writers.len() {
                     (read_writers, op.key)
                 } else {
                     (op_writers, read.key)
@@ -207,7 +222,7 @@ impl<'a> View<'a> {
                 hop.from = writers
                     .iter()
                     .copied()
-                    .rfind(|writer| self.committed.write(*writer, key).is_some())
+                    .rfind(|writer| self.committed.write(*writer, other_key).is_some())
                     .unwrap_or(INITIAL);
             }
             hops.push(hop);

@@ -57,19 +57,15 @@ struct Attempts<'a> {
 
 impl Attempts<'_> {
     /// Tries levels until the requested levels are decided, or the budget is spent.
+    ///
+    /// `steps` is the limit for each level in the first round.
     fn decide(&mut self, findings: &Findings, mut steps: u64, budget: &mut Budget<'_>) {
         let strict = Level::StrictSerializable;
         let asked = findings.asked();
-        let is_strict = asked.first() == Some(&strict);
+        let is_strict_asked = asked.first() == Some(&strict);
         let needs_search = findings.strongest().0 > Isolation::ReadCommitted;
-        // Most histories satisfy the strongest level, which implies all others.
-        if needs_search && self.is_open(strict, findings) {
-            let registers = self.registers;
-            if !registers.has_times && registers.is_guess_right(budget) {
-                self.holds.push(strict);
-            } else if is_strict || registers.has_times {
-                self.attempt(strict, u64::MAX, findings, budget);
-            }
+        if needs_search {
+            self.try_strongest(is_strict_asked, findings, budget);
         }
         let implies_asked = |level: Level| asked.iter().any(|asked| level.implies(*asked));
         let mut levels = self.shortcuts();
@@ -83,17 +79,31 @@ impl Attempts<'_> {
                     self.attempt(*level, steps, findings, budget);
                 }
             }
+            // Only a level that ran out of steps gets another turn.
             levels.retain(|level| {
                 self.is_useful(*level, asked, findings)
                     && self.halted.contains(&(*level, Halt::Steps))
             });
-            if is_strict
-                || !levels.iter().any(|level| implies_asked(*level))
-                || budget.spend(0).is_err()
-            {
+            let can_confirm_asked = levels.iter().any(|level| implies_asked(*level));
+            if is_strict_asked || !can_confirm_asked || budget.spend(0).is_err() {
                 return;
             }
             steps = if levels.len() == 1 { u64::MAX } else { steps.saturating_mul(GROWTH) };
+        }
+    }
+
+    /// Tries strict serializability, which most histories satisfy, and which implies all other levels.
+    /// Without times, only the guessed order is tried, unless the level `is_asked` for.
+    fn try_strongest(&mut self, is_asked: bool, findings: &Findings, budget: &mut Budget<'_>) {
+        let strict = Level::StrictSerializable;
+        if !self.is_open(strict, findings) {
+            return;
+        }
+        let registers = self.registers;
+        if !registers.has_times && registers.is_guess_right(budget) {
+            self.holds.push(strict);
+        } else if is_asked || registers.has_times {
+            self.attempt(strict, u64::MAX, findings, budget);
         }
     }
 

@@ -183,15 +183,21 @@ struct Round<'a> {
 
 impl Round<'_> {
     /// Orders each version of a key after the last version of each process within its horizon.
+    ///
+    /// The *horizon* of a version is, for each process, the last commit that must precede it.
     fn order_versions(&mut self, key: &mut Key) {
         let mut horizon = Vec::new();
         let mut earlier = Vec::new();
         for index in 0..key.versions.len() {
             self.horizon(&key.versions[index], &mut horizon);
             let sum = horizon.iter().sum();
-            if std::mem::replace(&mut key.versions[index].horizon, sum) == sum {
+            // A horizon only grows, so an equal sum means that it has not changed.
+            let previous_sum = std::mem::replace(&mut key.versions[index].horizon, sum);
+            if previous_sum == sum {
                 continue;
             }
+            // For each process, collect its last other version within the horizon: the topological
+            // position of the writer, the writer, and the index of the version.
             earlier.extend(key.processes.iter().filter_map(|(process, versions)| {
                 let within = versions.partition_point(|(commit, _)| *commit <= horizon[*process]);
                 let &(_, last) =
@@ -200,10 +206,11 @@ impl Round<'_> {
                 Some((self.deductions.position[writer as usize], writer, last))
             }));
             // A version that precedes another earlier version needs no edges of its own.
-            while let Some((_, latest, version)) = earlier.iter().max().copied() {
+            while let Some((_, latest_writer, version)) = earlier.iter().max().copied() {
                 self.add(key.key, &key.versions[version as usize], &key.versions[index]);
                 earlier.retain(|(_, other, _)| {
-                    *other != latest && !self.clocks.reaches(self.first_vertex(*other), latest)
+                    *other != latest_writer
+                        && !self.clocks.reaches(self.first_vertex(*other), latest_writer)
                 });
             }
         }
@@ -277,23 +284,28 @@ impl Deductions {
     }
 
     /// Adds the transactions that show why the deduced edges of a contradiction exist.
+    ///
+    /// Each deduced edge rests on a path of older edges. These may be deduced too, so `found.edges`
+    /// serves as the work list, and ends up empty.
     fn support(
         &self,
         graph: &Graph,
         found: &mut Contradiction,
         budget: &mut Budget<'_>,
     ) -> Result<(), Halt> {
-        let mut met = Table::<(u32, u32), ()>::default();
+        let mut explained_paths = Table::<(u32, u32), ()>::default();
         while let Some(edge) = found.edges.pop() {
             let Some(Deduction { path: (from, to), known }) = self.behind(edge) else { continue };
-            if met.insert((*from, *to), ()).is_some() {
+            if explained_paths.insert((*from, *to), ()).is_some() {
                 continue;
             }
             let cost = |number: u32, edge: &Edge| {
                 let is_between = self.position[edge.to as usize] <= self.position[*to as usize];
                 // An edge of a later round needs a longer proof.
                 let cost = self.behind(number).map_or(1, |deduction| deduction.known);
-                (number < *known && is_between).then_some(if edge.key == NONE { 0 } else { cost })
+                let is_older = number < *known;
+                let cost = if edge.key == NONE { 0 } else { cost };
+                (is_older && is_between).then_some(cost)
             };
             let path = Paths::new(graph, *from, cost, budget)?.edges(graph, *to);
             let ends = [*from, *to].into_iter().filter_map(|vertex| graph.place(vertex));

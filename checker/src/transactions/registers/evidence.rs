@@ -25,19 +25,21 @@ impl Evidence for Registers<'_> {
         Part { graph, open: open_orders(&part.accesses, |_, _| true), accesses: part.accesses }
     }
 
+    /// Describes a dependency by its values, and adds the transactions that show it to `shown_by`.
     fn step(&self, link: Link, shown_by: &mut Vec<TxnId>) -> Step {
         let Link { from, to, kind, key } = link;
         shown_by.push(from);
+        // A read from `from` itself shows that `from` committed. Other kinds may need a witness.
         if kind != Kind::Read {
             shown_by.extend(self.witness(from));
         }
-        let written = |txn| self.values(txn, key, true).last().unwrap_or(0);
+        let written = |txn| self.values(txn, key, /* is_write */ true).last().unwrap_or(0);
         let reason = match kind {
             Kind::Process => Reason::Process,
             Kind::RealTime => Reason::RealTime,
             Kind::Write => Reason::Write { key, earlier: written(from), later: written(to) },
             Kind::Read => {
-                let mut values = self.values(to, key, false);
+                let mut values = self.values(to, key, /* is_write */ false);
                 let value = values.find(|value| self.reads.writer(key, *value) == Some(from));
                 Reason::Read { key, value: value.unwrap_or(0) }
             }

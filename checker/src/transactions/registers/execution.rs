@@ -18,29 +18,33 @@ pub(super) fn execute(
     graph: &Graph,
     accesses: &Accesses,
     ends: Vec<u32>,
-    keys: usize,
+    key_count: usize,
     budget: &mut Budget<'_>,
 ) -> Result<Vec<u32>, Halt> {
-    let mut execution = Execution::new(graph, accesses, ends, keys);
+    let mut execution = Execution::new(graph, accesses, ends, key_count);
     let mut ranks = vec![NONE; graph.transactions.len()];
-    let mut next = 0;
+    let mut next_rank = 0;
     while let Some((vertex, is_forced)) = execution.next() {
         budget.spend(1)?;
         if let Some(place) = graph.place(vertex) {
             let was_executed = ranks[place as usize] != NONE;
-            if was_executed || (!is_forced && !execution.fits(place)) {
+            if was_executed {
                 continue;
             }
-            ranks[place as usize] = next;
-            next += 1;
+            let may_execute = is_forced || execution.fits(place);
+            if !may_execute {
+                continue;
+            }
+            ranks[place as usize] = next_rank;
+            next_rank += 1;
             execution.apply(place);
         }
         execution.release(vertex);
     }
     // Transactions on a cycle have no rank yet.
     for rank in ranks.iter_mut().filter(|rank| **rank == NONE) {
-        *rank = next;
-        next += 1;
+        *rank = next_rank;
+        next_rank += 1;
     }
     Ok(ranks)
 }
@@ -64,7 +68,9 @@ struct Execution<'a> {
 }
 
 impl<'a> Execution<'a> {
-    fn new(graph: &'a Graph, accesses: &'a Accesses, ends: Vec<u32>, keys: usize) -> Self {
+    /// Counts the readers of each version and the predecessors of each vertex, and queues the
+    /// vertices without a predecessor. `ends` is as in [`execute`].
+    fn new(graph: &'a Graph, accesses: &'a Accesses, ends: Vec<u32>, key_count: usize) -> Self {
         let mut new = Self {
             graph,
             accesses,
@@ -72,9 +78,9 @@ impl<'a> Execution<'a> {
             before: vec![0; graph.len()],
             ready: BinaryHeap::new(),
             blocked: BinaryHeap::new(),
-            waiting: vec![Vec::new(); keys],
-            current: (0..keys).collect(),
-            readers: vec![0; accesses.versions(keys)],
+            waiting: vec![Vec::new(); key_count],
+            current: (0..key_count).collect(),
+            readers: vec![0; accesses.versions(key_count)],
         };
         for place in (0..graph.transactions.len() as u32).rev() {
             for read in accesses.reads(place) {

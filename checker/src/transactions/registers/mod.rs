@@ -164,10 +164,14 @@ impl<'a> Registers<'a> {
         let solve = |graph, budget: &mut Budget<'_>| {
             self.solver(graph, visibility, budget).map_or(Ok(None), |mut solver| solver.solve())
         };
+        // A shortcut: it is much faster to find an order whose commits follow the processes.
         if level == Level::SnapshotIsolation && self.has_ordered_commits(budget) {
             return Ok(None);
         }
-        if visibility != Visibility::Everything || level.order() == Order::Any {
+        // `deduction` needs one order of all transactions that respects the processes.
+        let can_deduce = visibility == Visibility::Everything && level.order() != Order::Any;
+        if !can_deduce {
+            // Without times, the solver's first guess comes from the order of the processes.
             if !self.has_times {
                 let sessions = self.graph(Level::StrongSessionReadCommitted);
                 if let Some(ranks) = deduction::guess_ranks(&sessions, budget) {

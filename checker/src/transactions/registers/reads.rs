@@ -104,35 +104,46 @@ impl RegisterReads {
                 let transactions = writers.into_iter().flatten().chain([txn]).collect();
                 self.add_proof(AnomalyKind::Internal, transactions, proof);
             }
-            if value == NONE {
-                continue;
+            let is_initial = value == NONE;
+            if !is_initial {
+                self.match_writer(history, (txn, key, value), place);
             }
-            let Some(ValueWrite { txn: writer, is_final, is_repeated }) =
-                self.written.get(&(key, value)).copied()
-            else {
-                self.add(AnomalyKind::UnwrittenValue, (txn, key, value), []);
-                continue;
-            };
-            if is_repeated {
-                self.ambiguous.push((key, value));
+        }
+    }
+
+    /// Finds the writer of the value that `txn` read in the operation at `place`, and reports if that
+    /// write should not be readable. The read shows that a writer of unknown outcome committed.
+    fn match_writer(
+        &mut self,
+        history: &History,
+        (txn, key, value): (TxnId, KeyId, ValueId),
+        place: usize,
+    ) {
+        let Some(ValueWrite { txn: writer, is_final, is_repeated }) =
+            self.written.get(&(key, value)).copied()
+        else {
+            self.add(AnomalyKind::UnwrittenValue, (txn, key, value), []);
+            return;
+        };
+        if is_repeated {
+            self.ambiguous.push((key, value));
+        }
+        match history.outcome[writer as usize] {
+            Outcome::Fail => self.add(AnomalyKind::G1a, (txn, key, value), [writer]),
+            Outcome::Info => {
+                self.committed[writer as usize] = true;
+                self.shown_by.insert(writer, txn);
             }
-            match history.outcome[writer as usize] {
-                Outcome::Fail => self.add(AnomalyKind::G1a, (txn, key, value), [writer]),
-                Outcome::Info => {
-                    self.committed[writer as usize] = true;
-                    self.shown_by.insert(writer, txn);
-                }
-                Outcome::Ok => {}
-            }
-            if writer != txn && !is_final {
-                self.add(AnomalyKind::G1b, (txn, key, value), [writer]);
-            }
-            let mut later = history.ops_of(txn).skip_while(|(other, _)| *other <= place);
-            if writer == txn
-                && later.any(|(_, op)| op.is_write() && (op.key(), op.data) == (key, value))
-            {
-                self.add(AnomalyKind::FutureRead, (txn, key, value), []);
-            }
+            Outcome::Ok => {}
+        }
+        if writer != txn && !is_final {
+            self.add(AnomalyKind::G1b, (txn, key, value), [writer]);
+        }
+        let mut later = history.ops_of(txn).skip_while(|(other, _)| *other <= place);
+        if writer == txn
+            && later.any(|(_, op)| op.is_write() && (op.key(), op.data) == (key, value))
+        {
+            self.add(AnomalyKind::FutureRead, (txn, key, value), []);
         }
     }
 

@@ -122,24 +122,27 @@ impl<'a, 'b> Solver<'a, 'b> {
         let keys = self.accesses.by_key();
         let mut queue: VecDeque<usize> = (0..keys.len()).collect();
         let mut is_queued = vec![true; keys.len()];
-        while let Some(place) = queue.pop_front() {
-            for choice in self.conflicts(&keys[place])? {
+        while let Some(key_index) = queue.pop_front() {
+            for choice in self.conflicts(&keys[key_index])? {
                 if let Some(contradiction) = self.choose(&choice)? {
                     return Ok(Some(contradiction));
                 }
             }
             // A choice that leads to backtracking stays unresolved, even if its transactions do not move.
-            is_queued[place] = std::mem::take(&mut self.has_backtracked);
-            queue.extend(is_queued[place].then_some(place));
+            is_queued[key_index] = std::mem::take(&mut self.has_backtracked);
+            if is_queued[key_index] {
+                queue.push_back(key_index);
+            }
             // Transactions that moved may conflict with other accesses to their keys.
             for vertex in std::mem::take(&mut self.order.moved) {
                 let Some(moved) = self.order.graph.place(vertex) else { continue };
                 let reads = self.accesses.reads(moved).iter().map(|read| read.key);
                 for key in reads.chain(self.accesses.writes(moved).iter().copied()) {
-                    if let Ok(place) = keys.binary_search_by_key(&key, |of_key| of_key.key)
-                        && !std::mem::replace(&mut is_queued[place], true)
+                    if let Ok(key_index) = keys.binary_search_by_key(&key, |of_key| of_key.key)
+                        && !is_queued[key_index]
                     {
-                        queue.push_back(place);
+                        is_queued[key_index] = true;
+                        queue.push_back(key_index);
                     }
                 }
             }
@@ -151,23 +154,28 @@ impl<'a, 'b> Solver<'a, 'b> {
     /// and for each pair of concurrent transactions that write the key.
     fn conflicts(&mut self, of_key: &KeyAccesses) -> Result<Vec<Choice>, Halt> {
         let key = of_key.key;
+        // A read happens at the start of its transaction, and a write at the commit. At the same
+        // position, the read sorts first. `read_from` is `None` for a write.
         let mut accesses: Vec<_> = of_key
             .accesses
             .iter()
-            .map(|(place, read)| {
-                let vertex = if read.is_some() { self.order.graph.start(*place) } else { *place };
-                (self.order.position[vertex as usize], read.is_none(), *place, *read)
+            .map(|(place, read_from)| {
+                let vertex =
+                    if read_from.is_some() { self.order.graph.start(*place) } else { *place };
+                (self.order.position[vertex as usize], read_from.is_none(), *place, *read_from)
             })
             .collect();
         accesses.sort_unstable();
         self.budget.spend(accesses.len() as u64)?;
         let mut choices = Vec::new();
         let mut writers = Vec::<u32>::new();
-        for (_, _, place, read) in accesses {
-            if let Some(writer) = read {
-                let later = writers.iter().rev().take_while(|other| **other != writer);
+        for (_, _, place, read_from) in accesses {
+            if let Some(writer) = read_from {
+                let overwriters = writers.iter().rev().take_while(|other| **other != writer);
                 let sees_all = self.visibility == Visibility::Everything;
-                for other in later.take(if sees_all { 1 } else { usize::MAX }) {
+                // If every earlier write is visible, the latest one is enough to make the read wrong.
+                let most = if sees_all { 1 } else { usize::MAX };
+                for other in overwriters.take(most) {
                     if sees_all || self.sees(place, *other)?.is_some() {
                         choices.push(choice(place, writer, *other, key));
                     }
@@ -214,6 +222,10 @@ impl<'a, 'b> Solver<'a, 'b> {
     }
 
     /// Adds the dependency that follows from a choice, or an assumption if none follows.
+    ///
+    /// One of the two dependencies of a choice must hold. A path in the graph *against* one of them
+    /// forces the other. Paths against both are a contradiction, which is returned unless an
+    /// assumption can be withdrawn.
     fn conclude(&mut self, choice: &Choice) -> Result<Option<Contradiction>, Halt> {
         let against_first = match choice.first {
             Some(first) => self.against(first)?,

@@ -136,35 +136,43 @@ impl Versions {
     }
 
     /// Finds the version of each operation, the writer of each version, and the tails.
+    ///
+    /// Also decides which transactions committed.
     fn match_writes(&mut self, history: &History, positions: &Positions) {
         for txn in 0..history.len() as TxnId {
             let outcome = history.outcome[txn as usize];
-            let mut is_shown = outcome == Outcome::Ok;
-            let mut has_unread = false;
+            let mut is_ok_or_read = outcome == Outcome::Ok;
+            let mut has_unread_append = false;
             for (place, op) in history.ops_of(txn) {
                 let key = op.key();
                 if !op.is_write() {
+                    // The `data` of a read is the length of its list, and that of an append its
+                    // value.
                     self.of_op[place] = self.first[key as usize] + op.data;
                     continue;
                 }
                 let Some(position) = positions.of(key, op.data) else {
                     self.of_op[place] = self.tail_version(key);
-                    has_unread = true;
+                    has_unread_append = true;
                     continue;
                 };
                 let version = self.first[key as usize] + position;
                 self.of_op[place] = version;
-                is_shown = true;
+                is_ok_or_read = true;
                 let writer = &mut self.writer[version as usize];
                 if *writer == NONE {
                     *writer = txn;
-                } else if !choose_writer(history, writer, txn) {
-                    self.ambiguous.push((key, op.data));
+                } else {
+                    // Two appends of one value can be told apart only if one of them failed.
+                    let is_resolved = choose_writer(history, writer, txn);
+                    if !is_resolved {
+                        self.ambiguous.push((key, op.data));
+                    }
                 }
             }
-            let is_committed = is_shown && outcome != Outcome::Fail;
+            let is_committed = is_ok_or_read && outcome != Outcome::Fail;
             self.committed[txn as usize] = is_committed;
-            if is_committed && has_unread {
+            if is_committed && has_unread_append {
                 self.add_to_tails(history, txn);
             }
         }
@@ -233,16 +241,19 @@ impl Versions {
     }
 
     /// Builds `readers` with a counting sort by version, and finds the reader of each tail.
+    ///
+    /// The reader of a tail is a transaction of the tail that also read the last known version.
     fn match_reads(&mut self, history: &History) {
         for (op, version) in history.ops.iter().zip(&self.of_op) {
             if !op.is_write() {
                 self.readers_from[*version as usize] += 1;
             }
         }
+        // Turn the counts into end offsets. Filling each range backwards then leaves its start.
         let mut sum = 0;
-        for from in &mut self.readers_from {
-            sum += *from;
-            *from = sum;
+        for offset in &mut self.readers_from {
+            sum += *offset;
+            *offset = sum;
         }
         self.readers = vec![NONE; sum as usize];
         for txn in (0..history.len() as TxnId).rev() {
@@ -251,9 +262,9 @@ impl Versions {
                     continue;
                 }
                 let version = self.of_op[place];
-                let from = &mut self.readers_from[version as usize];
-                *from -= 1;
-                self.readers[*from as usize] = txn;
+                let offset = &mut self.readers_from[version as usize];
+                *offset -= 1;
+                self.readers[*offset as usize] = txn;
                 if self.next_writer(version, self.tail_version(op.key())).is_none()
                     && let Some(tail) = self.tails.get_mut(&op.key())
                     && tail.txns.binary_search(&txn).is_ok()

@@ -18,9 +18,15 @@ pub(super) struct Positions {
 }
 
 impl Positions {
-    /// Numbers the values of each list. Calls `repeated` for each duplicate, and keeps the position
+    /// Numbers the values of each list. Calls `on_duplicate` for each duplicate, and keeps the position
     /// of the first occurrence.
-    pub(super) fn new(lists: &[Vec<ValueId>], mut repeated: impl FnMut(KeyId, ValueId)) -> Self {
+    ///
+    /// Positions count from 1, and 0 marks an absent value. A list whose values lie close together
+    /// gets a range of the array `dense`. The others use the hash table `sparse`.
+    pub(super) fn new(
+        lists: &[Vec<ValueId>],
+        mut on_duplicate: impl FnMut(KeyId, ValueId),
+    ) -> Self {
         let mut new = Self {
             from: Vec::with_capacity(lists.len() + 1),
             lowest: Vec::with_capacity(lists.len()),
@@ -28,26 +34,26 @@ impl Positions {
             sparse: Table::default(),
         };
         for (key, list) in (0..).zip(lists) {
-            let from = new.dense.len();
-            new.from.push(from as u32);
+            let dense_start = new.dense.len();
+            new.from.push(dense_start as u32);
             let lowest = list.iter().copied().min().unwrap_or(0);
             let highest = list.iter().copied().max().unwrap_or(0);
             new.lowest.push(lowest);
             let width = (highest - lowest) as usize + 1;
             let is_dense = !list.is_empty() && width <= 4 * list.len() + 16;
             if is_dense {
-                new.dense.resize(from + width, 0);
+                new.dense.resize(dense_start + width, 0);
             }
             for (place, value) in (1..).zip(list) {
                 let slot = if is_dense {
-                    &mut new.dense[from + (value - lowest) as usize]
+                    &mut new.dense[dense_start + (value - lowest) as usize]
                 } else {
                     new.sparse.entry((key, *value)).or_insert(0)
                 };
                 if *slot == 0 {
                     *slot = place;
                 } else {
-                    repeated(key, *value);
+                    on_duplicate(key, *value);
                 }
             }
         }

@@ -53,6 +53,8 @@ pub(super) struct Logs<'a> {
 }
 
 impl<'a> Logs<'a> {
+    /// Builds the logs of what each session wrote and, if `needs_reads`, of the writes that it
+    /// read.
     pub(super) fn new(
         history: &'a History,
         needs_reads: bool,
@@ -72,8 +74,9 @@ impl<'a> Logs<'a> {
         for read in &history.odd_reads {
             new.odd_reads.entry(read.txn).or_default().push(read);
         }
-        for txn in all.clone().filter(|txn| history.outcome[*txn as usize] != Outcome::Fail) {
+        for txn in all.filter(|txn| history.outcome[*txn as usize] != Outcome::Fail) {
             budget.spend(1)?;
+            // A session is named after its first transaction. Pass the name on to the next one.
             let session = new.sessions[txn as usize];
             if let Some(next) = new.sessions.get_mut(history.next_in_process[txn as usize] as usize)
             {
@@ -90,19 +93,25 @@ impl<'a> Logs<'a> {
             new.enter(Source::Written, write as u32, new.writes[write].point);
         }
         if needs_reads {
-            for txn in all {
-                for (point, key, access) in new.accesses(txn) {
-                    let Access::Read(values) = access else { continue };
-                    budget.spend(1 + values.len() as u64)?;
-                    for write in new.writes_of(key, &values) {
-                        new.enter(Source::Read, write, point);
-                    }
-                }
-                budget.hold(BYTES_PER_ENTRY * new.indexes.len() as u64)?;
-            }
+            new.enter_reads(budget)?;
         }
         budget.reserve(BYTES_PER_ENTRY * new.indexes.len() as u64)?;
         Ok(new)
+    }
+
+    /// Enters each write that a read shows into the log of the reader's session.
+    fn enter_reads(&mut self, budget: &mut Budget<'_>) -> Result<(), Halt> {
+        for txn in 0..self.history.len() as TxnId {
+            for (point, key, access) in self.accesses(txn) {
+                let Access::Read(values) = access else { continue };
+                budget.spend(1 + values.len() as u64)?;
+                for write in self.writes_of(key, &values) {
+                    self.enter(Source::Read, write, point);
+                }
+            }
+            budget.hold(BYTES_PER_ENTRY * self.indexes.len() as u64)?;
+        }
+        Ok(())
     }
 
     /// Adds a write to the log of the session at `point`, unless the log already has it.
@@ -160,6 +169,8 @@ impl<'a> Logs<'a> {
 
     /// Returns the steps by which a write of a past precedes the transaction `to`. Some steps may stay
     /// within one transaction.
+    ///
+    /// A *past* is the writes that a session knew of before some point.
     pub(super) fn steps(&self, write: u32, past: Past, to: TxnId) -> Vec<Step> {
         let read_by = |write: u32, reader, to| {
             let Write { point: (writer, _), key, value } = self.writes[write as usize];
@@ -170,11 +181,13 @@ impl<'a> Logs<'a> {
         };
         let entries = self.entries(past, self.writes[write as usize].key);
         let mut steps = Vec::new();
+        // From the write to where the session first knew of it, and on to the end of the past.
         if let Some(index) = self.index(past, write) {
             let (reader, _) = entries[index].point;
             let (end_of_past, _) = past.point;
             steps.extend(read_by(write, reader, end_of_past));
         }
+        // The past of another session became visible when `reader` read its write `carrier`.
         if let Some((carrier, reader)) = past.via {
             steps.extend(read_by(carrier, reader, to));
         }

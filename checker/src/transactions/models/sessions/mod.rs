@@ -28,16 +28,17 @@ pub(super) fn check(
     guarantees: Guarantees,
     budget: &mut Budget<'_>,
 ) -> Result<Option<Finding>, Halt> {
+    // A read must see the `own` pasts of its session, and the `carried` past of each seen write.
     let Guarantees { own, carried } = guarantees;
-    let logs = Logs::new(
-        history,
-        own.iter().chain(&carried).any(|source| *source == Source::Read),
-        budget,
-    )?;
+    let needs_reads = own.contains(&Source::Read) || carried == Some(Source::Read);
+    let logs = Logs::new(history, needs_reads, budget)?;
     let mut order = (history.data_type == DataType::Register).then(|| WriteOrder::new(&logs));
     // A session that sees its own writes sees them in their order.
-    let ordered = carried.or(own.contains(&Source::Written).then_some(Source::Written));
-    if let (Some(order), Some(source)) = (&mut order, ordered)
+    let ordering_source = match carried {
+        None if own.contains(&Source::Written) => Some(Source::Written),
+        _ => carried,
+    };
+    if let (Some(order), Some(source)) = (&mut order, ordering_source)
         && let Some(finding) = order.follow_sessions(source, budget)?
     {
         return Ok(Some(finding));
@@ -104,20 +105,25 @@ fn check_session(
 }
 
 /// Checks that a read shows the writes of all `pasts`, and each write after the past that it carries.
+///
+/// `shown` holds the writes of `values`, in the same order. `carried` says whether a write carries
+/// what its session had written, what it had read, or nothing.
 fn check_contents(
     logs: &Logs<'_>,
     (reader, key, values): (TxnId, KeyId, &[ValueId]),
     shown: &[u32],
-    mut pasts: impl Iterator<Item = Past>,
+    pasts: impl Iterator<Item = Past>,
     carried: Option<Source>,
 ) -> Option<Finding> {
     let places: Table<u32, usize> = shown.iter().copied().zip(0..).collect();
-    let missing = pasts.find_map(|past| {
-        let entry =
-            logs.entries(past, key).iter().find(|entry| !places.contains_key(&entry.write))?;
-        Some(proof::missing(logs, entry.write, past, reader, values))
-    });
-    let (None, Some(source)) = (&missing, carried) else { return missing };
+    for past in pasts {
+        for entry in logs.entries(past, key) {
+            if !places.contains_key(&entry.write) {
+                return Some(proof::missing(logs, entry.write, past, reader, values));
+            }
+        }
+    }
+    let source = carried?;
     // How many entries of each session's log are known to come earlier in the list.
     let mut checked = Table::<TxnId, usize>::default();
     for (place, write) in shown.iter().copied().enumerate() {

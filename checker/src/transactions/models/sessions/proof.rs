@@ -44,17 +44,19 @@ pub(super) fn swapped(
 pub(super) fn no_order(logs: &Logs<'_>, cycle: &[Constraint]) -> Finding {
     let mut cases =
         Vec::from_iter(cycle.iter().map(|&Constraint { earlier, later, past, reader }| {
-            let last = match reader {
+            // Suppose that `later` took effect first. A reader of `later` then missed `earlier`.
+            let breaking_step = match reader {
                 Some(reader) => miss(logs, earlier, reader, &[logs.writes[later as usize].value]),
                 None => ahead(logs, later, earlier),
             };
-            closed(logs.steps(earlier, past, last.from), last, Basis::Supposed)
+            closed(logs.steps(earlier, past, breaking_step.from), breaking_step, Basis::Supposed)
         }));
     let transactions = cases.iter().flatten().map(|(step, _)| step.from).collect();
     // If one step between the two writers settles their order, there is no second case.
     if let [first, second] = &mut cases[..]
         && cycle[1].reader.is_none()
-        && let ([.., (_, basis)], [(cause, _), _]) = (&mut first[..], &second[..])
+        && let Some((_, basis)) = first.last_mut()
+        && let [(cause, _), _] = &second[..]
     {
         *basis = Basis::Follows(cause.clone());
         cases.pop();

@@ -78,6 +78,9 @@ impl<'a> WriteOrder<'a> {
     }
 
     /// Orders all other writes of a past to the same key before `write`.
+    ///
+    /// `reader` is the transaction that requires this order, if any. Returns a violation if the
+    /// order closes a cycle.
     fn precede(
         &mut self,
         past: Past,
@@ -86,16 +89,18 @@ impl<'a> WriteOrder<'a> {
         budget: &mut Budget<'_>,
     ) -> Result<Option<Finding>, Halt> {
         let entries = self.logs.entries(past, self.logs.writes[write as usize].key);
-        let own = self.logs.index(past, write).unwrap_or(usize::MAX).min(entries.len());
+        let own_index = self.logs.index(past, write).unwrap_or(usize::MAX).min(entries.len());
         // One helper vertex stands for the entries before `write`. A later helper follows `write`
         // itself, so each later entry needs an edge from its own write.
-        let earlier = entries[..own].last().map(|entry| entry.number);
-        for from in entries.iter().skip(own + 1).map(|entry| entry.write).chain(earlier) {
+        let helper = entries[..own_index].last().map(|entry| entry.number);
+        let later_writes = entries.iter().skip(own_index + 1).map(|entry| entry.write);
+        for from in later_writes.chain(helper) {
             budget.spend(1)?;
             if let Some(path) = self.order.path(write, from, |_| true, budget)? {
                 let mut cycle = Vec::new();
                 let mut earlier = write;
                 for edge in path {
+                    // An edge to a helper vertex has no cause, and is not a constraint.
                     let Some(&(past, reader)) = self.causes.get(&edge) else { continue };
                     let later = self.order.graph.edges[edge as usize].to;
                     cycle.push(Constraint { earlier, later, past, reader });

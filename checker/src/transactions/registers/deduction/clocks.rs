@@ -23,19 +23,22 @@ impl Clocks {
     /// Finds the longest processes of a graph. Call [`update`](Self::update) to set the clocks.
     pub(super) fn new(graph: &Graph) -> Self {
         let is_process = |kind| kind == Kind::Process;
-        let next = |vertex: &u32| {
+        let next_in_process = |vertex: &u32| {
             graph.leaving(*vertex).find_map(|(_, edge)| is_process(edge.kind).then_some(edge.to))
         };
+        // The vertices below `count` are commits. A split graph also has a start for each
+        // transaction. Its processes pass through the starts, unless they join commits directly.
         let count = graph.transactions.len() as u32;
         let joins_commits = |edge: &Edge| is_process(edge.kind) && edge.from.max(edge.to) < count;
         let has_starts = graph.is_split && !graph.edges.iter().any(joins_commits);
-        // An edge of a process begins at a commit. The edge from a start to its commit is not one.
+        // The edge from a start to its own commit does not count as a predecessor.
+        let has_predecessor = |vertex: u32| {
+            graph.entering(vertex).any(|edge| is_process(edge.kind) && edge.from < count)
+        };
         let mut processes: Vec<Vec<u32>> = (0..count)
             .map(|place| if has_starts { graph.start(place) } else { place })
-            .filter(|first| {
-                !graph.entering(*first).any(|edge| is_process(edge.kind) && edge.from < count)
-            })
-            .map(|first| std::iter::successors(Some(first), next).collect())
+            .filter(|first| !has_predecessor(*first))
+            .map(|first| std::iter::successors(Some(first), next_in_process).collect())
             .collect();
         // The complement of the length sorts the longest processes first.
         sort::by_key(&mut processes, |vertices| !(vertices.len() as u64));
@@ -105,8 +108,12 @@ impl Clocks {
         for vertex in vertices {
             clock.fill(0);
             for source in sources(*vertex) {
+                // The process of the source and its number in that process, if the process is
+                // tracked.
                 let spot = self.spot(source);
-                if spot.is_some_and(|(process, number)| clock[process] >= number) {
+                // A clock that counts the source also counts everything that leads to the source.
+                let is_counted = spot.is_some_and(|(process, number)| clock[process] >= number);
+                if is_counted {
                     continue;
                 }
                 raise(&mut clock, self.of(source));
