@@ -40,11 +40,11 @@ impl Contents {
             Part::End(crc) if *crc != self.crc => return Err("the checksum of the state is wrong"),
             Part::End(_) if !self.has_state => self.has_state = true,
             Part::Entries(batch) => {
-                let is_next = |(entry, step): (&crate::proto::Entry, u64)| {
-                    self.last.index.checked_add(step) == Some(entry.index)
-                };
-                if !batch.entries.iter().zip(1..).all(is_next) {
-                    return Err("the entries have a gap");
+                for (entry, distance) in batch.entries.iter().zip(1_u64..) {
+                    let expected_index = self.last.index.checked_add(distance);
+                    if expected_index != Some(entry.index) {
+                        return Err("the entries have a gap");
+                    }
                 }
                 for entry in &batch.entries {
                     self.last = Position { term: entry.term, index: entry.index };

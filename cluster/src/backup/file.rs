@@ -267,24 +267,27 @@ impl Reader {
         if !fs::metadata(path).map_err(&failed)?.is_file() {
             return Err(damaged("it is not a regular file".to_owned()));
         }
-        let read = || {
+        // The outer error is a failed read. The inner error says what is wrong with the header.
+        let read_header = || {
             let mut file = File::open(path)?;
             let mut bytes = Vec::new();
             file.by_ref().take(HEADER_SIZE as u64).read_to_end(&mut bytes)?;
             io::Result::Ok(Header::decode(&bytes).map(|header| (file, header)))
         };
-        // The first attempt may overlap with a writer's seal.
-        let (file, header) = match read().map_err(&failed)? {
+        // A writer may be rewriting the header just now, so a bad header is read once more.
+        let (file, header) = match read_header().map_err(&failed)? {
             Ok(opened) => opened,
-            Err(_) => read().map_err(&failed)?.map_err(damaged)?,
+            Err(_) => read_header().map_err(&failed)?.map_err(damaged)?,
         };
         let size = file.metadata().map_err(failed)?.len();
-        let sealed = header.length;
-        if size < sealed {
-            return Err(damaged(format!("it was cut after {size} of {sealed} bytes")));
+        let sealed_length = header.length;
+        if size < sealed_length {
+            return Err(damaged(format!("it was cut after {size} of {sealed_length} bytes")));
         }
-        if size > sealed && header.is_closed {
-            return Err(damaged(format!("it has {size} bytes, but was written with {sealed}")));
+        if size > sealed_length && header.is_closed {
+            return Err(damaged(format!(
+                "it has {size} bytes, but was written with {sealed_length}"
+            )));
         }
         let file = BufReader::new(file);
         let contents = Contents::default();
@@ -312,14 +315,19 @@ impl Reader {
         let mut body = vec![0; length];
         self.file.read_exact(&mut body).map_err(BackupError::io("read", &self.path))?;
         self.offset += (PREFIX_SIZE + length) as u64;
+        // Each checksum covers all records so far.
         self.crc = crc32c::crc32c_append(self.crc, &body);
         if self.crc != u32_at(&prefix, 4) {
             return Err(self.damaged(format!("the checksum of the record at byte {at} is wrong")));
         }
-        let part = BackupResponse::decode(bytes::Bytes::from(body)).ok().and_then(|read| read.part);
-        let part = part.ok_or("a record cannot be decoded");
-        let part = part.and_then(|part| self.contents.add(&part).map(|()| Some(part)));
-        part.map_err(|problem| self.damaged(format!("{problem}, at byte {at}")))
+        let response = BackupResponse::decode(bytes::Bytes::from(body)).ok();
+        let Some(part) = response.and_then(|response| response.part) else {
+            return Err(self.damaged(format!("a record cannot be decoded, at byte {at}")));
+        };
+        match self.contents.add(&part) {
+            Ok(()) => Ok(Some(part)),
+            Err(problem) => Err(self.damaged(format!("{problem}, at byte {at}"))),
+        }
     }
 
     /// Returns how many bytes were read, and how many are sealed.

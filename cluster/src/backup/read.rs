@@ -29,31 +29,33 @@ pub fn load(file: &Path, revision: Option<Index>) -> Result<Store, BackupError> 
     read(file, revision, |_| {}).map(|(_, store)| store)
 }
 
-/// Reads the whole file, also if `revision` comes before its end.
+/// Returns the summary of a backup, and its state at `revision`, or at its end if that is `None`.
+/// The whole file is checked in both cases.
 pub(super) fn read(
     file: &Path,
     revision: Option<Index>,
     mut progress: impl FnMut(Progress),
 ) -> Result<(Summary, Store), BackupError> {
     let mut reader = Reader::open(file)?;
-    let mut next = |reader: &mut Reader| {
+    let mut next_part = |reader: &mut Reader| {
         let (bytes, total) = reader.extent();
         progress(Progress::Reading { bytes, total });
         reader.next_part()
     };
     // The entries that were committed while the state was being copied.
-    let mut early = Vec::new();
+    let mut early_entries = Vec::new();
     let blocks = std::iter::from_fn(|| {
         loop {
-            match next(&mut reader) {
+            match next_part(&mut reader) {
                 Ok(Some(Part::Block(block))) => return Some(Ok(block.into())),
-                Ok(Some(Part::Entries(batch))) => early.extend(batch.entries),
+                Ok(Some(Part::Entries(batch))) => early_entries.extend(batch.entries),
                 Ok(Some(Part::End(_)) | None) => return None,
                 Ok(Some(_)) => {}
                 Err(error) => return Some(Err(io::Error::other(error))),
             }
         }
     });
+    // `import` takes only I/O errors, so an error of the reader was wrapped and is unwrapped here.
     let mut store = Store::import(Bugs::NONE, blocks).map_err(|error| {
         error.downcast::<BackupError>().unwrap_or_else(|error| reader.damaged(error.to_string()))
     })?;
@@ -68,14 +70,16 @@ pub(super) fn read(
             store.apply_entry(&wire::decode_entry(entry));
         }
     };
-    apply(early);
-    while let Some(part) = next(&mut reader)? {
+    apply(early_entries);
+    while let Some(part) = next_part(&mut reader)? {
         if let Part::Entries(batch) = part {
             apply(batch.entries);
         }
     }
     let summary = reader.summary();
-    if let Some(revision) = revision.filter(|revision| *revision != store.applied()) {
+    if let Some(revision) = revision
+        && revision != store.applied()
+    {
         let file = file.display();
         let first = summary.first_revision;
         let last = summary.last_revision;

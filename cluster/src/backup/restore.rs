@@ -87,38 +87,40 @@ pub fn restore(
     let Target { data, founders, revision } = target;
     check_founders(founders)?;
     refuse_used(data)?;
-    let existing = fs::metadata(data).ok();
-    let staging = if existing.is_some() { data.join(STAGING) } else { with_suffix(data, STAGING)? };
-    let (summary, old) = read(file, *revision, &mut progress)?;
+    let existing_target = fs::metadata(data).ok();
+    let staging =
+        if existing_target.is_some() { data.join(STAGING) } else { with_suffix(data, STAGING)? };
+    let (summary, backed_up) = read(file, *revision, &mut progress)?;
     let last = Position { index: first_revision(&summary, now_us())?, term: summary.last_term + 1 };
-    let store = old.restored_at(last.index);
+    let store = backed_up.restored_at(last.index);
     let configuration = founding_configuration(founders);
     let snapshot = Snapshot { last, configuration: Arc::new(configuration) };
-    let ids = RESTORED_CLUSTERS;
-    let cluster = ids.start + RandomState::new().hash_one(last.index) % (ids.end - ids.start);
+    let cluster = random_cluster_id(last);
 
     let failed = BackupError::io("prepare", &staging);
     fs::create_dir_all(&staging).map_err(&failed)?;
-    let handle = lock(File::open(&staging).map_err(&failed)?, data)?;
+    let locked_staging = lock(File::open(&staging).map_err(&failed)?, data)?;
     // Another restore may have renamed the locked directory meanwhile.
     refuse_used(data)?;
     clear(&staging).map_err(&failed)?;
     let name = |id: NodeId| format!("{PREFIX}{id}");
-    let mut write = || {
+    let mut write_and_publish = || {
         for &node in founders.keys() {
             progress(Progress::Writing { node });
             let path = staging.join(name(node));
             DirBuilder::new().mode(0o700).create(&path).map_err(&failed)?;
             let disk = Directory::open(&path).map_err(NodeError::from)?;
+            // Found the node: write its data directory with the restored state.
             found(Arc::new(disk), node, cluster, &snapshot, &store)?;
-            // Only root can give files away. Anyone else keeps them.
-            if let Some(owner) = &existing {
+            // The files should belong to the owner of the target. Only root can change an owner, so
+            // a failure is ignored.
+            if let Some(owner) = &existing_target {
                 drop(give(&path, owner));
             }
         }
         let publish = || {
-            handle.sync_all()?;
-            if existing.is_none() {
+            locked_staging.sync_all()?;
+            if existing_target.is_none() {
                 return rename_durably(&staging, data);
             }
             for name in founders.keys().map(|id| name(*id)) {
@@ -130,15 +132,21 @@ pub fn restore(
         publish().map_err(BackupError::io("create", data))
     };
     // Give the space back. What cannot be removed now is removed by the next restore.
-    write().inspect_err(|_| drop(fs::remove_dir_all(&staging)))?;
+    write_and_publish().inspect_err(|_| drop(fs::remove_dir_all(&staging)))?;
     Ok(Restored {
         cluster,
-        from_revision: old.applied(),
+        from_revision: backed_up.applied(),
         revision: last.index,
         keys: store.key_count() as u64,
-        dropped_keys: (old.key_count() - store.key_count()) as u64,
+        dropped_keys: (backed_up.key_count() - store.key_count()) as u64,
         directories: founders.keys().map(|id| (*id, data.join(name(*id)))).collect(),
     })
+}
+
+/// Returns a random ID in the range for restored clusters. The randomness comes from the hasher.
+fn random_cluster_id(last: Position) -> u64 {
+    let ids = RESTORED_CLUSTERS;
+    ids.start + RandomState::new().hash_one(last.index) % (ids.end - ids.start)
 }
 
 /// Returns the configuration in which all founders vote, with the addresses that are known.

@@ -43,8 +43,9 @@ pub fn salvage(data: &Path, id: NodeId, file: &Path) -> Result<Summary, BackupEr
         return Err(BackupError::Refused(message));
     }
     let mut append = |part| {
-        let damaged = |problem| BackupError::Refused(format!("{}: {problem}", data.display()));
-        writer.append(part)?.map_err(damaged)
+        let refuse = |problem| BackupError::Refused(format!("{}: {problem}", data.display()));
+        let order_check = writer.append(part)?;
+        order_check.map_err(refuse)
     };
     append(Part::Head(BackupHead {
         cluster,
@@ -63,5 +64,5 @@ pub fn salvage(data: &Path, id: NodeId, file: &Path) -> Result<Summary, BackupEr
     for entry in entries {
         append(Part::Entries(BackupEntries { entries: vec![wire::encode_entry(entry)] }))?;
     }
-    writer.seal(true)
+    writer.seal(/* is_closed */ true)
 }

@@ -83,11 +83,12 @@ pub async fn take(
     let writer = SharedWriter(Arc::new(Mutex::new(Writer::create(file)?)));
     let result = {
         let mut transfer = Transfer { source, writer: &writer, progress: &mut progress };
-        let mut running = pin!(transfer.run());
+        let mut transferring = pin!(transfer.run());
         tokio::select! {
-            result = &mut running => result,
+            result = &mut transferring => result,
+            // After `stop`, the transfer goes on until the file has caught up, or time runs out.
             () = stop => tokio::select! {
-                result = &mut running => result,
+                result = &mut transferring => result,
                 result = timeout(source.timeout, catch_up(source, &writer)) => {
                     let reason = "no node confirmed in time that it has every acknowledged write";
                     let revision = writer.lock().contents.last.index;
@@ -96,13 +97,19 @@ pub async fn take(
             }
         }
     };
-    let close = |writer: &mut Writer| match writer.contents.has_state {
-        true => writer.seal(true),
-        false => Err(BackupError::Unavailable("it was stopped before the state was copied".into())),
+    let close = |writer: &mut Writer| {
+        if writer.contents.has_state {
+            writer.seal(/* is_closed */ true)
+        } else {
+            Err(BackupError::Unavailable("it was stopped before the state was copied".into()))
+        }
     };
     match result {
         Ok(()) => writer.run(close).await,
-        Err(error @ BackupError::Behind { .. }) => writer.run(close).await.and(Err(error)),
+        Err(error @ BackupError::Behind { .. }) => {
+            writer.run(close).await?;
+            Err(error)
+        }
         Err(error) => Err(error),
     }
 }
@@ -183,26 +190,31 @@ struct Transfer<'a, P> {
 }
 
 impl<P: FnMut(Progress)> Transfer<'_, P> {
-    /// Tries the nodes in turn. With `follow`, this ends only with an error.
+    /// Tries the nodes in turn until the backup is complete. With `follow`, this ends only with an
+    /// error.
+    ///
+    /// A node has *served* if it sent anything usable. Its interruption is *final* if the node will
+    /// never have what was requested.
     async fn run(&mut self) -> Result<(), BackupError> {
-        let mut served = Instant::now();
+        let mut last_served_at = Instant::now();
         let mut broken_copies = 0;
         // The last interruption of each node since a node has served.
         let mut problems: BTreeMap<SocketAddr, Interruption> = BTreeMap::new();
         for &node in self.source.nodes.iter().cycle() {
             let mut has_served = false;
             let Some(problem) = self.receive(node, &mut has_served).await? else { break };
-            // The request names no place to resume at, so the cluster takes no backups at all.
+            // This was a request for a fresh copy. A final refusal of that means that the cluster
+            // takes no backups at all.
             if problem.is_final && !has_served && !self.writer.lock().contents.has_state {
                 return Err(BackupError::Refused(problem.reason));
             }
             (self.progress)(Progress::Waiting { reason: format!("{node}: {}", problem.reason) });
             if has_served {
-                served = Instant::now();
+                last_served_at = Instant::now();
                 problems.clear();
             }
             problems.insert(node, problem);
-            let is_late = served.elapsed() >= self.source.timeout;
+            let is_late = last_served_at.elapsed() >= self.source.timeout;
             let reasons =
                 problems.iter().map(|(node, problem)| format!("{node}: {}", problem.reason));
             let reason = reasons.collect::<Vec<_>>().join("; ");
@@ -211,9 +223,10 @@ impl<P: FnMut(Progress)> Transfer<'_, P> {
                     self.seal().await?;
                 }
                 let is_final = |node| problems.get(node).is_some_and(|problem| problem.is_final);
-                let mut nodes = self.source.nodes.iter();
+                let are_all_final = self.source.nodes.iter().all(is_final);
+                let is_any_final = self.source.nodes.iter().any(is_final);
                 // A node that is down may have the entries, but an archive must not stall unnoticed.
-                if nodes.clone().all(is_final) || (is_late && nodes.any(is_final)) {
+                if are_all_final || (is_late && is_any_final) {
                     let revision = self.writer.lock().contents.last.index;
                     return Err(BackupError::Behind { revision, reason });
                 }
@@ -229,7 +242,9 @@ impl<P: FnMut(Progress)> Transfer<'_, P> {
         Ok(())
     }
 
-    /// Writes what one node sends. Returns `None` if the backup is complete.
+    /// Writes what one node sends. Returns why its stream ended, or `None` if the backup is
+    /// complete. An error means that the file cannot be written. Sets `has_served` once the node
+    /// has sent anything usable.
     async fn receive(
         &mut self,
         node: SocketAddr,
@@ -240,20 +255,21 @@ impl<P: FnMut(Progress)> Transfer<'_, P> {
             Ok(Err(reason)) => return Ok(Some(Interruption::new(reason))),
             Err(_) => return Ok(Some(Interruption::new("no answer"))),
         };
-        let mut patience = self.source.attempt();
-        let mut sealed = None::<Instant>;
-        let mut is_dirty = false;
+        let mut silence_limit = self.source.attempt();
+        let mut last_sealed_at = None::<Instant>;
+        let mut has_unsealed_records = false;
         loop {
-            let part = match next_part(&mut stream, patience).await {
+            let part = match next_part(&mut stream, silence_limit).await {
                 Ok(part) => part,
                 Err(interruption) => return Ok(Some(interruption)),
             };
             let is_keepalive = matches!(&part, Part::Entries(batch) if batch.entries.is_empty());
             if !is_keepalive {
-                if let Err(problem) = self.writer.run(|writer| writer.append(part)).await? {
+                let order_check = self.writer.run(|writer| writer.append(part)).await?;
+                if let Err(problem) = order_check {
                     return Ok(Some(Interruption::new(problem)));
                 }
-                is_dirty = true;
+                has_unsealed_records = true;
             }
             *has_served = true;
             let (has_state, bytes, total) = {
@@ -262,15 +278,18 @@ impl<P: FnMut(Progress)> Transfer<'_, P> {
                 (writer.contents.has_state, writer.length(), total)
             };
             // Giving up on a copy costs more than giving up on a stream of entries.
-            patience = if has_state { self.source.attempt() } else { self.source.timeout };
+            silence_limit = if has_state { self.source.attempt() } else { self.source.timeout };
             if !has_state {
                 (self.progress)(Progress::Copying { bytes, total: total.max(bytes) });
             } else if !self.source.follow {
                 return Ok(None);
-            } else if sealed.is_none_or(|at| is_dirty && at.elapsed() >= SEAL_INTERVAL) {
+            } else if last_sealed_at
+                .is_none_or(|at| has_unsealed_records && at.elapsed() >= SEAL_INTERVAL)
+            {
+                // Sealing makes the records durable: at once the first time, then at intervals.
                 self.seal().await?;
-                sealed = Some(Instant::now());
-                is_dirty = false;
+                last_sealed_at = Some(Instant::now());
+                has_unsealed_records = false;
             }
         }
     }

@@ -173,11 +173,13 @@ impl Command {
     /// one.
     pub fn decode(mut bytes: &[u8]) -> Option<Command> {
         let input = &mut bytes;
-        let [kind] = take(input)?;
+        let [stored_kind] = take(input)?;
         let [session, sequence, acknowledged] =
             [take_number(input)?, take_number(input)?, take_number(input)?];
         // Kinds 1 to 6 have the same content as 8 to 13.
-        let action = match if kind < FIRST_WITH_REVISION { kind + 7 } else { kind } {
+        let current_kind =
+            if stored_kind < FIRST_WITH_REVISION { stored_kind + 7 } else { stored_kind };
+        let action = match current_kind {
             8 => Action::Write { key: take_field(input)?, value: take_field(input)? },
             9 => Action::Delete { key: take_field(input)? },
             kind @ (10 | 12) => Action::Cas {
@@ -193,7 +195,7 @@ impl Command {
                 decided: kind == 13,
             },
             // Kind 0 is invalid, but was also mapped to 7.
-            7 if kind == 7 => Action::OpenSession,
+            7 if stored_kind == 7 => Action::OpenSession,
             kind => Action::decode(kind, input)?,
         };
         input.is_empty().then_some(Command { session, sequence, acknowledged, action })

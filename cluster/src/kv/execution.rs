@@ -74,22 +74,23 @@ impl Keys {
         operations: &[Operation],
     ) -> Result<Vec<OperationResult>, Answer> {
         // The old values of all keys that the transaction has changed.
-        let mut before = BTreeMap::new();
+        let mut old_values = BTreeMap::new();
         let mut results = Vec::with_capacity(operations.len());
         let mut size = 0;
         for operation in operations {
-            let result = self.execute_one(index, operation, &mut size, &mut before);
+            let result = self.execute_one(index, operation, &mut size, &mut old_values);
             match result {
                 Ok(result) => results.push(result),
                 Err(answer) => {
-                    for (key, old) in before {
+                    for (key, old) in old_values {
                         self.replace(&key, old);
                     }
                     return Err(answer);
                 }
             }
         }
-        for (key, old) in before {
+        for (key, old) in old_values {
+            // Record the net change for watches. A key that is absent before and after has none.
             let new = self.map.get(&key);
             if new.is_some() || old.is_some() {
                 self.recent.push(index, &key, new);
@@ -98,22 +99,25 @@ impl Keys {
         Ok(results)
     }
 
-    /// Executes one operation. Adds its size to `size`, and the old value of its key to `before`.
+    /// Executes one operation of the entry at `index`. Adds the bytes that it reads or copies to
+    /// `size`, and fails if that exceeds the limit. The first change of a key saves its value in
+    /// `old_values`, for a rollback.
     fn execute_one(
         &mut self,
         index: Index,
         operation: &Operation,
         size: &mut usize,
-        before: &mut BTreeMap<Bytes, Option<StoredValue>>,
+        old_values: &mut BTreeMap<Bytes, Option<StoredValue>>,
     ) -> Result<OperationResult, Answer> {
-        let mut add = |bytes: usize| {
+        let mut charge = |bytes: usize| {
             *size += bytes;
             if *size <= RESULT_BYTES_MAX { Ok(()) } else { Err(Answer::TooLarge) }
         };
+        // `new` is the key's next value and lease (0 for none), or `None` to delete the key.
         let (key, new) = match operation {
             Operation::Read(_) | Operation::Range(_) => {
                 let result = self.read_operation(operation).ok_or(Answer::Malformed)?;
-                add(result.size())?;
+                charge(result.size())?;
                 return Ok(result);
             }
             Operation::Write { lease, .. } if !self.leases.exists(*lease) => {
@@ -122,21 +126,21 @@ impl Keys {
             Operation::Write { key, value, lease } => (key, Some((value.clone(), *lease))),
             Operation::Append { key, value } => {
                 let old = self.map.get(key);
-                let (start, lease) = old.map_or((&[][..], 0), |old| (&old.value[..], old.lease));
-                let length = start.len() + value.len();
+                let (prefix, lease) = old.map_or((&[][..], 0), |old| (&old.value[..], old.lease));
+                let length = prefix.len() + value.len();
                 if length > VALUE_MAX {
                     return Err(Answer::TooLarge);
                 }
                 // Appending copies the whole value, so its full size counts.
-                add(length)?;
-                (key, Some(([start, &value[..]].concat().into(), lease)))
+                charge(length)?;
+                (key, Some(([prefix, &value[..]].concat().into(), lease)))
             }
             Operation::Delete(key) => (key, None),
         };
         let created = self.map.get(key).map_or(index, |old| old.created);
         let new = new.map(|(value, lease)| StoredValue { value, created, revision: index, lease });
         let old = self.replace(key, new);
-        before.entry(key.clone()).or_insert(old);
+        old_values.entry(key.clone()).or_insert(old);
         Ok(OperationResult::Done)
     }
 }
@@ -158,10 +162,14 @@ impl Store {
         }
         let succeeded = decided.unwrap_or(holds);
         let mut operations = if succeeded { then } else { otherwise };
+        // `None`, unless the bug `transaction-in-halves` postpones a change and reports it as
+        // done.
         let held_back = self.hold_back(&mut operations);
         match self.keys.execute(index, &operations) {
             Ok(mut results) => {
-                results.extend(held_back.iter().map(|_| OperationResult::Done));
+                if held_back.is_some() {
+                    results.push(OperationResult::Done);
+                }
                 self.held_back = held_back;
                 let result = TransactionResult { revision: index, succeeded, results };
                 Answer::Transaction(Arc::new(result))

@@ -58,17 +58,22 @@ const CHANGE: u8 = 7;
 impl Store {
     /// Returns the encoded state, one block at a time.
     pub fn export(&self) -> impl Iterator<Item = Vec<u8>> + '_ {
-        let sessions = (!self.bugs.has(Bug::SnapshotDropsSessions)).then_some(&self.sessions.table);
+        // Implements the bug `snapshot-drops-sessions`.
+        let drops_sessions = self.bugs.has(Bug::SnapshotDropsSessions);
+        let sessions = if drops_sessions { None } else { Some(&self.sessions.table) };
         let mut head = vec![HEAD];
         put_number(&mut head, self.applied);
         put_number(&mut head, self.sessions.evicted);
         let Keys { map, leases, recent } = &self.keys;
-        let keeps_leases = !self.bugs.has(Bug::SnapshotDetachesLeases);
+        let detaches_leases = self.bugs.has(Bug::SnapshotDetachesLeases);
         let leases = leases.table.iter().map(|(id, lease)| encode_lease(*id, lease));
-        let pairs = map.iter().map(move |(key, stored)| match keeps_leases || stored.lease == 0 {
-            true => encode_pair(key, stored),
+        let pairs = map.iter().map(move |(key, stored)| {
             // Implements the bug `snapshot-detaches-leases`.
-            false => encode_pair(key, &StoredValue { lease: 0, ..stored.clone() }),
+            if detaches_leases && stored.lease != 0 {
+                encode_pair(key, &StoredValue { lease: 0, ..stored.clone() })
+            } else {
+                encode_pair(key, stored)
+            }
         });
         let sessions =
             sessions.into_iter().flatten().map(|(id, session)| encode_session(*id, session));

@@ -36,6 +36,9 @@ impl LeaseTimers {
     }
 
     /// Updates the deadlines after entries were applied on a leader.
+    ///
+    /// `now` is in microseconds. `self.known` holds the leases of the previous call, and is `None`
+    /// on a new leader. A timer starts for each lease that was granted or renewed since then.
     pub fn update(&mut self, store: &mut Store, now: u64) {
         let leases = &store.keys.leases.table;
         if self.known.as_ref().is_some_and(|known| known.ptr_eq(leases)) {
@@ -57,9 +60,11 @@ impl LeaseTimers {
                 }
             };
             // Leases also change when keys are attached to them.
-            if self.deadlines.get(id).is_none_or(|(renewed, _)| *renewed != lease.renewed) {
-                let ttl = if ends_all { 0 } else { u64::from(lease.ttl_ms) * 1000 };
-                self.deadlines.insert(*id, (lease.renewed, now + ttl));
+            let is_new_or_renewed =
+                self.deadlines.get(id).is_none_or(|(renewed, _)| *renewed != lease.renewed);
+            if is_new_or_renewed {
+                let ttl_us = if ends_all { 0 } else { u64::from(lease.ttl_ms) * 1000 };
+                self.deadlines.insert(*id, (lease.renewed, now + ttl_us));
             }
         }
         self.find_next();

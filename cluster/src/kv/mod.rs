@@ -224,20 +224,24 @@ impl Store {
         Some(self.apply(entry.index, command))
     }
 
-    /// Applies a committed command.
+    /// Applies a committed command. A retry that the session table recognises gets the stored
+    /// answer, marked as `replayed`, and is not executed again.
     pub fn apply(&mut self, index: Index, bytes: &[u8]) -> Applied {
         self.applied = index;
+        // Only the bug `transaction-in-halves` holds back part of the previous entry.
         if self.held_back.is_some() {
             self.finish_transaction(index);
         }
         let fresh = |answer| Applied { answer, replayed: false };
         let Some(command) = Command::decode(bytes) else { return fresh(Answer::Malformed) };
+        // The commands of older versions have no revision.
         let revision = if Command::keeps_revisions(bytes) { index } else { 0 };
         if command.action == Action::OpenSession {
             self.sessions.open(index);
             return fresh(Answer::Opened(index));
         }
-        if command.session == 0 {
+        let has_session = command.session != 0;
+        if !has_session {
             return fresh(self.execute(index, revision, command.action));
         }
         let known = self.sessions.look_up(index, command.session, command.sequence);
@@ -277,6 +281,7 @@ impl Store {
     /// Executes the action of the entry at `index`. Writes without a lease, deletes and
     /// compare-and-sets use `revision`, which is 0 for entries written by older versions.
     fn execute(&mut self, index: Index, revision: Index, action: Action) -> Answer {
+        const NO_LEASE: u64 = 0;
         if revision == 0 {
             // Watches cannot report changes without a revision, so the recent changes start after
             // this entry.
@@ -284,7 +289,7 @@ impl Store {
         }
         match action {
             Action::Write { key, value } => {
-                self.keys.write(revision, key, value, 0);
+                self.keys.write(revision, key, value, NO_LEASE);
                 Answer::Done
             }
             Action::Delete { key } => {
@@ -293,14 +298,15 @@ impl Store {
             }
             Action::Cas { key, from, to, decided } => {
                 let matches = self.matches(&key, from.as_ref());
-                let decided = decided && self.bugs.has(Bug::CasAtLeader);
-                if decided && !matches {
+                // Implements the bug `cas-at-leader`: the leader's earlier comparison counts.
+                let trusts_leader = decided && self.bugs.has(Bug::CasAtLeader);
+                if !matches {
+                    if !trusts_leader {
+                        return Answer::Mismatch;
+                    }
                     self.marks.push((Bug::CasAtLeader, Mark::Triggered));
                 }
-                if !decided && !matches {
-                    return Answer::Mismatch;
-                }
-                self.keys.write(revision, key, to, 0);
+                self.keys.write(revision, key, to, NO_LEASE);
                 Answer::Swapped
             }
             Action::WriteWithLease { lease, .. } if !self.keys.leases.exists(lease) => {

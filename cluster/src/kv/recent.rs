@@ -123,25 +123,27 @@ impl RecentChanges {
         self.blocks.is_empty()
     }
 
-    /// Adds the newest change. Ignores changes without a revision.
+    /// Adds the newest change, and drops the oldest blocks beyond the size limit. `value` is `None`
+    /// for a deletion. Ignores a change before `oldest`, such as one without a revision.
     pub(super) fn push(&mut self, revision: Index, key: &[u8], value: Option<&StoredValue>) {
         if revision < self.oldest {
             return;
         }
+        // The changes of one revision stay in one block, so that they are dropped together.
         let is_full =
             |block: &Arc<Block>| block.bytes.len() >= BLOCK_BYTES && block.last() < revision;
         if self.blocks.back().is_none_or(is_full) {
             self.blocks.push_back(Arc::default());
         }
         let Some(block) = self.blocks.back_mut().map(Arc::make_mut) else { return };
-        let before = block.size();
+        let size_before = block.size();
         put_field(&mut block.bytes, key);
         block.bytes.push(u8::from(value.is_some()));
         if let Some(stored) = value {
             stored.encode(&mut block.bytes);
         }
         block.changes.push((revision, block.bytes.len()));
-        self.bytes += block.size() - before;
+        self.bytes += block.size() - size_before;
         while self.bytes > BYTES_MAX
             && self.blocks.len() > 1
             && let Some(block) = self.blocks.pop_front()
@@ -159,6 +161,9 @@ impl RecentChanges {
 
     /// Returns the changes to `range`, starting at revision `from`. `applied` is the index of the
     /// last applied entry.
+    ///
+    /// A full batch ends early, but only between revisions. Its `revision` says how far it is
+    /// complete.
     fn read(&self, from: Index, applied: Index, range: &KeyRange) -> Result<ChangeBatch, TooOld> {
         if from < self.oldest {
             return Err(TooOld { oldest: self.oldest });

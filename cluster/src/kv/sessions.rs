@@ -124,10 +124,12 @@ impl Sessions {
         }
     }
 
-    /// Stores an answer, and drops those that the client has acknowledged.
+    /// Stores the answer to command `sequence` of session `id`, and drops the answers up to
+    /// `acknowledged`. Then enforces the limits: the session loses its lowest answers, and the
+    /// table loses whole sessions.
     pub(super) fn record(&mut self, id: u64, sequence: u64, acknowledged: u64, answer: Answer) {
         let Some(session) = self.table.get_mut(&id) else { return };
-        let before = session.bytes;
+        let bytes_before = session.bytes;
         session.bytes += value_bytes(&answer);
         if let Some(replaced) = session.answers.insert(sequence, answer) {
             session.bytes -= value_bytes(&replaced);
@@ -147,7 +149,7 @@ impl Sessions {
         {
             session.drop_lowest();
         }
-        self.bytes = self.bytes + session.bytes - before;
+        self.bytes = self.bytes + session.bytes - bytes_before;
         while self.bytes > TOTAL_BYTES_MAX {
             self.evict();
         }

@@ -46,7 +46,7 @@ impl DataDirectory {
         disk: &Arc<dyn Disk>,
         files: &SnapshotFiles,
     ) -> Result<DataDirectory, NodeError> {
-        let stored = founders::read(&**disk, config.cluster)?;
+        let stored_founders = founders::read(&**disk, config.cluster)?;
         let (snapshot, store) = files.read_newest()?.unzip();
         let (scan, contents, report) = wal::scan(&**disk, config.id)?;
         if config.bugs.has_layer(LayerBug::TornTailIsDamage) {
@@ -54,14 +54,18 @@ impl DataDirectory {
         }
         log_recovery(snapshot.as_ref(), &contents, &report);
         let recovered = recovered(&**disk, snapshot, contents)?;
-        let must_mark = founders::needs_mark(config, &**disk, &stored, &recovered)?;
-        let stored = if must_mark { Stored::Marked } else { stored };
-        let heard = identity::heard(&**disk)?;
-        let founders = founders::decide(config, &**disk, &stored, &recovered, &heard)?;
+        // The mark records that a directory without stored founders has had peers.
+        let must_mark = founders::needs_mark(config, &**disk, &stored_founders, &recovered)?;
+        let stored_founders = if must_mark { Stored::Marked } else { stored_founders };
+        let heard_members = identity::heard(&**disk)?;
+        let founders =
+            founders::decide(config, &**disk, &stored_founders, &recovered, &heard_members)?;
         let journal = Journal::read(disk, config.id)?;
         let content = Content::of(store.as_ref(), &recovered.log, &journal);
-        flag::check(options.shards > 0, content, &journal, &disk.place())?;
+        let has_shards = options.shards > 0;
+        flag::check(has_shards, content, &journal, &disk.place())?;
 
+        // The start is accepted, so the files may be changed from here on.
         files.tidy()?;
         let wal = Wal::resume(disk, scan, config.segment_size, config.bugs)?;
         if let Some((file, offset, bytes)) = report.torn {
@@ -73,8 +77,8 @@ impl DataDirectory {
             founders::mark(&**disk)?;
         }
         let identities = Identities::open(Arc::clone(disk))?;
-        founders::store_if_new(config, &**disk, &stored, &recovered, &founders)?;
-        let shards = (options.shards > 0).then(|| Storage::open(config, journal)).transpose()?;
+        founders::store_if_new(config, &**disk, &stored_founders, &recovered, &founders)?;
+        let shards = if has_shards { Some(Storage::open(config, journal)?) } else { None };
         Ok(DataDirectory { identities, founders, wal, recovered, store, shards })
     }
 }

@@ -64,10 +64,15 @@ impl Remains {
             Content::of(store.as_ref(), &log, &Journal::read(&disk, id)?) == Content::Shards;
         let configuration = Arc::new(Configuration::of(voters));
         let snapshot = snapshot.unwrap_or(Snapshot { last: Position::default(), configuration });
-        // A log without the snapshot's last entry was about to be replaced.
+        // Keep the entries after the snapshot. Counting from `base`, the index of the snapshot's last
+        // position is the number of entries that it covers.
         let mut positions = std::iter::once(base).chain(log.iter().map(Entry::position));
         let covered = positions.position(|position| position == snapshot.last);
-        let entries = log.into_iter().skip(covered.unwrap_or(usize::MAX)).collect();
+        let entries = match covered {
+            Some(count) => log.into_iter().skip(count).collect(),
+            // A log without the snapshot's last entry was about to be replaced.
+            None => Vec::new(),
+        };
         Ok(Remains { cluster, snapshot, store: store.unwrap_or_default(), entries, has_shards })
     }
 }

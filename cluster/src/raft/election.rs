@@ -87,6 +87,8 @@ impl Raft {
     }
 
     /// Counts an answer to a pre-vote for `term`.
+    ///
+    /// Starts the election once a quorum has granted the pre-vote.
     pub(super) fn count_pre_vote(
         &mut self,
         from: NodeId,
@@ -94,8 +96,11 @@ impl Raft {
         granted: bool,
         effects: &mut Effects<'_>,
     ) {
-        let campaigns = matches!(self.role_state, RoleState::Candidate(_));
-        if campaigns && term == self.hard_state.term && effects.rules.counts_late_pre_vote(granted)
+        // Only a deliberate bug counts a late answer to a pre-vote as a real vote.
+        let is_candidate = matches!(self.role_state, RoleState::Candidate(_));
+        if is_candidate
+            && term == self.hard_state.term
+            && effects.rules.counts_late_pre_vote(granted)
         {
             return self.count_vote(from, granted, effects);
         }
@@ -105,7 +110,7 @@ impl Raft {
         }
         votes.insert(from, granted);
         match self.membership.quorum.tally(votes) {
-            VoteResult::Won => self.campaign(false, effects),
+            VoteResult::Won => self.campaign(/* forced */ false, effects),
             VoteResult::Lost => self.role_state = RoleState::Follower,
             VoteResult::Pending => {}
         }
@@ -174,7 +179,8 @@ impl Raft {
         let followers = peers.iter().map(|peer| (*peer, FollowerProgress::new(last + 1))).collect();
         self.leader = Some(self.config.id);
         self.durable_at_last_heartbeat = (None, 0);
-        self.end_transfer(false, effects);
+        // If this node was handing over its leadership, that transfer has failed.
+        self.end_transfer(/* moved */ false, effects);
         let uncommitted = self.log.between(self.commit, last);
         self.role_state = RoleState::Leader(Box::new(Leadership {
             followers,

@@ -160,18 +160,22 @@ impl Raft {
         if leadership.transfer.is_some() {
             return Err(Rejection::Transferring);
         }
-        let (index, current) = self.membership.newest();
+        let (configured_at, current) = self.membership.newest();
+        // A leader must first commit an entry of its own term.
         let may_change = effects.rules.may_change_members(self.commit, leadership.first_of_term);
-        if index > self.commit || current.is_joint() || !may_change {
+        if configured_at > self.commit || current.is_joint() || !may_change {
             return Err(Rejection::ChangePending);
         }
         let next = current.with_change(change).map_err(Rejection::Invalid)?;
-        let near = self.log.last().index.saturating_sub(self.config.limits.catch_up_entries);
-        let behind = |id: &NodeId| {
+        // Each new voter must have acknowledged entries, and be close to the end of the log.
+        let caught_up_index =
+            self.log.last().index.saturating_sub(self.config.limits.catch_up_entries);
+        let is_behind = |id: &NodeId| {
             let follower = leadership.followers.get(id);
-            follower.is_none_or(|follower| follower.matched < near || follower.matched == 0)
+            follower
+                .is_none_or(|follower| follower.matched < caught_up_index || follower.matched == 0)
         };
-        if next.voters.difference(&current.voters).any(behind) {
+        if next.voters.difference(&current.voters).any(is_behind) {
             return Err(Rejection::NotCaughtUp);
         }
         Ok(effects.rules.transitional_configuration(next))
@@ -212,16 +216,18 @@ impl Raft {
 
     /// Continues or completes a membership change after the leader's commit index has advanced.
     pub(super) fn configuration_committed(&mut self, effects: &mut Effects<'_>) {
-        let (index, current) = self.membership.newest();
+        let (configured_at, current) = self.membership.newest();
         let current = Arc::clone(current);
         let id = self.config.id;
         let commit = self.commit;
         let RoleState::Leader(leadership) = &mut self.role_state else { return };
-        if index > commit {
+        if configured_at > commit {
             return;
         }
         if current.is_joint() {
-            if !effects.rules.ends_joint(leadership.change.is_some()) {
+            // The final configuration follows the joint one, unless a deliberate bug prevents that.
+            let began_here = leadership.change.is_some();
+            if !effects.rules.ends_joint(began_here) {
                 return;
             }
             self.append_configuration(current.final_configuration(), effects);

@@ -157,9 +157,11 @@ impl Raft {
         self.gate.finish(self.log.last().index, effects);
     }
 
+    /// Passes an event to its handler, and emits the resulting writes and any change of role. Debug
+    /// builds then check the invariants.
     fn process(&mut self, event: Event, effects: &mut Effects<'_>) {
-        let before = self.role_effect();
-        let hard_state = self.hard_state;
+        let role_before = self.role_effect();
+        let hard_state_before = self.hard_state;
         match event {
             Event::Timeout(Timer::Contact) => self.has_contact = false,
             Event::Timeout(Timer::Election) => self.election_timeout(effects),
@@ -184,12 +186,12 @@ impl Raft {
             }
         }
         self.gate.finish(self.log.last().index, effects);
-        let after = self.role_effect();
-        if after != before {
-            effects.push(after);
+        let role_after = self.role_effect();
+        if role_after != role_before {
+            effects.push(role_after);
         }
         if cfg!(debug_assertions)
-            && let Err(broken) = self.check(hard_state)
+            && let Err(broken) = self.check(hard_state_before)
         {
             effects.rules.check_invariant(false, format_args!("{broken}: {self:#?}"));
         }
@@ -231,17 +233,17 @@ impl Raft {
         if let Body::PreVote { term, last } = body {
             return self.answer_pre_vote(from, term, last, effects);
         }
-        // With leases, a node also has to ignore candidates in its current term, because it may
-        // have confirmed a lease in an earlier term.
-        let newer =
+        // A node that hears from a leader ignores candidates of later terms. With leases, it also
+        // ignores those of its current term, because it may have confirmed a lease in an earlier term.
+        let may_ignore_term =
             term > self.hard_state.term || (term == self.hard_state.term && self.keeps_leases());
-        let asks = matches!(body, Body::Vote { forced: false, .. });
-        if newer && asks && self.ignores_election_by(from, effects) {
+        let is_unforced_vote_request = matches!(body, Body::Vote { forced: false, .. });
+        if may_ignore_term && is_unforced_vote_request && self.ignores_election_by(from, effects) {
             return;
         }
         if term > self.hard_state.term {
-            let leads = matches!(body, Body::Append { .. } | Body::Heartbeat { .. });
-            self.become_follower(term, leads.then_some(from), effects);
+            let is_from_leader = matches!(body, Body::Append { .. } | Body::Heartbeat { .. });
+            self.become_follower(term, is_from_leader.then_some(from), effects);
         }
         // Count pre-vote answers before the check for old terms, because the sender may grant a
         // pre-vote while its own term is lower.

@@ -67,8 +67,10 @@ impl Reads {
 }
 
 impl Raft {
-    /// Handles read requests from clients.
+    /// Queues reads, identified by `tags`, until a round confirms them. Refuses them if this node
+    /// does not lead, or if too many reads are waiting.
     pub(super) fn read(&mut self, tags: &[u64], effects: &mut Effects<'_>) {
+        // Only deliberate bugs answer without a confirmation.
         if effects.rules.answers_reads_unconfirmed(tags.len(), self.role(), &|| self.may_be_stale())
         {
             let index = self.commit.min(self.applied);

@@ -107,9 +107,11 @@ impl Raft {
         if !effects.rules.retries_earlier(follower.is_current_rejection(base)) {
             return;
         }
-        let before_term = hint.first.saturating_sub(1);
-        let retry = match hint.term {
-            None => before_term,
+        // The hint names the term of the follower's entry at `base`, and the first index of that
+        // term. It has no term if the follower lacks that entry.
+        let before_hint = hint.first.saturating_sub(1);
+        let last_possible_match = match hint.term {
+            None => before_hint,
             Some(term) => {
                 // Find the last index at which the two logs can still match, given the term of the
                 // follower's entry at `base`.
@@ -117,13 +119,14 @@ impl Raft {
                 if self.log.term_at(candidate) == Some(term) {
                     candidate
                 } else {
-                    candidate.min(before_term)
+                    // The leader has no entry of that term here, so skip the whole term.
+                    candidate.min(before_hint)
                 }
             }
         };
         let RoleState::Leader(leadership) = &mut self.role_state else { return };
         let Some(follower) = leadership.followers.get_mut(&from) else { return };
-        follower.probe_after(retry.min(base.saturating_sub(1)));
+        follower.probe_after(last_possible_match.min(base.saturating_sub(1)));
         self.replicate(from, effects);
     }
 
@@ -136,18 +139,19 @@ impl Raft {
         let id = self.config.id;
         let durable = self.gate.durable();
         let quorum = &self.membership.quorum;
-        let held = |voter: NodeId| match leadership.followers.get(&voter) {
+        let stored_index = |voter: NodeId| match leadership.followers.get(&voter) {
             _ if voter == id => durable,
             Some(follower) => follower.matched,
             None => 0,
         };
         let commit = self.commit;
         let term = self.hard_state.term;
-        let commits = |index: Index| index > commit && self.log.term_at(index) == Some(term);
-        let index = effects.rules.held_by_quorum(quorum, &held, &commits);
+        let is_committable = |index: Index| index > commit && self.log.term_at(index) == Some(term);
+        // `rules` makes these two decisions, so that deliberate bugs can replace them.
+        let index = effects.rules.held_by_quorum(quorum, &stored_index, &is_committable);
         if index > commit && effects.rules.may_commit(self.log.term_at(index), term) {
-            let newly = self.log.between(self.commit, index);
-            let bytes: usize = newly.iter().map(|entry| entry.payload.size()).sum();
+            let newly_committed = self.log.between(self.commit, index);
+            let bytes: usize = newly_committed.iter().map(|entry| entry.payload.size()).sum();
             self.commit_up_to(index, effects);
             let RoleState::Leader(leadership) = &mut self.role_state else { return };
             leadership.uncommitted_bytes = leadership.uncommitted_bytes.saturating_sub(bytes);
@@ -216,6 +220,7 @@ impl Raft {
         effects: &mut Effects<'_>,
     ) {
         self.heard_leader(from, effects);
+        // Skip the entries that this node has already compacted away.
         let (base, entries) = self.after_our_base(base, entries);
         if !effects.rules.passes_consistency_check(self.log.term_at(base.index), base) {
             effects.push(self.send(from, self.append_rejection(base.index)));
@@ -227,8 +232,11 @@ impl Raft {
             self.truncate_from(index, effects);
         }
         for entry in change.entries {
-            let rises = entry.term >= self.log.last().term;
-            effects.rules.check_invariant(rises, format_args!("terms decrease at {}", entry.index));
+            let keeps_term_order = entry.term >= self.log.last().term;
+            effects.rules.check_invariant(
+                keeps_term_order,
+                format_args!("terms decrease at {}", entry.index),
+            );
             self.gate.write_entry(entry.clone());
             self.log.append(entry.clone());
             if let Payload::Configuration(configuration) = &entry.payload {

@@ -139,8 +139,10 @@ impl Raft {
         }
         self.heard_leader(from, effects);
         let matched = if effects.rules.is_old_snapshot(last.index, self.commit) {
+            // Everything in the snapshot is already committed here.
             self.commit
         } else if self.log.contains(last) && last.index > self.commit {
+            // The log has the snapshot's entries, so it is enough to commit them.
             self.commit_up_to(last.index, effects);
             last.index
         } else {

@@ -38,6 +38,9 @@ impl Forwarder {
     }
 
     /// Passes on the appends of a bundle from `leader`. Returns those that are for this node.
+    ///
+    /// A bundle has the entries that this relay lacks, and a header for each append. The appends
+    /// are rebuilt from `window`, which keeps the recent entries.
     pub(super) fn unpack(
         &mut self,
         leader: NodeId,
@@ -63,6 +66,7 @@ impl Forwarder {
                 continue;
             }
             outputs.push(Output::Send(to, Packet::Append(append)));
+            // Implements the bug `relay-acks-for-others`: the relay forges the follower's answer.
             if self.acks_for_others {
                 let body = Body::AppendAccepted { matched: base.index + count };
                 self.collect(Message { from: to, to: leader, term, body });

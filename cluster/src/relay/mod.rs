@@ -204,16 +204,19 @@ impl Relays {
                 if let Some(last) = last_appended(&message)
                     && message.to == self.id
                 {
+                    // The answer goes back through the relay that brought the append.
                     self.return_path = Some(ReturnPath { leader: message.from, relay: from, last });
                     messages.push(message);
                 }
             }
             Packet::Answers(answers) => {
                 for answer in answers.into_iter().filter(answers_append) {
+                    let is_direct = answer.from == from;
                     if answer.to == self.id {
-                        self.router.observe(&answer, answer.from == from, self.now);
+                        self.router.observe(&answer, is_direct, self.now);
                         messages.push(answer);
-                    } else if answer.from == from {
+                    } else if is_direct {
+                        // This node is the relay, and returns the answer to the leader.
                         self.forwarder.collect(answer);
                     }
                 }

@@ -59,6 +59,9 @@ impl LearnerReads {
     }
 
     /// Asks the leader for the read index of these reads.
+    ///
+    /// The reads are refused after `patience`, or at once if the learner is lagging. The request
+    /// itself waits for `self.timeout`. If it is overdue then, the learner counts as lagging.
     pub(super) fn start(
         &mut self,
         tags: Vec<u64>,
@@ -105,24 +108,25 @@ impl LearnerReads {
     }
 
     /// Releases the reads whose index is applied, and refuses those that have waited too long.
+    ///
+    /// At its `deadline`, a batch refuses its reads but stays in the queue, to show whether the
+    /// learner keeps up. Once it is `overdue`, it is removed and the learner counts as lagging.
     pub(super) fn flush(&mut self, applied: Index, now: Micros, outputs: &mut Vec<Output>) {
-        self.waiting.retain_mut(|batch| match batch.index {
-            Some(index) if index <= applied => {
+        self.waiting.retain_mut(|batch| {
+            let applied_index = batch.index.filter(|index| *index <= applied);
+            let is_overdue = now >= batch.overdue;
+            if let Some(index) = applied_index {
                 let ready = |&tag| Output::Read(Effect::ReadReady { tag, index });
                 outputs.extend(batch.tags.iter().map(ready));
                 self.is_lagging = false;
-                false
-            }
-            _ if now >= batch.overdue => {
+            } else if is_overdue {
                 batch.refuse(outputs);
                 self.is_lagging = true;
-                false
-            }
-            _ if now >= batch.deadline => {
+            } else if now >= batch.deadline {
                 batch.refuse(outputs);
-                true
             }
-            _ => true,
+            let is_finished = applied_index.is_some() || is_overdue;
+            !is_finished
         });
     }
 }

@@ -186,41 +186,47 @@ impl Router {
 
 impl Group {
     /// Records an append of the core, and decides whether it may go through the relay.
+    ///
+    /// An append that repeats a lost one goes directly, and the relay that lost it is replaced.
     fn may_relay(
         &mut self,
         append: AppendHeader,
         now: Micros,
-        election: Micros,
+        election_timeout: Micros,
         outputs: &mut Vec<Output>,
     ) -> bool {
         let Some(follower) = self.followers.get_mut(&append.to) else { return false };
         let base = append.base.index;
         let is_repeated = base < follower.sent;
         follower.sent = base + append.count;
-        // The core also repeats entries after a rejection, which shows that the route works.
+        // A repetition means a loss if the follower answers heartbeats. The core also repeats entries
+        // after a rejection, but that shows that the route works.
         let is_lost = is_repeated && follower.has_answered_heartbeat;
-        let oldest = follower.in_flight.front().copied();
+        let oldest_in_flight = follower.in_flight.front().copied();
         if is_repeated {
             follower.in_flight.clear();
         }
         if !is_lost {
-            return follower.uses_relays(now)
-                && (self.relay.is_none() || !self.window.has_passed(base));
+            let has_relay_dropped_entries = self.relay.is_some() && self.window.has_passed(base);
+            return follower.uses_relays(now) && !has_relay_dropped_entries;
         }
-        let Some(RelayedAppend { relay, last, .. }) = oldest else {
+        let Some(RelayedAppend { relay, last, .. }) = oldest_in_flight else {
             // A direct append was lost, so the relays are not the cause.
             follower.lost_at = None;
             follower.direct_until = 0;
             return false;
         };
-        // If the relay has not acknowledged either, direct appends to this follower would not help.
+        // After its second loss, a follower gets direct appends for a while. A loss on the way to
+        // a relay other than itself does not count, because it says nothing about this follower.
         let has_reached_relay =
             self.followers.get(&relay).is_some_and(|follower| follower.matched >= last);
         if (has_reached_relay || relay == append.to)
             && let Some(follower) = self.followers.get_mut(&append.to)
-            && follower.lost_at.replace(now).is_some()
         {
-            follower.direct_until = now + DIRECT_TIMEOUTS * election;
+            let has_lost_before = follower.lost_at.replace(now).is_some();
+            if has_lost_before {
+                follower.direct_until = now + DIRECT_TIMEOUTS * election_timeout;
+            }
         }
         if self.relay == Some(relay) {
             self.send_bundle(outputs);
@@ -230,6 +236,8 @@ impl Group {
     }
 
     /// Adds an append to the bundle, with those of its entries that the relay lacks.
+    ///
+    /// Sends the bundle if it is full.
     fn add(
         &mut self,
         append: AppendHeader,
@@ -242,9 +250,12 @@ impl Group {
             let last = append.base.index + append.count;
             follower.in_flight.push_back(RelayedAppend { last, relay, sent_at: now });
         }
-        for entry in entries.iter().filter(|entry| self.window.insert(entry)) {
-            self.bundle_bytes += entry.payload.size();
-            self.bundle.entries.push(entry.clone());
+        for entry in entries {
+            let is_new_to_relay = self.window.insert(entry);
+            if is_new_to_relay {
+                self.bundle_bytes += entry.payload.size();
+                self.bundle.entries.push(entry.clone());
+            }
         }
         self.bundle.appends.push(append);
         if self.bundle_bytes >= BUNDLE_BYTES {

@@ -138,6 +138,8 @@ impl Calls {
         known_leader: impl Fn(GroupId) -> Option<NodeId>,
         context: &mut Context,
     ) {
+        // Prefer the leader that this node knows, then a guess from earlier replies, then the
+        // first node of the group.
         let leader_of = |shard: &Shard| {
             let guessed = match self.guesses.get(&shard.group) {
                 Some(Guess::Is(node)) => Some(node),
@@ -153,7 +155,8 @@ impl Calls {
                 Work::Chain { request, .. } => (Request::clone(request), false),
                 Work::Client { coordinator, .. } => {
                     // Without a session, a write that may have committed is not sent again.
-                    if !task.doubts.is_empty() && coordinator.can_take_effect_twice() {
+                    let may_have_committed = !task.doubts.is_empty();
+                    if may_have_committed && coordinator.can_take_effect_twice() {
                         continue;
                     }
                     let (request, is_new) = coordinator.request(map);
@@ -177,12 +180,14 @@ impl Calls {
             }
             task.latest_attempt += 1;
             if is_committing {
+                // This attempt may commit the write, until a reply says otherwise.
                 task.doubts.insert(task.latest_attempt);
             }
             task.awaited = Some((shard.group, to));
             // The timeout doubles with each unanswered attempt, up to four election timeouts.
             let backoff = 1 << task.silences.min(2);
             task.due = context.after_elections(backoff);
+            // The hindrance is what the task waits for. From here on, that is the leader.
             if task.hindrance == Hindrance::NoMap {
                 task.hindrance = Hindrance::NoLeader(shard.group);
             }
@@ -232,6 +237,7 @@ impl Calls {
         reply: Result<Response, Refusal>,
         context: &mut Context,
     ) {
+        // Ignore the reply to a call from before this node restarted.
         if call.boot != self.boot {
             return;
         }
@@ -250,8 +256,10 @@ impl Calls {
                 self.ready.insert(call.task);
                 self.advance(call, response, context);
             }
+            // This response belongs to an earlier request of the task.
             Ok(_) => {}
             Err(refusal) => {
+                // A refused attempt did not commit, unless its leader was deposed meanwhile.
                 if refusal != Refusal::Deposed {
                     task.doubts.remove(&call.number);
                 } else if let Work::Client { coordinator, .. } = &task.work
@@ -260,18 +268,9 @@ impl Calls {
                     // The write may have committed and must not be repeated, so the task ends.
                     task.deadline = context.now;
                 }
+                // Only the refusal of the latest attempt causes a retry.
                 let Some((group, _)) = awaited else { return };
-                let (guess, hindrance) = match refusal {
-                    Refusal::NotLeader(Some(leader)) => {
-                        (Guess::Is(leader), Hindrance::NoLeader(group))
-                    }
-                    Refusal::NotLeader(None) | Refusal::Deposed => {
-                        (Guess::After(from), Hindrance::NoLeader(group))
-                    }
-                    Refusal::Moved => (Guess::Is(from), Hindrance::Moved(group)),
-                    Refusal::Blocked => (Guess::Is(from), Hindrance::Blocked(group)),
-                    Refusal::Overloaded => (Guess::Is(from), Hindrance::Overloaded),
-                };
+                let (guess, hindrance) = Self::interpret_refusal(&refusal, from, group);
                 self.guesses.insert(group, guess);
                 task.awaited = None;
                 task.due = context.now;
@@ -287,8 +286,22 @@ impl Calls {
         }
     }
 
+    /// Returns what a refusal by node `from` says about the leader of `group`, and why the task waits.
+    fn interpret_refusal(refusal: &Refusal, from: NodeId, group: GroupId) -> (Guess, Hindrance) {
+        match *refusal {
+            Refusal::NotLeader(Some(leader)) => (Guess::Is(leader), Hindrance::NoLeader(group)),
+            Refusal::NotLeader(None) | Refusal::Deposed => {
+                (Guess::After(from), Hindrance::NoLeader(group))
+            }
+            Refusal::Moved => (Guess::Is(from), Hindrance::Moved(group)),
+            Refusal::Blocked => (Guess::Is(from), Hindrance::Blocked(group)),
+            Refusal::Overloaded => (Guess::Is(from), Hindrance::Overloaded),
+        }
+    }
+
     /// Moves a task on to its next request, or ends it.
     fn advance(&mut self, call: CallId, response: Response, context: &mut Context) {
+        // The task is put back at the end, so an early return ends it.
         let Some(mut task) = self.tasks.remove(&call.task) else { return };
         match &mut task.work {
             Work::Chain { duty, request } => {
@@ -306,15 +319,23 @@ impl Calls {
             }
             Work::Client { tag, coordinator } => {
                 if let Some((response, aborts)) = coordinator.advance(response) {
+                    // This attempt at the transaction is over. Another sending may have committed
+                    // it.
                     aborts.into_iter().for_each(|abort| self.start(None, abort, context));
                     task.doubts.remove(&call.number);
-                    let is_doubtful = !task.doubts.is_empty();
-                    match outcome(response, is_doubtful) {
-                        Some(outcome) => return context.output.outcomes.push((*tag, outcome)),
-                        None if is_doubtful && !coordinator.is_repeatable() => {
-                            return context.output.outcomes.push((*tag, Outcome::Unknown));
+                    let may_have_committed = !task.doubts.is_empty();
+                    match outcome(response, may_have_committed) {
+                        Some(outcome) => {
+                            context.output.outcomes.push((*tag, outcome));
+                            return;
+                        }
+                        None if may_have_committed && !coordinator.is_repeatable() => {
+                            context.output.outcomes.push((*tag, Outcome::Unknown));
+                            return;
                         }
                         None => {
+                            // There is no outcome yet, so the transaction starts again with a new
+                            // ID.
                             **coordinator =
                                 coordinator.restarted(self.next_id(context.settings.id));
                         }

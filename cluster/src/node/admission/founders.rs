@@ -162,7 +162,9 @@ pub(crate) fn needs_mark(
     stored: &Stored,
     recovered: &Recovered,
 ) -> Result<bool, NodeError> {
-    if *stored != Stored::Nothing || is_blank(recovered) || from_log(recovered).is_some() {
+    let has_only_data =
+        *stored == Stored::Nothing && !is_blank(recovered) && from_log(recovered).is_none();
+    if !has_only_data {
         return Ok(false);
     }
     // A node that runs alone has voted for itself in its last term.
@@ -216,13 +218,16 @@ pub(crate) fn store_if_new(
     recovered: &Recovered,
     founders: &Founders,
 ) -> Result<(), NodeError> {
-    let is_new = match founders {
-        _ if matches!(stored, Stored::Founders(_)) => false,
+    if matches!(stored, Stored::Founders(_)) {
+        return Ok(());
+    }
+    let must_store = match founders {
         Founders::Known(_) => true,
         Founders::Assumed(_) => false,
+        // A node without data that joins a cluster stores an empty list.
         Founders::Unknown => is_blank(recovered),
     };
-    if is_new && let Err(error) = save(disk, config.cluster, &founders.voters()) {
+    if must_store && let Err(error) = save(disk, config.cluster, &founders.voters()) {
         let message = format!("cannot store the founders in {}: {error}", disk.place());
         if is_blank(recovered) {
             return Err(io::Error::new(error.kind(), message).into());
@@ -278,6 +283,9 @@ fn from_log(recovered: &Recovered) -> Option<Founders> {
 }
 
 /// Finds the founders of a directory that has an identity but does not store them.
+///
+/// `heard` are the members whose identities the directory holds. An error continues a sentence
+/// about the directory.
 fn infer(config: &Config, recovered: &Recovered, heard: &NodeIds) -> Result<Founders, String> {
     if let Some(founders) = from_log(recovered) {
         return Ok(founders);
@@ -285,26 +293,28 @@ fn infer(config: &Config, recovered: &Recovered, heard: &NodeIds) -> Result<Foun
     // The members have never changed, so every member that this node has heard is a founder.
     let id = config.id;
     if heard.is_empty() {
-        return Ok(match recovered.hard_state.vote {
-            _ if is_blank(recovered) => from_settings(config),
-            Some(vote) if vote == id => Founders::Known([id].into()),
-            _ => Founders::Unknown,
-        });
+        if is_blank(recovered) {
+            return Ok(from_settings(config));
+        }
+        let has_run_alone = recovered.hard_state.vote == Some(id);
+        return Ok(if has_run_alone { Founders::Known([id].into()) } else { Founders::Unknown });
     }
     let named = named(config);
-    let certain = heard | &NodeIds::from([id]);
-    if config.join || !named.is_superset(&certain) {
+    let certain_founders = heard | &NodeIds::from([id]);
+    if config.join || !named.is_superset(&certain_founders) {
         return Err(format!(
             "belongs to a cluster with {}: start node {id} with `--peer` for every other founder, \
              and without `--join`",
-            list(&certain)
+            list(&certain_founders)
         ));
     }
-    Ok(if named == certain { Founders::Known(named) } else { Founders::Assumed(named) })
+    Ok(if named == certain_founders { Founders::Known(named) } else { Founders::Assumed(named) })
 }
 
-/// Compares the settings with the directory. Returns advice if they differ and the directory
-/// counts, and an error if the start is refused. Both continue a sentence about the directory.
+/// Compares the members that the flags name with those in the directory.
+///
+/// Returns `None` if they agree, a warning if the node starts anyway with the directory's members,
+/// and an error if the start is refused. Both texts continue a sentence about the directory.
 fn compare(
     config: &Config,
     founders: &Founders,
@@ -312,14 +322,15 @@ fn compare(
 ) -> Result<Option<String>, String> {
     let id = config.id;
     let named = named(config);
-    let first = founders.voters();
-    let members = configurations(recovered).last().map_or(first.clone(), Configuration::members);
-    let is_founder = first.contains(&id);
-    let agrees = if config.join { !is_founder } else { named == first || named == members };
+    let founder_ids = founders.voters();
+    let members =
+        configurations(recovered).last().map_or(founder_ids.clone(), Configuration::members);
+    let is_founder = founder_ids.contains(&id);
+    let agrees = if config.join { !is_founder } else { named == founder_ids || named == members };
     if agrees {
         return Ok(None);
     }
-    let or_delete = if is_blank(recovered) {
+    let alternative = if is_blank(recovered) {
         "If its first start was wrong, delete the directory: it holds no data".to_owned()
     } else if members.len() == 1 {
         format!("If its first start was wrong, {SAVE_WRITES}")
@@ -330,31 +341,22 @@ fn compare(
     if members.is_empty() {
         let problem = "belongs to a node that joins a cluster: start it with `--join`";
         if is_blank(recovered) {
-            return Err(format!("{problem}. {or_delete}"));
+            return Err(format!("{problem}. {alternative}"));
         }
         return Ok(Some(format!("{problem}. The node waits for a leader")));
     }
     // `--join` does no harm to a founder that needs other nodes for a majority. A sole founder would
     // acknowledge writes that the operator expects in another cluster.
-    let is_harmless_join = config.join && first.len() != 1;
-    if is_founder && members == first && !is_harmless_join {
+    let is_harmless_join = config.join && founder_ids.len() != 1;
+    if is_founder && members == founder_ids && !is_harmless_join {
         let flags =
             if config.join { "say `--join`".to_owned() } else { format!("name {}", list(&named)) };
-        let peers: Vec<String> = first
-            .iter()
-            .filter(|peer| **peer != id)
-            .map(|peer| format!("--peer {peer}=ADDRESS"))
-            .collect();
-        let remedy = if peers.is_empty() {
-            "without `--peer` and `--join`".to_owned()
-        } else {
-            format!("with `{}` and no other `--peer`", peers.join(" "))
-        };
-        let way_out = undo_upgrade(&first, &named, recovered).unwrap_or_default();
+        let remedy = flags_of_founder(id, &founder_ids);
+        let way_out = undo_upgrade(&founder_ids, &named, recovered).unwrap_or_default();
         return Err(format!(
             "belongs to a cluster founded by {}, but the flags {flags}: start node {id} {remedy}. \
-             `--dial` gives the address of a node that joins later. {way_out}{or_delete}",
-            list(&first)
+             `--dial` gives the address of a node that joins later. {way_out}{alternative}",
+            list(&founder_ids)
         ));
     }
     Ok(Some(format!(
@@ -362,6 +364,20 @@ fn compare(
          `--peer` for each other member, and no `--join`",
         list(&members)
     )))
+}
+
+/// Words the flags that founder `id` needs, to follow "start node N".
+fn flags_of_founder(id: NodeId, founders: &NodeIds) -> String {
+    let peers: Vec<String> = founders
+        .iter()
+        .filter(|peer| **peer != id)
+        .map(|peer| format!("--peer {peer}=ADDRESS"))
+        .collect();
+    if peers.is_empty() {
+        "without `--peer` and `--join`".to_owned()
+    } else {
+        format!("with `{}` and no other `--peer`", peers.join(" "))
+    }
 }
 
 /// Returns advice for the case that an upgrade has stored too few founders, if following it is safe.

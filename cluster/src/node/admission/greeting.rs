@@ -133,26 +133,28 @@ impl Greeting {
         }
         caller.check_founders(id, self.founders.as_ref())?;
         // `None` unless both nodes know an identity for the id.
-        let agree = |id: &NodeId| Some(self.identities.get(id)? == caller.identities.get(id)?);
-        if agree(&id) == Some(false) {
+        let same_identity =
+            |id: &NodeId| Some(self.identities.get(id)? == caller.identities.get(id)?);
+        if same_identity(&id) == Some(false) {
             return Err(Refusal::OtherDirectory { node: id, by: from });
         }
-        // A sole founder adds the first other member itself, and that member learns the founders
-        // before it answers. So a caller that knows neither them nor this node has another leader.
+        // If this node founded a cluster alone, every other member learned the founders from it. So a
+        // caller that knows neither the founders nor this node belongs to another cluster.
         let has_only_run_alone = self.founders == Some([id].into()) && self.identities.len() == 1;
-        if has_only_run_alone && caller.founders.is_none() && agree(&id).is_none() {
+        if has_only_run_alone && caller.founders.is_none() && same_identity(&id).is_none() {
             return Err(Refusal::FoundedAlone { caller: from, callee: id });
         }
+        // A node without data takes over the caller's identities instead of comparing them.
         if self.defers_to(caller) {
             return Ok(());
         }
-        if agree(&from) == Some(false) {
+        if same_identity(&from) == Some(false) {
             return Err(Refusal::OtherDirectory { node: from, by: id });
         }
         // Two nodes that have never met can compare the other members. One difference proves
         // nothing if they agree elsewhere, because an id may have been used again.
-        let shared: Vec<bool> = self.identities.keys().filter_map(agree).collect();
-        let all_differ = !shared.is_empty() && !shared.contains(&true);
+        let comparisons: Vec<bool> = self.identities.keys().filter_map(same_identity).collect();
+        let all_differ = !comparisons.is_empty() && !comparisons.contains(&true);
         if self.stage != Stage::Blank && all_differ {
             return Err(Refusal::OtherMembers { caller: from, callee: id });
         }

@@ -134,32 +134,37 @@ impl Admission {
         let own = self.greeting(caller.from);
         let from = caller.from;
         if let Err(refusal) = own.check(&caller) {
-            let mismatch = match refusal {
-                Refusal::Misdirected { .. } => None,
-                // An empty directory gets the default ID, even in place of a restored one.
-                Refusal::OtherCluster { .. } => (caller.to == own.from
-                    && own.cluster == DEFAULT_CLUSTER
-                    && RESTORED_CLUSTERS.contains(&caller.cluster))
-                .then_some(Mismatch::Cluster),
-                Refusal::OtherDirectory { node, .. } if node == own.from => {
-                    Some(Mismatch::Directory)
-                }
-                Refusal::OtherShards { .. } => Some(Mismatch::Shards),
-                _ => Some(Mismatch::Cluster),
-            };
-            if let Some(mismatch) = mismatch {
+            if let Some(mismatch) = Self::mismatch(&refusal, &own, &caller) {
                 let is_leader = caller.stage == Stage::Leading;
                 // If the queue is full, the caller's next attempt causes another notice.
                 notices.try_send(Notice::Refused { from, is_leader, mismatch }).ok();
             }
             return Err(self.refuse(&refusal));
         }
+        // A node without data takes over the identities that the caller knows.
         if own.defers_to(&caller) {
             let mut others = caller.identities.clone();
             others.remove(&own.from);
             self.identities().adopt(others).await;
         }
         Ok(Some(caller))
+    }
+
+    /// Returns what the driver is told about a refusal, or `None` if it gets no notice.
+    fn mismatch(refusal: &Refusal, own: &Greeting, caller: &Greeting) -> Option<Mismatch> {
+        match refusal {
+            Refusal::Misdirected { .. } => None,
+            Refusal::OtherCluster { .. } => {
+                // An empty directory gets the default ID, even in place of a restored one.
+                let may_replace_restored = caller.to == own.from
+                    && own.cluster == DEFAULT_CLUSTER
+                    && RESTORED_CLUSTERS.contains(&caller.cluster);
+                may_replace_restored.then_some(Mismatch::Cluster)
+            }
+            Refusal::OtherDirectory { node, .. } if *node == own.from => Some(Mismatch::Directory),
+            Refusal::OtherShards { .. } => Some(Mismatch::Shards),
+            _ => Some(Mismatch::Cluster),
+        }
     }
 
     /// Checks a message on a call that was admitted earlier. A node that does not know the founders

@@ -85,11 +85,13 @@ impl Feed {
         Ok(batch)
     }
 
-    /// Adds the applied entries that follow `after` and fit, and advances `after`. Returns whether
-    /// the feed goes on.
+    /// Queues the applied entries that follow `after`, as far as the feed has room, and advances
+    /// `after`. Returns false if the feed has ended: the log does not continue `after`, or the
+    /// backup is gone.
     fn fill(&self, after: &mut Position, raft: &Raft) -> bool {
         let mut backlog = self.backlog();
         if raft.applied() >= after.index {
+            // Applied entries are the same on all nodes, so another term means another cluster.
             backlog.error = match raft.term_at(after.index) {
                 Some(term) if term == after.term => None,
                 Some(_) => Some(other_cluster()),
@@ -162,6 +164,8 @@ impl Driver {
     }
 
     /// Makes the copies that are due, and passes new entries to the feeds.
+    ///
+    /// A copy is due once the index that it asks for is applied.
     pub(super) fn update_backups(&mut self) {
         let raft = &self.raft;
         let store = &self.responder.store;
@@ -170,14 +174,17 @@ impl Driver {
         for request in copies.extract_if(.., |request| request.at_least <= store.applied()) {
             let snapshot = raft.snapshot_at_applied();
             let last = Position { index: store.applied(), ..snapshot.last };
-            // A node that joins has no configuration before the first change.
+            // A node that joined knows no configuration before the first change of members. The
+            // founders were the members then.
             let configuration = match self.admission.founders() {
                 Some(founders) if snapshot.configuration.voters.is_empty() => {
                     Arc::new(Configuration::of(founders.iter().copied()))
                 }
                 _ => snapshot.configuration,
             };
-            feeds.extend(request.feed.map(|feed| (last, feed)));
+            if let Some(feed) = request.feed {
+                feeds.push((last, feed));
+            }
             drop(request.reply.send(StateCopy { last, configuration, store: store.clone() }));
         }
         feeds.retain_mut(|(after, feed)| feed.fill(after, raft));

@@ -59,6 +59,9 @@ impl Driver {
     pub(super) fn list_members(&self) -> ListMembersResponse {
         let raft = &self.raft;
         let microseconds = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
+        let is_configuration_final =
+            !raft.configuration().is_joint() && raft.commit() >= raft.configured_at();
+        let has_committed_in_term = raft.term_at(raft.commit()) == Some(raft.term());
         ListMembersResponse {
             node: raft.id(),
             identity: self.admission.identities().own(),
@@ -66,9 +69,7 @@ impl Driver {
             leader: raft.leader().unwrap_or(0),
             last: raft.last().index,
             last_term: raft.last().term,
-            settled: !raft.configuration().is_joint()
-                && raft.commit() >= raft.configured_at()
-                && raft.term_at(raft.commit()) == Some(raft.term()),
+            settled: is_configuration_final && has_committed_in_term,
             members: raft.configuration().members().into_iter().map(|id| self.member(id)).collect(),
             heartbeat_us: microseconds(self.roster.heartbeat),
             election_us: microseconds(self.election),

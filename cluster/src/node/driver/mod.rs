@@ -329,11 +329,12 @@ impl Driver {
         }
     }
 
-    /// Passes client requests to the Raft core: all reads in one step, and all proposals in
-    /// another.
+    /// Answers the requests that are refused or served locally, and passes the others to the Raft
+    /// core. Proposals, reads and lease reads each go in one batch. `responder` keeps a waiting
+    /// request under a tag.
     fn submit_requests(&mut self, requests: &mut Vec<PendingRequest>) -> Result<(), NodeError> {
         let mut reads = Vec::new();
-        let mut by_lease = Vec::new();
+        let mut lease_reads = Vec::new();
         let mut proposals = Vec::new();
         for mut request in requests.drain(..) {
             let term = self.raft.term();
@@ -342,6 +343,8 @@ impl Driver {
                 request.reply.send(Reply::error(term, error));
                 continue;
             }
+            // `decide_early`, `reads_range_locally` and `skips_write` act only for deliberate
+            // bugs.
             self.decide_early(&mut request.kind);
             match &request.kind {
                 RequestKind::StaleRead(query) => {
@@ -361,7 +364,7 @@ impl Driver {
                     self.step(Event::Transfer { tag, to })?;
                 }
                 RequestKind::Read(_) => reads.push(self.responder.add(request)),
-                RequestKind::LeaseRead(_) => by_lease.push(self.responder.add(request)),
+                RequestKind::LeaseRead(_) => lease_reads.push(self.responder.add(request)),
                 RequestKind::Command(command) if self.skips_write(&command.action) => {
                     request.reply.send(Reply::new(term, Outcome::Answer(Answer::Done)));
                 }
@@ -374,17 +377,17 @@ impl Driver {
         if !proposals.is_empty() {
             self.step(Event::Propose(proposals))?;
         }
-        if reads.len() + by_lease.len() > 0
+        if reads.len() + lease_reads.len() > 0
             && let Some(leader) = self.leader_of_learner()
         {
-            self.read_on_learner([reads, by_lease].concat(), leader);
+            self.read_on_learner([reads, lease_reads].concat(), leader);
             return Ok(());
         }
         if !reads.is_empty() {
             self.step(Event::Read(reads))?;
         }
-        if !by_lease.is_empty() {
-            self.step(Event::ReadByLease(by_lease))?;
+        if !lease_reads.is_empty() {
+            self.step(Event::ReadByLease(lease_reads))?;
         }
         Ok(())
     }

@@ -12,6 +12,9 @@ const LEADER_PATIENCE: u32 = 4;
 
 impl Driver {
     /// Sends a notice to another node, or reacts to a received one.
+    ///
+    /// Returns an error if this node must stop: its leader knows it by another data directory
+    /// (`Stranger`), or a newer configuration has removed it (`NotMember`).
     pub(super) fn handle_notice(&mut self, notice: Notice) -> Result<(), NodeError> {
         let raft = &self.raft;
         let id = self.raft.id();
@@ -48,17 +51,25 @@ impl Driver {
         }
     }
 
-    /// Stops this node if the refused call shows that it was started by mistake. Another cluster
-    /// stops only a blank node.
-    fn refused(&self, from: NodeId, is_leader: bool, mismatch: Mismatch) -> Result<(), NodeError> {
+    /// Returns an error, which stops this node, if a call that it refused shows that it was started
+    /// by mistake. A wrong `--shards` can stop any node. Other mismatches stop only a *blank* node,
+    /// which has not seen a term yet.
+    fn refused(
+        &self,
+        from: NodeId,
+        caller_leads: bool,
+        mismatch: Mismatch,
+    ) -> Result<(), NodeError> {
         let id = self.raft.id();
-        let is_certain = is_leader && self.started.elapsed() > self.election * LEADER_PATIENCE;
-        if mismatch == Mismatch::Shards && is_certain && self.raft.leader().is_none() {
-            let (theirs, other) =
+        // A caller's claim to lead counts only after this node has run for a while.
+        let trusts_caller =
+            caller_leads && self.started.elapsed() > self.election * LEADER_PATIENCE;
+        if mismatch == Mismatch::Shards && trusts_caller && self.raft.leader().is_none() {
+            let (theirs, ours) =
                 if self.shards.is_some() { ("without", "with") } else { ("with", "without") };
             return Err(NodeError::Config(format!(
                 "node {from}, which leads, runs {theirs} shards: start node {id} {theirs} `--shards`, \
-                 on the same data directory. For a cluster {other} shards, stop all nodes and found \
+                 on the same data directory. For a cluster {ours} shards, stop all nodes and found \
                  a new one on empty directories"
             )));
         }
@@ -73,7 +84,7 @@ impl Driver {
                  member, or on another address. Delete the new data directory: it holds no data"
             )));
         }
-        if mismatch == Mismatch::Directory && is_certain {
+        if mismatch == Mismatch::Directory && trusts_caller {
             return Err(NodeError::Stranger { id, leader: from });
         }
         Ok(())

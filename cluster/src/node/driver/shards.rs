@@ -27,11 +27,14 @@ impl Driver {
         others.copied().filter(|id| !self.roster.has_heard(*id, 2 * self.election)).collect()
     }
 
-    /// Tells the shards of changes. Stops a node whose flags contradict its cluster, because clients
-    /// would otherwise see two sets of keys. Only a leader of an older version gets that far.
+    /// Publishes the map and the state of the voters to the shards, if either has changed.
+    ///
+    /// Returns an error if `--shards` contradicts the applied keys, because clients would otherwise
+    /// see two sets of keys. That can happen only under a leader of an older version.
     pub(super) fn publish_map(&mut self) -> Result<(), NodeError> {
         let store = &self.responder.store;
         let raft = &self.raft;
+        // Only a leader that is up to date, and is not changing the members, may change the map.
         let directs = self.shards.is_some()
             && self.role == Role::Leader
             && raft.term_at(raft.applied()) == Some(raft.term())
@@ -52,7 +55,9 @@ impl Driver {
             return Err(NodeError::Config(message.to_owned()));
         }
         let voters = &raft.configuration().voters;
-        link.proposed.take_if(|_| self.role != Role::Leader);
+        if self.role != Role::Leader {
+            link.proposed = None;
+        }
         let last_index = raft.last().index;
         // Returning false updates the index without waking the shards.
         link.view.send_if_modified(|view| {
@@ -65,9 +70,9 @@ impl Driver {
         };
         if !is_current(&link.view.borrow()) {
             let map = stored.as_deref().map(postcard::from_bytes).transpose();
-            let later =
+            let needs_later_version =
                 |_| NodeError::Config("the map of the shards needs a later version".to_owned());
-            let map = map.map_err(later)?;
+            let map = map.map_err(needs_later_version)?;
             link.view.send_replace(MapView {
                 map,
                 stored,
@@ -82,19 +87,25 @@ impl Driver {
 
     /// Refuses a change of the members or of the map that would leave a shard without a majority of
     /// running nodes. The nodes of a group never change, so the shard would be lost.
+    ///
+    /// An accepted map is remembered as `unapplied_map`, so that a change of the members is also checked
+    /// against it until it is applied.
     pub(super) fn refusal_for_shards(&mut self, kind: &RequestKind) -> Option<Error> {
         if self.role != Role::Leader {
             return None;
         }
         let link = self.shards.as_ref()?;
         let voters = &self.raft.configuration().voters;
-        let next: Voters = match kind {
+        let next_voters: Voters = match kind {
             RequestKind::Change(Change::Remove { id }) => voters - &[*id].into(),
-            RequestKind::Change(Change::Voters(next)) => next.clone(),
+            RequestKind::Change(Change::Voters(next_voters)) => next_voters.clone(),
             RequestKind::Change(Change::AddLearner { id, .. }) if !voters.contains(id) => {
                 let message =
                     format!("a removed node {id} is still listed in a shard: use a new ID");
-                return self.is_in_shard(*id).then(|| not_applied(Reason::InvalidChange, message));
+                if self.is_in_shard(*id) {
+                    return Some(not_applied(Reason::InvalidChange, message));
+                }
+                return None;
             }
             _ => {
                 let map = proposed_map(kind)?;
@@ -107,10 +118,10 @@ impl Driver {
         };
         let view = link.view.borrow();
         let silent = self.silent_voters();
-        let applied = view.map.as_ref().map(|map| map.version);
-        let proposed = link.proposed.iter().filter(|map| Some(map.version) > applied);
-        let mut groups = view.map.iter().chain(proposed).flat_map(ShardMap::groups);
-        groups.find_map(|shard| refusal_of_voters(shard, voters, &next, &silent))
+        let applied_version = view.map.as_ref().map(|map| map.version);
+        let unapplied_map = link.proposed.iter().filter(|map| Some(map.version) > applied_version);
+        let mut groups = view.map.iter().chain(unapplied_map).flat_map(ShardMap::groups);
+        groups.find_map(|shard| refusal_of_voters(shard, voters, &next_voters, &silent))
     }
 }
 
@@ -129,8 +140,9 @@ fn refusal_of_map(map: &ShardMap, voters: &Voters, silent: &Voters) -> Option<Er
     Some(not_applied(Reason::ChangePending, message))
 }
 
-/// Refuses the change from `voters` to `next` if it takes a node from a shard, and the shard's other
-/// nodes are no running majority. A removed node may be stopped at any time, so it does not count.
+/// Refuses the change from `voters` to `next` if it removes a node of `shard` and leaves the shard
+/// without a running majority. `silent` are the voters that do not answer. A removed node may be
+/// stopped at any time, so it does not count as running.
 fn refusal_of_voters(
     shard: &Shard,
     voters: &Voters,
@@ -138,23 +150,25 @@ fn refusal_of_voters(
     silent: &Voters,
 ) -> Option<Error> {
     let leaving = shard.nodes_in(&(voters - next));
-    if leaving.is_empty() || shard.has_majority(|id| next.contains(id) && !silent.contains(id)) {
+    let keeps_running = |id: &NodeId| next.contains(id) && !silent.contains(id);
+    if leaving.is_empty() || shard.has_majority(keeps_running) {
         return None;
     }
     let group = shard.group;
     let nodes = &shard.nodes;
     let down = shard.nodes_in(silent);
-    let wait =
+    let advice_to_wait =
         |id: &NodeId| format!("wait until `harness client shards` no longer lists node {id}");
     let mut reason = Reason::ChangePending;
     let remedy = if let Some(removed) = nodes.iter().find(|id| !voters.contains(id)) {
-        format!("keep all its nodes running, and {}", wait(removed))
+        format!("keep all its nodes running, and {}", advice_to_wait(removed))
     } else if shard.has_majority(|id| next.contains(id)) {
+        // Enough nodes would remain, but some of them are down.
         match down[..] {
             [id] => format!(
                 "node {id} does not answer. Start it again; or first run \
                  `harness client members remove {id}`, and {}",
-                wait(&id)
+                advice_to_wait(&id)
             ),
             _ => format!("nodes {down:?} do not answer. Start them again"),
         }

@@ -313,6 +313,8 @@ impl Driver {
             }
             SnapshotEvent::Arrived { from, term, snapshot, store, processed } => {
                 tap::snapshot(Step::Delivered, from, self.snapshots.id, term, snapshot.last);
+                // If the core accepts the snapshot, its `Restore` effect takes the state from
+                // here.
                 self.snapshots.arrived = Some(store);
                 let result = self.step(Event::SnapshotArrived { from, term, snapshot });
                 discard(self.snapshots.arrived.take());
@@ -359,14 +361,16 @@ pub(crate) async fn transfer(
     let place = proto::Position { term: last.term, index: last.index };
     let offer = SnapshotOffer { last: Some(place), size, crc, ..offer };
     let mut client = PeerClient::new(channel);
-    let wanted = timeout(TRANSFER_TIMEOUT, client.offer_snapshot(greeting.call(offer))).await;
-    let wanted = wanted.map_err(|_| "it took too long")?.map_err(|s| s.message().to_owned())?;
-    let SnapshotWanted { wanted, offset } = wanted.into_inner();
+    let offering = client.offer_snapshot(greeting.call(offer));
+    let in_time = timeout(TRANSFER_TIMEOUT, offering).await.map_err(|_| "it took too long")?;
+    let answer = in_time.map_err(|status| status.message().to_owned())?;
+    let SnapshotWanted { wanted, offset } = answer.into_inner();
     if !wanted {
         return Err("it is receiving another one".to_owned());
     }
     tap::snapshot(Step::Sent, offer.from, offer.to, offer.term, last);
     let reader = files.open(&file, offset).map_err(|error| error.to_string())?;
+    // Allow four times as long as the file takes at the rate limit.
     let time_limit = TRANSFER_TIMEOUT + Duration::from_secs(4 * size / limiter.rate.max(1));
     let (chunks, stream) = mpsc::channel(CHUNKS_AHEAD);
     // The thread stops at the latest when the stream that receives its chunks is dropped.
@@ -374,18 +378,20 @@ pub(crate) async fn transfer(
         read(reader, offer, offset, chunk_size, &limiter, &chunks)
     });
     let call = async { client.install_snapshot(greeting.call(ReceiverStream::new(stream))).await };
-    match timeout(time_limit, call).await {
-        Ok(Ok(_)) => Ok(last),
-        Ok(Err(status)) => match reading.await {
-            Ok(Err(error)) => Err(error.to_string()),
-            _ => Err(status.message().to_owned()),
-        },
-        Err(_) => Err("it took too long".to_owned()),
+    let installed = timeout(time_limit, call).await.map_err(|_| "it took too long")?;
+    let Err(status) = installed else { return Ok(last) };
+    // If the file could not be read, that is why the call failed.
+    match reading.await {
+        Ok(Err(read_error)) => Err(read_error.to_string()),
+        _ => Err(status.message().to_owned()),
     }
 }
 
 /// Reads a file from `offset` on, in chunks. The first chunk contains the offer, even if there is
 /// nothing left to send.
+///
+/// The chunks go to `chunks` at the rate of `limiter`. Stops without an error if the receiver is
+/// gone.
 fn read(
     mut reader: Box<dyn Read + Send>,
     offer: SnapshotOffer,
@@ -394,8 +400,8 @@ fn read(
     limiter: &RateLimiter,
     chunks: &mpsc::Sender<SnapshotChunk>,
 ) -> std::io::Result<()> {
-    let start = Instant::now();
-    let begin = offset;
+    let started_at = Instant::now();
+    let first_offset = offset;
     let mut offer = Some(offer);
     loop {
         let mut bytes = Vec::with_capacity(chunk_size);
@@ -409,6 +415,6 @@ fn read(
             return Ok(());
         }
         offset += length;
-        limiter.wait(start, offset - begin)?;
+        limiter.wait(started_at, offset - first_offset)?;
     }
 }

@@ -8,14 +8,17 @@ use crate::log::{info, warning};
 use crate::raft::{Body, Effect, Message, Role};
 
 impl Driver {
-    /// Logs a message before the Raft core gets it.
+    /// Logs a granted vote before the Raft core gets it, and warns once if a heartbeat shows that
+    /// this node has lost entries.
     pub(super) fn log_arrival(&mut self, message: &Message) {
         // A heartbeat's commit index is capped at what this node has acknowledged in that term.
+        // An index beyond the log therefore means that acknowledged entries are gone.
         if let Body::Heartbeat { commit, .. } = message.body
             && commit > self.raft.last().index
             && message.term >= self.raft.term()
-            && !std::mem::replace(&mut self.roster.has_warned_of_loss, true)
+            && !self.roster.has_warned_of_loss
         {
+            self.roster.has_warned_of_loss = true;
             warning!(
                 "node {} counts on entry {commit} here, but {}. If this is an old copy of the data \
                  directory, start the node on the current one. Otherwise {}",

@@ -44,12 +44,14 @@ impl Watches {
     }
 
     /// Tries to answer a request. Returns the request if it must keep waiting for changes.
+    ///
+    /// If nothing has changed by `request.due`, the answer is an empty batch that reports progress.
     fn answer(mut request: NextChanges, store: &mut Store, now: Instant) -> Option<NextChanges> {
         let applied = store.applied();
         if request.reply.is_closed() {
             return None;
         }
-        // A watch that starts now first learns the current revision.
+        // `from` is 0 for a watch that starts now. It first learns the current revision.
         if request.from == 0 {
             let batch = ChangeBatch { revision: applied, changes: Vec::new() };
             request.reply.send(Ok(batch)).ok();

@@ -90,7 +90,8 @@ impl BackupService {
         BackupService { driver, forwarder, streams, copies }
     }
 
-    /// Sends all responses of a call, except for an error.
+    /// Sends a copy of the state, unless the request resumes an archive. With `follow` or `resume`,
+    /// then sends new entries until an error occurs. The caller sends that error.
     async fn serve(&self, request: BackupRequest, responses: &Responses) -> Result<(), Error> {
         if self.driver.shards.is_some() {
             return Err(unsupported("backups"));
@@ -111,22 +112,32 @@ impl BackupService {
                 return Ok(());
             }
         }
+        self.stream_entries(&feed, deadline_ms, responses).await
+    }
+
+    /// Sends the entries of `feed` as they arrive, and an empty batch as a keepalive when there are none.
+    async fn stream_entries(
+        &self,
+        feed: &Feed,
+        deadline_ms: u32,
+        responses: &Responses,
+    ) -> Result<(), Error> {
         let mut ticks = interval(FEED_INTERVAL);
-        let mut sent = Instant::now();
+        let mut last_sent_at = Instant::now();
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            while send_entries(responses, &feed).await? {
-                sent = Instant::now();
+            while send_entries(responses, feed).await? {
+                last_sent_at = Instant::now();
             }
-            if sent.elapsed() >= SILENCE_MAX {
-                // A node that is cut off, or cannot write, gets no entries either. Its client must
-                // ask another node.
+            if last_sent_at.elapsed() >= SILENCE_MAX {
+                // A node that is cut off, or cannot write, gets no entries either. So it first proves that
+                // it has applied the current revision. If that fails, its client asks another node.
                 let deadline = super::deadline(deadline_ms);
                 let revision = self.current_revision(deadline).await?;
                 self.state(revision, None, deadline).await?;
                 send(responses, Part::Entries(BackupEntries::default())).await?;
-                sent = Instant::now();
+                last_sent_at = Instant::now();
             }
         }
     }
@@ -267,7 +278,8 @@ async fn send_entries(responses: &Responses, feed: &Feed) -> Result<bool, Error>
     send(responses, Part::Entries(BackupEntries { entries })).await.map(|()| true)
 }
 
-/// Encodes a state. Returns `None` if the receiver is dropped before the end.
+/// Sends the head, the blocks and the checksum of a state to `parts`, at a low priority and a
+/// limited rate. Holds `_permit` until then. Returns `None` if the receiver is dropped early.
 fn encode(
     head: BackupHead,
     store: &Store,
@@ -280,17 +292,17 @@ fn encode(
     parts.blocking_send(Part::Head(BackupHead { size: store.export_size(), ..head })).ok()?;
     let limiter = RateLimiter { rate: RATE, stop: Arc::default() };
     let mut crc = 0;
-    let mut start = std::time::Instant::now();
-    let mut bytes = 0;
+    let mut window_start = std::time::Instant::now();
+    let mut window_bytes = 0;
     for block in store.export() {
         crc = crc32c::crc32c_append(crc, &block);
-        bytes += block.len() as u64;
+        window_bytes += block.len() as u64;
         parts.blocking_send(Part::Block(block.into())).ok()?;
-        limiter.wait(start, bytes).ok()?;
+        limiter.wait(window_start, window_bytes).ok()?;
         // Time that a slow client has lost is not made up for in a burst.
-        if bytes >= BURST_BYTES {
-            start = std::time::Instant::now();
-            bytes = 0;
+        if window_bytes >= BURST_BYTES {
+            window_start = std::time::Instant::now();
+            window_bytes = 0;
         }
     }
     parts.blocking_send(Part::End(crc)).ok()

@@ -61,15 +61,16 @@ impl Kv for ClientService {
         Ok(Answer::new(answer))
     }
 
+    /// Executes a request. If another node leads and the request allows it, forwards it there.
     async fn execute(&self, call: Call<Request>) -> Result<Answer<Response>, Status> {
         let request = call.into_inner();
         let deadline = super::deadline(request.deadline_ms);
         let arrival = self.driver.metrics.arrive(request.operation.as_ref().is_some_and(is_read));
-        let copy = request.forward.then(|| request.clone());
+        let to_forward = request.forward.then(|| request.clone());
         let reply = self.driver.execute(request, deadline).await;
         let leader = reply.other_leader();
         let local = reply.into_response(self.driver.id);
-        let mut answer = match (leader, copy) {
+        let mut answer = match (leader, to_forward) {
             (Some(leader), Some(request)) => {
                 // Boxed, because the forwarding future is several times larger than that of a local
                 // call, and would otherwise increase the size of every call.
@@ -77,6 +78,8 @@ impl Kv for ClientService {
             }
             _ => local,
         };
+        // Implements the bug `archive-stops-early`, on the empty transaction with which an archive
+        // asks for the current revision.
         if self.driver.bugs.has_layer(LayerBug::ArchiveStopsEarly)
             && let Some(response::Outcome::Transaction(result)) = &mut answer.outcome
             && result.succeeded
@@ -134,6 +137,7 @@ impl Admin for ClientService {
         answer.await.map(Answer::new).map_err(stopping)
     }
 
+    /// Returns a digest of the state after entry `at`, or of the current state if `at` is 0.
     async fn read_state(
         &self,
         call: Call<ReadStateRequest>,
@@ -141,7 +145,7 @@ impl Admin for ClientService {
         let busy = || Status::resource_exhausted("too many state requests are running");
         let permit = Arc::clone(&self.driver.state_readers).try_acquire_owned();
         let permit = permit.map_err(|_| busy())?;
-        let (reply, state) = oneshot::channel();
+        let (reply, answer) = oneshot::channel();
         let at = call.into_inner().at;
         self.driver.state.try_send(StateRequest { at, reply }).map_err(|_| busy())?;
         let missing = |_| match at {
@@ -149,9 +153,9 @@ impl Admin for ClientService {
             _ => Status::unavailable("the node does not have the state after that entry"),
         };
         let late = |_| Status::deadline_exceeded("the node has not applied that entry");
-        let state = tokio::time::timeout(DEADLINE_MAX, state).await.map_err(late)?;
+        let in_time = tokio::time::timeout(DEADLINE_MAX, answer).await.map_err(late)?;
         let id = self.driver.id;
-        let state = state.map_err(missing)?;
+        let state = in_time.map_err(missing)?;
         let digesting = tokio::task::spawn_blocking(move || {
             // The thread continues even if the caller is gone, so it keeps the permit until it
             // ends.

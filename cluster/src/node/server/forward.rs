@@ -126,6 +126,8 @@ impl Forwarder {
     }
 
     /// Sends a request to the leader once. After a gRPC error, the next call connects again.
+    ///
+    /// The error is `Refused` if the request was not sent, and `Broken` if it may have arrived.
     async fn call(
         &self,
         leader: NodeId,
@@ -140,7 +142,8 @@ impl Forwarder {
         let late = |_| ForwardError::Refused(format!("no connection to node {leader} in time"));
         let refused =
             |error| ForwardError::Refused(format!("no connection to node {leader}: {error}"));
-        let mut client = connected.map_err(late)?.map_err(refused)?;
+        let in_time = connected.map_err(late)?;
+        let mut client = in_time.map_err(refused)?;
         let cluster = self.cluster;
         let from = self.id;
         let request = ForwardRequest { cluster, from, to: leader, request: Some(request) };

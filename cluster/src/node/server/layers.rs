@@ -26,6 +26,8 @@ pub(super) struct LayersService {
 
 #[tonic::async_trait]
 impl Layers for LayersService {
+    /// Receives the stream of one node, and queues each frame for the shards or for the relay
+    /// layer. Drops a frame if this node does not run its layer.
     async fn frames(&self, call: Call<Streaming<Frame>>) -> Result<Answer<Closed>, Status> {
         let (metadata, _, mut stream) = call.into_parts();
         let greeting = self.driver.admit(&metadata).await?;
@@ -36,8 +38,8 @@ impl Layers for LayersService {
             if (cluster, from, to) != (self.driver.cluster, greeting.from, self.driver.id) {
                 return Err(Status::invalid_argument("this frame is for another node or cluster"));
             }
-            admission.hear(&greeting, false).await?;
-            // `Peer.Raft` warns of a node that has lost its data directory.
+            admission.hear(&greeting, /* is_from_leader */ false).await?;
+            // Drop the frames of a node that has lost its data directory. `Peer.Raft` logs the warning.
             if !admission.identities().accepts(from, identity).await {
                 continue;
             }

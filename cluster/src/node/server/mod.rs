@@ -138,6 +138,8 @@ pub(super) struct DriverHandle {
 
 impl DriverHandle {
     /// Creates both ends of the channels between the services and the driver.
+    ///
+    /// Returns the services' end, the driver's end, and the shared term.
     pub(super) fn new(
         config: &Config,
         addresses: AddressBook,
@@ -156,6 +158,7 @@ impl DriverHandle {
         let (snapshot_request_sender, snapshot_requests) = mpsc::channel(SNAPSHOT_REQUEST_QUEUE);
         let (watch_sender, watches) = mpsc::channel(WATCH_QUEUE);
         let (backup_sender, backups) = mpsc::channel(backup::STREAMS_MAX);
+        // The driver publishes its current term here, for the services to read.
         let term = Arc::new(AtomicU64::new(0));
         let driver = DriverHandle {
             id: config.id,

@@ -45,54 +45,53 @@ impl Peer for PeerService {
             tap::envelope(Step::Delivered, &envelope);
             let from = envelope.from;
             let identity = envelope.identity;
-            match wire::decode(envelope, *cluster, *id) {
-                Ok(received) => {
-                    if let Some(greeting) = &greeting {
-                        admission.hear(greeting, is_from_leader(&received)).await?;
+            let received = match wire::decode(envelope, *cluster, *id) {
+                Ok(received) => received,
+                Err(reason) => {
+                    // Log only the first invalid message of a stream, because others usually follow.
+                    if !has_warned {
+                        warning!("dropped: {reason}");
+                        has_warned = true;
                     }
-                    let is_first = admission.identities().lacks(from);
-                    if !admission.identities().accepts(from, identity).await {
-                        if !has_warned {
-                            warning!(
-                                "dropped: node {from} has lost its data directory: {}",
-                                replace(from)
-                            );
-                            has_warned = true;
-                        }
-                        // If the queue is full, this notice is dropped. The next message from the
-                        // same sender causes another one.
-                        notices.try_send(Notice::IdentityMismatch { from, identity }).ok();
-                        continue;
-                    }
-                    if is_first {
-                        notices.send(Notice::FirstContact { from }).await.ok();
-                    }
-                    if let Some(address) = peer_address.take() {
-                        addresses.report(from, address);
-                    }
-                    if let Some(address) = client_address.take() {
-                        addresses.report_client(from, address);
-                    }
-                    let stopping = || Status::unavailable(STOPPING);
-                    let passed_on = match received {
-                        Received::Message(message) => self.driver.messages.send(message).await.ok(),
-                        Received::Notice(_, NoticeKind::Hello) => Some(()),
-                        // An older version believes its flags, so it may be wrong about the members.
-                        Received::Notice(_, NoticeKind::NotMember { .. }) if greeting.is_none() => {
-                            Some(())
-                        }
-                        Received::Notice(from, kind) => {
-                            notices.send(Notice::Received { from, kind }).await.ok()
-                        }
-                    };
-                    passed_on.ok_or_else(stopping)?;
+                    continue;
                 }
-                // Log only the first invalid message of a stream, because others usually follow.
-                Err(reason) if !has_warned => {
-                    warning!("dropped: {reason}");
+            };
+            if let Some(greeting) = &greeting {
+                admission.hear(greeting, is_from_leader(&received)).await?;
+            }
+            let is_first_contact = admission.identities().lacks(from);
+            if !admission.identities().accepts(from, identity).await {
+                if !has_warned {
+                    warning!("dropped: node {from} has lost its data directory: {}", replace(from));
                     has_warned = true;
                 }
-                Err(_) => {}
+                // If the queue is full, this notice is dropped. The next message from the
+                // same sender causes another one.
+                notices.try_send(Notice::IdentityMismatch { from, identity }).ok();
+                continue;
+            }
+            if is_first_contact {
+                notices.send(Notice::FirstContact { from }).await.ok();
+            }
+            // The sender's addresses are recorded once, with its first accepted message.
+            if let Some(address) = peer_address.take() {
+                addresses.report(from, address);
+            }
+            if let Some(address) = client_address.take() {
+                addresses.report_client(from, address);
+            }
+            let stopping = || Status::unavailable(STOPPING);
+            match received {
+                Received::Message(message) => {
+                    self.driver.messages.send(message).await.map_err(|_| stopping())?;
+                }
+                Received::Notice(_, NoticeKind::Hello) => {}
+                // A sender without a greeting is an older version. It takes the members from its flags,
+                // so it may be wrong about them.
+                Received::Notice(_, NoticeKind::NotMember { .. }) if greeting.is_none() => {}
+                Received::Notice(from, kind) => {
+                    notices.send(Notice::Received { from, kind }).await.map_err(|_| stopping())?;
+                }
             }
         }
         Ok(Answer::new(Closed {}))

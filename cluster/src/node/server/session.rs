@@ -273,6 +273,10 @@ impl UnansweredCall {
 
     // Each forwarded call gets a task, because the driver must not wait. The limit on outstanding
     // calls also limits the number of tasks.
+    /// Puts the answer to this call into the outbox. Does nothing if the call was already answered.
+    ///
+    /// A call that may be forwarded has kept its request. If `reply` names another leader, a task
+    /// forwards that request, and answers the call with the result.
     fn send_reply(&mut self, reply: Reply) {
         use session_response::Answer;
         let Some(kind) = self.kind.take() else { return };

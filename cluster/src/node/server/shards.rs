@@ -28,7 +28,8 @@ impl ShardsService {
         self.driver.shards.as_ref().ok_or_else(none)
     }
 
-    /// Records the handover to `nodes` that `plan` adds to the map. Chooses the nodes if there are none.
+    /// Starts a split or a move: commits the map that `plan` makes from the current map, the target
+    /// `nodes` and the voters. Chooses the nodes if the list is empty. Returns the target group.
     async fn hand_over(
         &self,
         deadline_ms: u32,
@@ -43,14 +44,7 @@ impl ShardsService {
         {
             (view, map)
         } else {
-            let status = self.driver.sample().await.map(|sample| sample.status);
-            return Err(match status.map_or(0, |status| status.leader) {
-                leader if leader == self.driver.id => {
-                    pending("the members or the leader are changing")
-                }
-                0 => not_leader(None),
-                leader => not_leader(Some(leader)),
-            });
+            return Err(self.why_not_directing().await);
         };
         let nodes =
             if nodes.is_empty() { map.filled(nodes, &view.voters, &view.silent) } else { nodes };
@@ -60,10 +54,23 @@ impl ShardsService {
         })?;
         let queue = &self.driver.requests;
         let deadline = super::deadline(deadline_ms);
+        // The map is replaced by a compare-and-set, which fails if another change came first.
         match self.driver.submit_to(queue, view.replace(&next), deadline).await.outcome {
             Outcome::Answer(Applied::Swapped) => Ok(next.handover.map_or(0, |h| h.target.group)),
             Outcome::Error(error) => Err(error),
             _ => Err(pending("the map has just changed")),
+        }
+    }
+
+    /// Returns the error of a node that may not change the map now.
+    async fn why_not_directing(&self) -> Error {
+        let status = self.driver.sample().await.map(|sample| sample.status);
+        match status.map_or(0, |status| status.leader) {
+            leader if leader == self.driver.id => {
+                not_applied(Reason::ChangePending, "the members or the leader are changing")
+            }
+            0 => not_leader(None),
+            leader => not_leader(Some(leader)),
         }
     }
 
@@ -75,6 +82,8 @@ impl ShardsService {
 
 #[tonic::async_trait]
 impl Shards for ShardsService {
+    /// Lists the map and this node's replicas. Digests, if requested, are computed on another
+    /// thread.
     async fn list(
         &self,
         call: Call<ListShardsRequest>,
@@ -83,20 +92,20 @@ impl Shards for ShardsService {
         let (reply, listing) = oneshot::channel();
         self.shards()?.listings.try_send(reply).map_err(|_| busy())?;
         let (map, replicas) = listing.await.map_err(|_| Status::unavailable(STOPPING))?;
-        let digests = call.into_inner().digests;
-        let complete =
-            move || replicas.into_iter().map(|replica| status(replica, digests)).collect();
-        let replicas = if digests {
+        let wants_digests = call.into_inner().digests;
+        let describe_replicas =
+            move || replicas.into_iter().map(|replica| status(replica, wants_digests)).collect();
+        let replicas = if wants_digests {
             let permit =
                 Arc::clone(&self.driver.state_readers).try_acquire_owned().map_err(|_| busy())?;
             let digesting = tokio::task::spawn_blocking(move || {
                 // The thread keeps the permit until it ends, even if the caller is gone.
                 let _permit = permit;
-                complete()
+                describe_replicas()
             });
             digesting.await.map_err(|error| Status::internal(error.to_string()))?
         } else {
-            complete()
+            describe_replicas()
         };
         let handover = map.as_ref().and_then(|map| map.handover.as_ref());
         Ok(Answer::new(ListShardsResponse {

@@ -63,26 +63,27 @@ pub(super) async fn install(
     );
     let (chunks, received) = mpsc::channel(CHUNK_QUEUE);
     let files = driver.files.clone();
-    let begins = first.offset;
-    let work = tokio::task::spawn_blocking(move || {
+    let resume_offset = first.offset;
+    let writing = tokio::task::spawn_blocking(move || {
         // If the connection breaks, this function is dropped, but the thread continues. The lock is
         // therefore held by the thread.
         let _receiving = receiving;
         match files.received_bytes(&offer)? {
-            arrived if arrived == begins => files.receive(offer, received),
-            arrived => Err(files.gap_error(&offer, begins, arrived)),
+            stored_bytes if stored_bytes == resume_offset => files.receive(offer, received),
+            stored_bytes => Err(files.gap_error(&offer, resume_offset, stored_bytes)),
         }
     });
-    let sent = forward_chunks(&mut stream, first, chunks).await;
+    let stream_result = forward_chunks(&mut stream, first, chunks).await;
     // The thread has finished or is about to, because its channel is closed.
-    let (snapshot, store) = match work.await {
-        Ok(Ok(received)) => received,
-        Ok(Err(error)) => {
+    let written = writing.await.map_err(|error| Status::internal(error.to_string()))?;
+    let (snapshot, store) = match written {
+        Ok(decoded) => decoded,
+        Err(error) => {
             warning!("the snapshot from node {from} was not taken: {error}");
-            sent?;
+            // If the stream broke, that is the cause to report.
+            stream_result?;
             return Err(Status::aborted(error.to_string()));
         }
-        Err(error) => return Err(Status::internal(error.to_string())),
     };
     let (processed, is_processed) = oneshot::channel();
     let event = SnapshotEvent::Arrived { from, term, snapshot, store: Box::new(store), processed };

@@ -56,6 +56,8 @@ async fn run(
 ) -> WatchResponse {
     let WatchRequest { start, end, mut from, progress_ms } = request;
     let node = driver.id;
+    // `revision` is how far the watch got. `oldest` is the oldest available revision if the watch
+    // fell behind, and otherwise 0.
     let end_watch = |revision: u64, error: Error, oldest| WatchResponse {
         node,
         revision,
@@ -63,8 +65,11 @@ async fn run(
         error: Some(error),
         oldest,
     };
+    if driver.shards.is_some() {
+        return end_watch(0, unsupported("watches"), 0);
+    }
     let range = match end {
-        _ if driver.shards.is_some() => Err(unsupported("watches")),
+        // Without an end, a single key is watched. `key_range` only validates it.
         None => key_range(start, bytes::Bytes::new()).map(|range| KeyRange::of_key(&range.start)),
         Some(end) => key_range(start, end),
     };
@@ -72,14 +77,14 @@ async fn run(
         Ok(range) => range,
         Err(error) => return end_watch(0, error, 0),
     };
-    let progress = match progress_ms {
+    let progress_interval = match progress_ms {
         0 => PROGRESS_MAX,
-        some => Duration::from_millis(some.into()).clamp(PROGRESS_MIN, PROGRESS_MAX),
+        ms => Duration::from_millis(ms.into()).clamp(PROGRESS_MIN, PROGRESS_MAX),
     };
     let mut is_first = true;
     loop {
         let (reply, answer) = oneshot::channel();
-        let due = Instant::now() + progress;
+        let due = Instant::now() + progress_interval;
         let next = NextChanges { from, range: range.clone(), is_first, due, reply };
         is_first = false;
         // An error means that the driver has stopped.

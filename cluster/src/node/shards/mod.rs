@@ -95,6 +95,9 @@ impl Shards {
     }
 
     /// The event loop: waits for any input, passes all inputs to the host, and carries out its output.
+    ///
+    /// `ordinary` takes requests for the ordinary group. The host's times are microseconds since
+    /// the start.
     async fn drive(
         mut self,
         config: &Config,
@@ -102,7 +105,7 @@ impl Shards {
         ordinary: mpsc::Sender<PendingRequest>,
     ) -> Result<Infallible, NodeError> {
         let settings = settings(config);
-        let tick = settings.tick();
+        let tick_us = settings.tick();
         let mut progress = self.storage.progress();
         let mut driver = ShardDriver {
             host: Host::new(settings, self.recovered, 0),
@@ -119,28 +122,28 @@ impl Shards {
             bug_counters: config.marks.as_deref().map(BugCounters::open).transpose()?,
         };
         let mut view = self.handle.view;
-        let mut next_tick = 0;
+        let mut next_tick_us = 0;
         let mut requests = Vec::new();
         let mut frames = Vec::new();
         loop {
-            let mut stored = None;
+            let mut stored_checkpoint = None;
             let mut is_new_view = false;
             tokio::select! {
-                () = sleep_until(driver.started + Duration::from_micros(next_tick)) => {}
+                () = sleep_until(driver.started + Duration::from_micros(next_tick_us)) => {}
                 Ok(()) = view.changed() => is_new_view = true,
                 Ok(()) = progress.changed() => {}
                 1.. = self.requests.recv_many(&mut requests, REQUEST_QUEUE) => {}
                 1.. = self.frames.recv_many(&mut frames, FRAME_QUEUE) => {}
                 Some(reply) = self.listings.recv() => drop(reply.send(driver.listing())),
-                checkpoint = driver.storage.stored() => stored = checkpoint,
+                checkpoint = driver.storage.stored() => stored_checkpoint = checkpoint,
                 () = tokio::task::yield_now(), if driver.host.is_busy() => {}
             }
-            let now = driver.time(Instant::now());
-            driver.host.set_time(now, driver.storage.is_backlogged());
+            let now_us = driver.time(Instant::now());
+            driver.host.set_time(now_us, driver.storage.is_backlogged());
             if let Some(position) = driver.storage.newly_durable()? {
                 driver.host.confirm(position);
             }
-            if let Some(checkpoint) = stored {
+            if let Some(checkpoint) = stored_checkpoint {
                 driver.host.checkpoint_stored(&checkpoint);
                 tokio::task::spawn_blocking(move || drop(checkpoint));
             }
@@ -148,14 +151,14 @@ impl Shards {
             frames.drain(..).for_each(|(from, frame)| driver.receive(from, &frame));
             let last_index = view.borrow().last_index;
             requests.drain(..).for_each(|request| driver.submit(request, last_index));
-            let is_tick = now >= next_tick;
+            let is_tick = now_us >= next_tick_us;
             if is_tick {
-                next_tick = (now / tick + 1) * tick;
+                next_tick_us = (now_us / tick_us + 1) * tick_us;
                 driver.host.tick();
                 driver.transport.disconnect_idle(Instant::now());
             }
-            let is_moving = driver.host.map().is_some_and(|map| map.handover.is_some());
-            if is_tick || is_new_view || is_moving {
+            let has_handover = driver.host.map().is_some_and(|map| map.handover.is_some());
+            if is_tick || is_new_view || has_handover {
                 driver.follow(&view.borrow_and_update());
             }
             driver.flush()?;
@@ -237,15 +240,17 @@ impl ShardDriver {
         }
     }
 
-    /// Takes over the map. The leader of the ordinary group also founds the shards and moves them.
+    /// Passes a newer map to the host. On the leader of the ordinary group, also proposes the next
+    /// map: the first one, or the next step of a handover.
     fn follow(&mut self, view: &MapView) {
-        let known = self.host.map().map(|map| map.version);
+        let host_version = self.host.map().map(|map| map.version);
         if let Some(map) = &view.map
-            && Some(map.version) > known
+            && Some(map.version) > host_version
         {
             info!("shards: {}", view::describe(map));
             self.host.learn(map);
         }
+        // `founding` is the number that `--shards` gives. It is compared with the map only once.
         if let Some(map) = &view.map
             && std::mem::take(&mut self.must_compare_count)
             && self.founding != map.founded
@@ -259,15 +264,22 @@ impl ShardDriver {
             );
         }
         let version = view.map.as_ref().map(|map| map.version);
-        if !view.directs || version < known {
+        if !view.directs || version < host_version {
             return;
         }
         let next = match version {
             None => Some(ShardMap::founding(self.founding, &view.voters)),
             Some(_) => self.host.direct(&view.voters, &view.silent),
         };
+        if let Some(next) = next {
+            self.propose_map(view, next);
+        }
+    }
+
+    /// Proposes to replace the map of `view`, unless this version was proposed within the last
+    /// election timeout.
+    fn propose_map(&mut self, view: &MapView, next: ShardMap) {
         let now = Instant::now();
-        let Some(next) = next else { return };
         let is_pending = self
             .proposed
             .is_some_and(|(version, deadline)| version == next.version && now < deadline);
@@ -288,12 +300,14 @@ impl ShardDriver {
         let (Output { letters, records, outcomes, elected, marks, garbage, .. }, position) =
             self.host.flush();
         self.storage.append(position, &records)?;
+        // Letters are the messages between hosts. Those for one node are packed into frames.
         for (to, letters) in letters {
             let mut frame = Vec::new();
             let count = letters.len();
             for (number, letter) in (1..).zip(letters) {
                 frame = postcard::to_extend(&letter, frame).unwrap_or_default();
-                if frame.len() >= FRAME_BYTES || number == count {
+                let is_last = number == count;
+                if frame.len() >= FRAME_BYTES || is_last {
                     self.transport
                         .send_frame(to, Content::Shards(std::mem::take(&mut frame).into()));
                 }
@@ -310,6 +324,7 @@ impl ShardDriver {
         if let Some(counters) = &mut self.bug_counters {
             marks.into_iter().for_each(|(bug, mark)| counters.count_layer(bug, mark));
         }
+        // Free the memory on another thread, so that the event loop does not wait for it.
         if !garbage.is_empty() {
             tokio::task::spawn_blocking(move || drop(garbage));
         }

@@ -47,15 +47,18 @@ pub(crate) fn unsupported(what: &str) -> Error {
 }
 
 /// Converts a request for which [`is_for_shards`] holds.
+///
+/// The shape says which kind of reply the client expects. Leases and locks are refused.
 pub(super) fn transaction(kind: RequestKind) -> Result<(Shape, SessionTag, Transaction), Error> {
-    let only = |operation| Transaction { then: vec![operation], ..Transaction::default() };
+    let transaction_of =
+        |operation| Transaction { then: vec![operation], ..Transaction::default() };
     let Command { session, sequence, acknowledged, action } = match kind {
         RequestKind::Read(query)
         | RequestKind::LeaseRead(query)
         | RequestKind::StaleRead(query) => {
             let (shape, transaction) = match query {
-                Query::Key(key) => (Shape::Key, only(Operation::Read(key))),
-                Query::Range(read) => (Shape::Range, only(Operation::Range(*read))),
+                Query::Key(key) => (Shape::Key, transaction_of(Operation::Read(key))),
+                Query::Range(read) => (Shape::Range, transaction_of(Operation::Range(*read))),
                 Query::Transaction(transaction) => (Shape::Query, *transaction),
             };
             return Ok((shape, SessionTag::default(), transaction));
@@ -69,13 +72,13 @@ pub(super) fn transaction(kind: RequestKind) -> Result<(Shape, SessionTag, Trans
         |operation: &Operation| matches!(operation, Operation::Write { lease: 1.., .. });
     let (shape, transaction) = match action {
         Action::Write { key, value } => {
-            (Shape::Done, only(Operation::Write { key, value, lease: 0 }))
+            (Shape::Done, transaction_of(Operation::Write { key, value, lease: 0 }))
         }
-        Action::Delete { key } => (Shape::Done, only(Operation::Delete(key))),
+        Action::Delete { key } => (Shape::Done, transaction_of(Operation::Delete(key))),
         Action::Cas { key, from, to, .. } => {
             let test = from.map_or(Test::Exists(false), Test::Value);
             let conditions = vec![Condition { key: key.clone(), test }];
-            let write = only(Operation::Write { key, value: to, lease: 0 });
+            let write = transaction_of(Operation::Write { key, value: to, lease: 0 });
             (Shape::Cas, Transaction { conditions, ..write })
         }
         Action::Transaction { transaction, .. }

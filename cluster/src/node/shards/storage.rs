@@ -83,10 +83,12 @@ impl Journal {
         }
         let (scan, log, _) = wal::scan(&*disk, id)?;
         // The checkpoint covers the first entries of the journal. The rest is replayed.
-        let covered = recovered.position.checked_sub(log.base.index);
-        let rest = covered.and_then(|covered| log.entries.get(usize::try_from(covered).ok()?..));
-        let rest = rest.ok_or_else(|| damaged(CHECKPOINT, "the journal does not continue it"))?;
+        let gap = || damaged(CHECKPOINT, "the journal does not continue it");
+        let covered = recovered.position.checked_sub(log.base.index).ok_or_else(gap)?;
+        let covered = usize::try_from(covered).map_err(|_| gap())?;
+        let rest = log.entries.get(covered..).ok_or_else(gap)?;
         let index = recovered.position;
+        // The next write discards the covered entries, if there are any.
         let compact = (index > log.base.index).then_some(Position { term: 0, index });
         for entry in rest {
             let unreadable = || damaged("wal-*", "an entry was written by a later version");
@@ -215,15 +217,14 @@ impl Storage {
     pub(super) fn checkpoint_if_due(&mut self, host: &Host) {
         let JournalSize { writes, bytes } = self.written;
         let JournalSize { writes: writes_max, bytes: bytes_max } = self.limits;
+        // By size, the journal must also be as large as the last checkpoint.
         let has_grown = writes >= writes_max || bytes >= bytes_max.max(self.checkpoint_bytes);
-        if self.taken.is_none()
-            && self.writing.is_none()
-            && (has_grown || host.needs_checkpoint())
-            && Instant::now() >= self.not_before
-        {
+        let is_idle = self.taken.is_none() && self.writing.is_none();
+        if is_idle && (has_grown || host.needs_checkpoint()) && Instant::now() >= self.not_before {
             self.taken = Some(host.checkpoint());
             self.written = JournalSize::default();
         }
+        // A checkpoint waits in `taken` until the journal is durable up to its position.
         if let Some(checkpoint) = self.taken.take_if(|taken| taken.position <= self.durable) {
             let disk = Arc::clone(&self.disk);
             self.writing = Some(tokio::task::spawn_blocking(move || {

@@ -248,30 +248,36 @@ fn weight(message: &Message) -> usize {
 }
 
 /// Streams the queue to a peer, and reconnects with backoff until the task is aborted.
+///
+/// Each stream begins with `hello`, and its metadata tells the peer this node's `own` addresses.
 async fn keep_connected<M: Streamed>(
     address: SocketAddr,
     own: Addresses,
     admission: Admission,
     (peer, hello): (NodeId, M),
     queue: Queue<M>,
-    election: Duration,
+    election_timeout: Duration,
 ) {
-    let dialable = (!own.peer.ip().is_unspecified()).then_some((PEER_ADDRESS, own.peer));
+    // An address such as 0.0.0.0 cannot be dialled, so it is not announced.
+    let own_peer_address = (!own.peer.ip().is_unspecified()).then_some((PEER_ADDRESS, own.peer));
     let mut pause = RECONNECT_PAUSE_MIN;
     // A restarted node should hear from the leader before its election timeout ends.
-    let longest_pause = (election / 2).clamp(RECONNECT_PAUSE_MIN, RECONNECT_PAUSE_MAX);
+    let longest_pause = (election_timeout / 2).clamp(RECONNECT_PAUSE_MIN, RECONNECT_PAUSE_MAX);
     let mut last_error = String::new();
     let mut was_refused = false;
     loop {
         let start = Instant::now();
-        let connected = timeout(election * 2, connect(address)).await;
-        let ended = match connected.unwrap_or_else(|_| Err(TOO_SLOW.to_owned())) {
+        let connected = timeout(election_timeout * 2, connect(address)).await;
+        let end_reason = match connected.unwrap_or_else(|_| Err(TOO_SLOW.to_owned())) {
             Ok(channel) => {
+                // A peer that keeps refusing this node would otherwise fill the log.
                 if !was_refused {
                     info!("connected to node {peer}");
                 }
                 let mut call = admission.greeting(peer).call(queue.stream(hello.clone()));
-                for (key, address) in dialable.into_iter().chain([(CLIENT_ADDRESS, own.client)]) {
+                for (key, address) in
+                    own_peer_address.into_iter().chain([(CLIENT_ADDRESS, own.client)])
+                {
                     if let Ok(address) = address.to_string().parse() {
                         call.metadata_mut().insert(key, address);
                     }
@@ -286,11 +292,13 @@ async fn keep_connected<M: Streamed>(
             }
             Err(error) => error,
         };
+        // An attempt that lasted long resets the backoff. Quick failures are logged only if the
+        // reason changes.
         let was_stable = start.elapsed() > RECONNECT_PAUSE_MAX * 2;
-        if was_stable || last_error != ended {
-            warning!("no connection to node {peer} ({address}): {ended}");
+        if was_stable || last_error != end_reason {
+            warning!("no connection to node {peer} ({address}): {end_reason}");
         }
-        last_error = ended;
+        last_error = end_reason;
         pause = if was_stable { RECONNECT_PAUSE_MIN } else { (pause * 2).min(longest_pause) };
         sleep(pause).await;
     }
