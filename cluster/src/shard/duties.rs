@@ -72,6 +72,10 @@ impl Handover {
 }
 
 /// Returns the next request of a chain, or `None` if the chain has reached its goal.
+///
+/// A transaction is settled at its decider and then resolved at a participant. If a `Resolve` names
+/// the decider, the decider is told of the delivery. A handover fetches each piece that the target
+/// needs from the source, and loads it into the target.
 pub(super) fn follow_up(request: &Request, response: Response) -> Option<Request> {
     match request {
         Request::Resolve { id, at, decider: Some(decider), .. } => {
@@ -91,8 +95,10 @@ pub(super) fn follow_up(request: &Request, response: Response) -> Option<Request
                 (Step::Fetch(from), Response::Fetched(items, to)) => {
                     Step::Load { from: from.clone(), to, items }
                 }
+                // The source gives out the remaining pieces only after it has drained and frozen.
                 (Step::Fetch(_), Response::NotYet) => Step::Drain,
                 (Step::Clear, _) => Step::Clear,
+                // Ask the target what it needs next.
                 _ => Step::Progress,
             };
             Some(Request::Handover { source: *source, target: *target, step })

@@ -96,6 +96,9 @@ impl Machine {
     }
 
     /// Executes a step of the handover to `target`.
+    ///
+    /// `Progress` and `Load` run on the target, and return the cursor of the piece that it needs
+    /// next. The other steps run on the source. Every step may be repeated.
     pub(super) fn hand_over(
         &mut self,
         target: GroupId,
@@ -115,10 +118,11 @@ impl Machine {
             }
             (&Step::Begin { ref start, piece_bytes }, _) if target > self.last_target => {
                 self.last_target = target;
-                let rest = |own: &KeyRange| KeyRange { start: start.clone(), end: own.end.clone() };
-                let range = self.range.as_ref().map(rest);
-                self.outgoing =
-                    range.map(|range| Outgoing { range, phase: Phase::Copying, piece_bytes });
+                self.outgoing = self.range.as_ref().map(|own| Outgoing {
+                    range: KeyRange { start: start.clone(), end: own.end.clone() },
+                    phase: Phase::Copying,
+                    piece_bytes,
+                });
             }
             (Step::Drain, Some(outgoing)) if outgoing.phase == Phase::Copying => {
                 outgoing.phase = Phase::Draining;
@@ -143,30 +147,41 @@ impl Machine {
             return;
         };
         let moving = &outgoing.range;
-        let locking =
-            self.prepared.iter().filter(|(_, prepared)| prepared.part.end().is_in(moving));
-        let locking: Vec<_> = locking.map(|(id, _)| *id).collect();
-        if bugs.apply(LayerBug::HandoverSkipsLocks, !locking.is_empty()) {
-            locking.iter().for_each(|id| drop(self.prepared.remove(id)));
-        } else if !locking.is_empty() {
+        let mut lock_holders = Vec::new();
+        for (id, prepared) in &self.prepared {
+            if prepared.part.end().is_in(moving) {
+                lock_holders.push(*id);
+            }
+        }
+        let has_locks = !lock_holders.is_empty();
+        if bugs.apply(LayerBug::HandoverSkipsLocks, has_locks) {
+            for id in &lock_holders {
+                self.prepared.remove(id);
+            }
+        } else if has_locks {
             return;
         }
         if self.decisions.values().any(|decision| decision.at.is_in(moving)) {
             return;
         }
+        // The group keeps the keys below the moving range, if there are any.
         let rest = self.range.take().filter(|own| own.start < moving.start);
         self.range = rest.map(|own| KeyRange { end: moving.start.clone(), ..own });
         outgoing.phase = Phase::Frozen;
     }
 
     /// Reads the piece that begins at `cursor`.
+    ///
+    /// A handover sends all values, then the values that changed meanwhile, then the stored
+    /// answers, and last the [`Opening`]. Only the first of these can be read before the source is
+    /// frozen.
     fn fetch(&self, cursor: &Cursor, outgoing: &Outgoing, bugs: &mut SeededBugs) -> Response {
-        let value = |key: &Bytes| Item::Value(key.clone(), self.values.get(key).cloned());
+        let value_item = |key: &Bytes| Item::Value(key.clone(), self.values.get(key).cloned());
         let (changed_from, answers_from) = match cursor {
             Cursor::Values(from) => {
                 let keys = self.values.range(from.max(&outgoing.range.start).clone()..);
                 let keys = keys.map(|(key, _)| key).take_while(|key| outgoing.range.contains(key));
-                let items = keys.map(|key| (Cursor::Values(key.clone()), value(key)));
+                let items = keys.map(|key| (Cursor::Values(key.clone()), value_item(key)));
                 return outgoing.piece(items, Cursor::Changed(Bytes::new()));
             }
             _ if outgoing.phase != Phase::Frozen => return Response::NotYet,
@@ -174,12 +189,13 @@ impl Machine {
             Cursor::Answers(from) => (None, *from),
             Cursor::Done => return Response::Done,
         };
-        let misses = bugs.apply(LayerBug::HandoverMissesChanges, !self.changed.is_empty());
-        let changed_from = if misses { None } else { changed_from };
+        let misses_changes = bugs.apply(LayerBug::HandoverMissesChanges, !self.changed.is_empty());
+        let changed_from = if misses_changes { None } else { changed_from };
         let changed = changed_from.into_iter().flat_map(|from| self.changed.range(from.clone()..));
-        let changed = changed.map(|key| (Cursor::Changed(key.clone()), value(key)));
-        let drops = bugs.apply(LayerBug::SplitDropsSessions, !self.sessions.answers.is_empty());
-        let sessions = if drops { &Sessions::default() } else { &self.sessions };
+        let changed = changed.map(|key| (Cursor::Changed(key.clone()), value_item(key)));
+        let drops_sessions =
+            bugs.apply(LayerBug::SplitDropsSessions, !self.sessions.answers.is_empty());
+        let sessions = if drops_sessions { &Sessions::default() } else { &self.sessions };
         let answers = sessions.answers.range(answers_from..);
         let answers =
             answers.map(|(key, a)| (Cursor::Answers(*key), Item::Answer(*key, a.clone())));
@@ -189,6 +205,7 @@ impl Machine {
             sessions: sessions.without_answers(),
             finished: self.finished.clone(),
         };
+        // Each item is paired with its cursor. That of the opening lies after all answers.
         let opening = (Cursor::Answers((u64::MAX, u64::MAX)), Item::Opening(Box::new(opening)));
         outgoing.piece(changed.chain(answers).chain([opening]), Cursor::Done)
     }

@@ -170,7 +170,8 @@ impl Host {
         }
     }
 
-    /// Does the work that the inputs have caused. Records in the output get the returned position.
+    /// Does the work that the inputs have caused. Returns the output, and the position in the
+    /// journal at which the records of the output belong.
     pub(crate) fn flush(&mut self) -> (Output, u64) {
         let id = self.context.settings.id;
         loop {
@@ -179,7 +180,9 @@ impl Host {
                 for (duty, request) in replica.flush(&mut self.context) {
                     self.calls.start(Some(duty), request, &self.context);
                 }
-                self.touched.extend(replica.is_busy().then_some(group));
+                if replica.is_busy() {
+                    self.touched.insert(group);
+                }
             }
             if let Some(map) = &self.map
                 && self.is_boot_durable
@@ -194,7 +197,9 @@ impl Host {
         let mut output = std::mem::take(&mut self.context.output);
         output.marks.append(&mut self.context.bugs.marks);
         let position = self.context.position;
-        self.context.position += u64::from(!output.records.is_empty());
+        if !output.records.is_empty() {
+            self.context.position += 1;
+        }
         (output, position)
     }
 

@@ -76,48 +76,56 @@ impl Machine {
         [self.values.len(), self.prepared.len(), self.decisions.len()]
     }
 
-    /// Returns the reason why a request cannot be executed in this state.
+    /// Returns why a request cannot be executed in this state: `Moved` if this group does not serve
+    /// its keys, or else `Blocked` if it has to wait for a lock, a handover or room in a table.
     pub(super) fn refusal(&self, request: &Request, bugs: &mut SeededBugs) -> Option<Refusal> {
         let serves = |part: &Part| self.range.as_ref().is_some_and(|range| part.is_in(range));
         let is_locked = |part: &Part| {
             let held = self.prepared.values().map(|prepared| &prepared.locks);
             !self.prepared.is_empty() && part.locks().conflict_with_any(held)
         };
-        let (is_served, is_blocked) = match request {
+        let is_served;
+        let mut is_blocked = false;
+        match request {
             Request::Read(part) => {
-                let is_served = serves(part);
-                let is_locked = is_locked(part);
-                let has_served = self.last_target != 0;
-                let serves_moved_range =
-                    !is_served && has_served && bugs.apply(LayerBug::MovedRangeServes, true);
-                let ignores_locks = bugs.apply(LayerBug::ReadPassesPrepare, is_locked);
-                (is_served || serves_moved_range, is_locked && !ignores_locks)
+                let has_begun_handover = self.last_target != 0;
+                is_served = serves(part)
+                    || (has_begun_handover && bugs.apply(LayerBug::MovedRangeServes, true));
+                let meets_lock = is_locked(part);
+                let ignores_locks = bugs.apply(LayerBug::ReadPassesPrepare, meets_lock);
+                is_blocked = meets_lock && !ignores_locks;
             }
-            Request::Prepare { id, .. } if self.prepared.contains_key(id) => (true, false),
+            // A repeated prepare holds its locks already, and a late one takes none.
+            Request::Prepare { id, .. } if self.prepared.contains_key(id) => return None,
             Request::Prepare { id, part, .. } if self.finished.contains(*id) => {
-                (serves(part), false)
+                is_served = serves(part);
             }
             Request::Prepare { part, .. } => {
                 let is_full = self.prepared.len() >= OPEN_MAX;
-                (serves(part), is_locked(part) || is_full || self.is_draining(&part.end()))
+                is_served = serves(part);
+                is_blocked = is_locked(part) || is_full || self.is_draining(&part.end());
             }
             Request::Commit(commit) => {
                 let part = &commit.part;
-                let is_blocked = match commit.id {
+                is_served = serves(part);
+                // Only a transaction across shards has an id.
+                is_blocked = match commit.id {
                     None => is_locked(part),
                     Some(id) if self.finished.contains(id) => false,
                     Some(_) if self.decisions.len() >= OPEN_MAX => true,
                     Some(_) => is_locked(part) || self.is_draining(&part.end()),
                 };
-                (serves(part), is_blocked)
             }
             Request::Resolve { at, .. }
             | Request::Delivered { at, .. }
             | Request::Settle { at, .. } => {
-                (self.range.as_ref().is_some_and(|range| at.is_in(range)), false)
+                is_served = self.range.as_ref().is_some_and(|range| at.is_in(range));
             }
-            Request::Handover { step, .. } => (true, self.is_blocked(step)),
-        };
+            Request::Handover { step, .. } => {
+                is_served = true;
+                is_blocked = self.is_blocked(step);
+            }
+        }
         if !is_served {
             return Some(Refusal::Moved);
         }
@@ -142,7 +150,9 @@ impl Machine {
             Request::Prepare { id, part, decider } => self.prepare(*id, part, decider, bugs),
             Request::Resolve { id, committed, .. } => {
                 self.finished.insert(*id);
-                if let Some((prepared, committed)) = self.prepared.remove(id).zip(*committed) {
+                // The locks are released either way. `committed` is `None` after an abort.
+                let prepared = self.prepared.remove(id);
+                if let (Some(prepared), Some(committed)) = (prepared, *committed) {
                     self.write(&prepared.part, committed);
                 }
                 Response::Done
@@ -156,6 +166,7 @@ impl Machine {
                 }
                 Response::Done
             }
+            // A transaction that has no decision yet counts as aborted from now on.
             Request::Settle { id, .. } => {
                 self.finished.insert(*id);
                 self.decision(*id)

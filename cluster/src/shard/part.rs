@@ -222,15 +222,22 @@ impl Vote {
     }
 
     /// Adds the vote of `part`. Parts must be added in the order of their keys.
+    ///
+    /// The results of a branch are keyed by the position of their operation in the transaction. The
+    /// results of a range read that spans shards are concatenated. A branch loses its results if
+    /// they exceed [`RESULT_BYTES_MAX`].
     pub(super) fn join(&mut self, vote: Vote, part: &Part) {
         self.holds &= vote.holds;
         self.revision = self.revision.max(vote.revision);
-        for ((results, added), branch) in
+        for ((results, part_results), branch) in
             self.results.iter_mut().zip(vote.results).zip(&part.branches)
         {
             // A branch has results only if it has them in every part.
-            let (Some(mut joined), Some(added)) = (results.take(), added) else { continue };
-            for ((position, result), operation) in added.into_iter().zip(&branch.operations) {
+            let (Some(mut joined), Some(part_results)) = (results.take(), part_results) else {
+                continue;
+            };
+            for ((position, result), operation) in part_results.into_iter().zip(&branch.operations)
+            {
                 match (joined.get_mut(&position), result, operation) {
                     (
                         Some(OperationResult::Range(earlier)),

@@ -128,7 +128,8 @@ impl SnapshotReceiver {
     /// does not fit. A complete snapshot stays until it is installed.
     pub(super) fn take(slot: &mut Option<SnapshotReceiver>, from: NodeId, piece: Piece) -> bool {
         let Piece { term, snapshot, number, items, is_last } = piece;
-        if number == 0 && !slot.as_ref().is_some_and(|receiver| receiver.is_complete) {
+        let awaits_installation = slot.as_ref().is_some_and(|receiver| receiver.is_complete);
+        if number == 0 && !awaits_installation {
             let snapshot = snapshot.clone();
             let machine = Machine::default();
             *slot = Some(SnapshotReceiver {
@@ -140,11 +141,14 @@ impl SnapshotReceiver {
                 is_complete: false,
             });
         }
-        let fits = |receiver: &&mut SnapshotReceiver| {
-            (receiver.from, receiver.term, receiver.snapshot.last, receiver.taken)
-                == (from, term, snapshot.last, number)
-        };
-        let Some(receiver) = slot.as_mut().filter(fits) else { return false };
+        let Some(receiver) = slot else { return false };
+        let is_same_transfer = receiver.from == from
+            && receiver.term == term
+            && receiver.snapshot.last == snapshot.last;
+        let is_next_piece = is_same_transfer && receiver.taken == number;
+        if !is_next_piece {
+            return false;
+        }
         items.into_iter().for_each(|item| receiver.machine.insert(item));
         receiver.taken += 1;
         receiver.is_complete = is_last;

@@ -180,33 +180,36 @@ impl ShardMap {
         })
     }
 
-    /// Moves a replica from the busiest voter to a new voter, or records that all new voters have
-    /// their share.
+    /// Returns the next map on the way to giving each new voter its share of the replicas.
+    ///
+    /// That map moves a replica from the busiest voter to a new voter, or records in `supplied`
+    /// that all voters have their share. Returns `None` if that is recorded already, or no move is
+    /// possible now. `silent` are the voters that do not answer.
     fn supply_newcomers(&self, voters: &Voters, silent: &Voters) -> Option<ShardMap> {
         if self.supplied == *voters {
             return None;
         }
-        let answers = |node: &NodeId| !silent.contains(node);
+        let is_responsive = |node: &NodeId| !silent.contains(node);
         let newcomers = || voters.difference(&self.supplied);
         let newcomer =
-            newcomers().filter(|node| answers(node)).min_by_key(|node| self.load(**node));
+            newcomers().filter(|node| is_responsive(node)).min_by_key(|node| self.load(**node));
         let busiest = voters.iter().max_by_key(|node| self.load(**node));
         // With a difference of one shard, a move would only swap the two loads.
         if let (Some(&newcomer), Some(&busiest)) = (newcomer, busiest)
             && self.load(busiest) >= self.load(newcomer) + 2
         {
-            let fits =
+            let is_movable =
                 |shard: &&Shard| shard.nodes.contains(&busiest) && !shard.nodes.contains(&newcomer);
-            return self.shards.iter().filter(fits).find_map(|shard| {
+            return self.shards.iter().filter(is_movable).find_map(|shard| {
                 let mut nodes = vec![newcomer];
                 nodes.extend(shard.nodes.iter().copied().filter(|node| *node != busiest));
-                if !nodes.iter().all(answers) {
+                if !nodes.iter().all(is_responsive) {
                     return None;
                 }
                 self.relocate_if_reachable(shard, nodes, voters, silent)
             });
         }
-        if !newcomers().all(answers) {
+        if !newcomers().all(is_responsive) {
             return None;
         }
         Some(ShardMap { supplied: voters.clone(), ..self.successor() })

@@ -158,7 +158,8 @@ impl Replica {
         true
     }
 
-    /// Fires the timers. Returns the inquiries about transactions that were prepared too long ago.
+    /// Fires the timers, and gives up on blocked calls and snapshot transfers whose time is over.
+    /// Returns the inquiries about transactions that were prepared too long ago.
     pub(super) fn tick(&mut self, context: &mut Context) -> Vec<(Duty, Request)> {
         let now = context.now;
         for timer in TIMERS {
@@ -173,12 +174,22 @@ impl Replica {
         while let Some((&to, _)) = self.senders.iter().find(|(_, sender)| sender.until <= now) {
             self.end_snapshot(to, false, context);
         }
-        let prepared = self.machine.prepared.keys();
-        let prepared = prepared.filter(|id| self.leads() && !self.inherited.contains(id));
-        let limit = context.after_elections(PREPARED_ELECTIONS);
-        self.patience =
-            prepared.map(|id| (*id, *self.patience.get(id).unwrap_or(&limit))).collect();
-        let overdue = self.patience.iter().filter(|(_, until)| **until <= now);
+        self.overdue_inquiries(context)
+    }
+
+    /// Gives each newly prepared transaction a deadline in `patience`, and returns an inquiry for
+    /// each one that is past its deadline. Only a leader keeps deadlines.
+    fn overdue_inquiries(&mut self, context: &mut Context) -> Vec<(Duty, Request)> {
+        let now = context.now;
+        let new_deadline = context.after_elections(PREPARED_ELECTIONS);
+        let mut deadlines = BTreeMap::new();
+        for id in self.machine.prepared.keys() {
+            if self.leads() && !self.inherited.contains(id) {
+                deadlines.insert(*id, self.patience.get(id).copied().unwrap_or(new_deadline));
+            }
+        }
+        self.patience = deadlines;
+        let overdue = self.patience.iter().filter(|(_, deadline)| **deadline <= now);
         overdue.filter_map(|(id, _)| self.machine.inquiry(*id, &mut context.bugs)).collect()
     }
 
@@ -197,8 +208,11 @@ impl Replica {
         let mut reads = Vec::new();
         let mut proposals = Vec::new();
         // Of the calls that wait for the same key, only one gets a log entry.
-        let proposed = self.appended.values().take_while(|_| !self.queued.is_empty());
-        let mut claimed: Vec<Locks> = proposed.filter_map(Call::claim).collect();
+        let mut claimed: Vec<Locks> = if self.queued.is_empty() {
+            Vec::new()
+        } else {
+            self.appended.values().filter_map(Call::claim).collect()
+        };
         for call in std::mem::take(&mut self.queued) {
             let refusal = self.refusal(&call.request, &claimed, context);
             if let Some(refusal) = refusal {
@@ -295,6 +309,7 @@ impl Replica {
         self.carry_out(effects, context);
     }
 
+    /// Carries out the effects of one step of the core. Snapshots for lagging followers start last.
     fn carry_out(&mut self, effects: Vec<Effect>, context: &mut Context) {
         let mut lagging = Vec::new();
         for effect in effects {
@@ -309,14 +324,18 @@ impl Replica {
                     context.send(message.to, Letter::Raft(self.group, message))
                 }
                 Effect::Appended { tag, index, .. } => {
-                    self.appended.extend(self.submitted.remove(&tag).map(|call| (index, call)));
+                    if let Some(call) = self.submitted.remove(&tag) {
+                        self.appended.insert(index, call);
+                    }
                 }
                 Effect::Rejected { tag, reason } | Effect::ReadFailed { tag, reason } => {
                     let refusal = match reason {
                         Rejection::NotLeader { leader } => Refusal::NotLeader(leader),
                         _ => Refusal::Overloaded,
                     };
-                    self.submitted.remove(&tag).inspect(|call| call.reply(Err(refusal), context));
+                    if let Some(call) = self.submitted.remove(&tag) {
+                        call.reply(Err(refusal), context);
+                    }
                 }
                 Effect::Apply(entries) => {
                     entries.iter().for_each(|entry| self.apply(entry, context))
@@ -330,10 +349,8 @@ impl Replica {
                 Effect::SendSnapshot { to, .. } => lagging.push(to),
                 Effect::Restore(_) => {
                     let received = self.receiver.take().map(|r| r.machine).unwrap_or_default();
-                    context
-                        .output
-                        .garbage
-                        .push(Box::new(std::mem::replace(&mut self.machine, received)));
+                    let replaced = std::mem::replace(&mut self.machine, received);
+                    context.output.garbage.push(Box::new(replaced));
                 }
                 Effect::Forgotten(entries) => context.output.garbage.push(Box::new(entries)),
                 Effect::Role { role: Role::Leader, term, .. } => {

@@ -53,6 +53,8 @@ impl Sessions {
     }
 
     /// Stores the answer to a new operation, and drops those that the client has acknowledged.
+    ///
+    /// Session 0 means that the client has no session, so nothing is stored.
     pub(super) fn record(&mut self, tag: SessionTag, answer: Answer) {
         let SessionTag { session: id, sequence, acknowledged } = tag;
         if id == 0 {
@@ -61,12 +63,14 @@ impl Sessions {
         self.insert((id, sequence), answer);
         // A client cannot acknowledge the operation that it is sending.
         self.drop_up_to(id, acknowledged.min(sequence.saturating_sub(1)));
+        // A session over its limits loses its oldest answers. A single answer may have any size.
         while let Some(Session { answers, bytes, .. }) = self.table.get(&id).copied()
-            && (answers > ANSWERS_MAX || bytes > SESSION_BYTES_MAX && answers > 1)
+            && (answers > ANSWERS_MAX || (bytes > SESSION_BYTES_MAX && answers > 1))
             && let Some(lowest) = self.lowest_answer(id)
         {
             self.drop_up_to(id, lowest);
         }
+        // A table over its limits loses whole sessions.
         while (self.table.len() > SESSIONS_MAX || self.bytes > TOTAL_BYTES_MAX)
             && let Some(&(oldest, _)) = self.table.get_min()
         {

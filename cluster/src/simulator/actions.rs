@@ -217,11 +217,12 @@ fn depose_leaders(plan: &Plan, end: Time, actions: &mut Vec<Timed>) {
         let absence = (700 + length % 800) * MS;
         // No other fault is active while the leader is away.
         let quiet = time..time + absence + 200 * MS;
-        actions.retain(|(time, _)| !quiet.contains(time));
+        actions.retain(|(other_time, _)| !quiet.contains(other_time));
         actions.push((time, Action::Heal));
         let victim = Target::Leader;
         let by = (clock_jump % (10 * SECOND)).cast_signed();
-        if clock_jump % 2 == 0 {
+        let sets_leader_clock_back = clock_jump % 2 == 0;
+        if sets_leader_clock_back {
             actions.push((time, Action::SetWall { victim, by: -by }));
         }
         actions.push(match kind % 4 {
@@ -344,23 +345,27 @@ impl ActionNumbers {
     /// Creates two diverging logs: a leader and one follower continue alone while the other nodes
     /// elect a new leader. When the partition heals, the new leader may crash, or the old leader
     /// may be asked to lead again.
+    ///
+    /// Returns each action with its delay from the start of the partition, which lasts for `time`.
     fn fork(&self) -> Vec<Timed> {
-        let [_, kind, follower, _, again, winner, ..] = self.numbers;
+        // These are random numbers, whose remainders choose the variant.
+        let [_, kind_draw, follower, _, delay_draw, next_leader_draw, ..] = self.numbers;
         let follower = follower % (self.nodes - 1).max(1);
         let time = self.duration(500, 1500);
-        let mut actions = vec![(0, Action::Fork { follower, time, hold: kind.is_multiple_of(2) })];
-        if kind % 3 == 0 {
-            let down = (400 + again % 800) * MS;
+        let mut actions =
+            vec![(0, Action::Fork { follower, time, hold: kind_draw.is_multiple_of(2) })];
+        if kind_draw % 3 == 0 {
+            let down = (400 + delay_draw % 800) * MS;
             actions.push((time, Action::Crash { victim: Target::Leader, down }));
         }
-        if winner.is_multiple_of(4) {
+        if next_leader_draw.is_multiple_of(4) {
             actions.push((time, Action::CrashWinner { down: self.duration(200, 1200) }));
         }
-        if winner % 4 == 1 {
+        if next_leader_draw % 4 == 1 {
             actions.push((time, Action::CrashCommitter { down: self.duration(400, 1500) }));
         }
-        if kind % 3 == 1 {
-            let later = time + (100 + again % 700) * MS;
+        if kind_draw % 3 == 1 {
+            let later = time + (100 + delay_draw % 700) * MS;
             actions.push((later, Action::Transfer { to: Some(Target::Former) }));
         }
         actions

@@ -168,6 +168,9 @@ impl Clients {
     }
 
     /// Starts the next operation of a client, or retries the current one.
+    ///
+    /// Does nothing if the client has made another attempt since `attempt`. A client that writes
+    /// and has no session opens one first.
     pub(super) fn start_or_retry(
         &mut self,
         now: Time,
@@ -176,13 +179,15 @@ impl Clients {
         queue: &mut EventQueue,
     ) {
         let Client { attempt: newest, current, session, only_reads, .. } = self.clients[client];
-        if attempt != newest || self.stopped && current.is_none() {
+        let is_idle = current.is_none();
+        if attempt != newest || (self.stopped && is_idle) {
             return;
         }
-        if session == 0 && !only_reads && current.is_none() {
+        let needs_session = session == 0 && !only_reads;
+        if is_idle && needs_session {
             return self.send_request(now, client, RequestKind::OpenSession, queue);
         }
-        if current.is_none() {
+        if is_idle {
             let call = self.choose_call(only_reads);
             let client = &mut self.clients[client];
             client.sequence += 1;
@@ -199,6 +204,7 @@ impl Clients {
         }
     }
 
+    /// Sends a new attempt of client `number` to its target node, and schedules its timeout.
     fn send_request(
         &mut self,
         now: Time,
@@ -234,7 +240,7 @@ impl Clients {
         }
     }
 
-    /// Handles the answer to a client's request.
+    /// Handles the answer to a client's latest attempt. Answers to earlier attempts are ignored.
     pub(super) fn answered(
         &mut self,
         now: Time,
@@ -246,6 +252,7 @@ impl Clients {
         if self.clients[client].attempt != attempt {
             return;
         }
+        let may_have_happened = matches!(reply, Reply::Unknown);
         match reply {
             Reply::Opened(session) => {
                 self.clients[client].session = session;
@@ -253,10 +260,14 @@ impl Clients {
                 self.schedule_next(now + MS, client, queue);
             }
             Reply::NotLeader(leader) => {
-                self.attempt_failed(now, client, leader, "not-leader", false, queue);
+                self.attempt_failed(now, client, leader, "not-leader", may_have_happened, queue);
             }
-            Reply::Refused(why) => self.attempt_failed(now, client, None, why, false, queue),
-            Reply::Unknown => self.attempt_failed(now, client, None, "unknown", true, queue),
+            Reply::Refused(why) => {
+                self.attempt_failed(now, client, None, why, may_have_happened, queue)
+            }
+            Reply::Unknown => {
+                self.attempt_failed(now, client, None, "unknown", may_have_happened, queue)
+            }
             Reply::Done => self.complete(now, client, Kind::Ok, None, None, queue),
             Reply::Value(value) => self.complete(now, client, Kind::Ok, value, None, queue),
             Reply::Mismatch => {
@@ -267,6 +278,9 @@ impl Clients {
 
     /// Handles an inconclusive attempt: retries if time remains, and completes the operation
     /// otherwise.
+    ///
+    /// `number` is the client. Unless it is pinned, it turns to `leader` if the reply named one, or
+    /// else to the next node. `why` becomes the error in the history.
     fn attempt_failed(
         &mut self,
         now: Time,
@@ -285,9 +299,8 @@ impl Clients {
         if let Some(current) = &mut client.current {
             let is_write = !matches!(current.call, Call::Read { .. });
             current.may_have_happened |= may_have_happened && is_write;
-            let CurrentOperation { deadline, may_have_happened, .. } = *current;
-            if now + pause >= deadline {
-                let kind = if may_have_happened { Kind::Info } else { Kind::Fail };
+            if now + pause >= current.deadline {
+                let kind = if current.may_have_happened { Kind::Info } else { Kind::Fail };
                 return self.complete(now, number, kind, None, Some(why), queue);
             }
         }
@@ -304,7 +317,8 @@ impl Clients {
         );
     }
 
-    /// Records how the current operation ended, and schedules the next one.
+    /// Records how the current operation of client `number` ended, and schedules the next one.
+    /// `value` is what a read returned.
     fn complete(
         &mut self,
         now: Time,
@@ -318,6 +332,7 @@ impl Clients {
         let Some(CurrentOperation { call, .. }) = client.current.take() else { return };
         self.history.push(ClientEvent { value, error, ..client.event(now, kind, call) });
         if kind == Kind::Info {
+            // The operation stays open for ever, so the client goes on as a new process.
             client.process = self.next_process;
             client.session = 0;
             self.next_process += 1;
@@ -360,15 +375,15 @@ impl Clients {
         let value = self.next_value;
         match kind {
             0..25 => Call::Read { key },
-            90.. => Call::Delete { key },
-            _ => {
+            25..62 => {
                 self.next_value += 1;
-                if kind < 62 {
-                    Call::Write { key, value }
-                } else {
-                    Call::Cas { key, from: last, to: value }
-                }
+                Call::Write { key, value }
             }
+            62..90 => {
+                self.next_value += 1;
+                Call::Cas { key, from: last, to: value }
+            }
+            _ => Call::Delete { key },
         }
     }
 }

@@ -7,11 +7,16 @@ use super::{Action, Direction, MS, Target, Time, place};
 use crate::raft::{Event, NodeId, Timer};
 
 impl World {
+    /// Applies an action now, or arms it in `event_faults` if it waits for an event. An action
+    /// whose target does not exist does nothing. `down` is how long a crashed node stays down, and
+    /// `time` is how long another fault lasts.
     pub(super) fn act(&mut self, action: Action) {
         self.record_step(|| format!("{action}"));
         match action {
             Action::Crash { victim, down } => {
-                self.resolve(victim).into_iter().for_each(|id| self.crash(id, down));
+                if let Some(id) = self.resolve(victim) {
+                    self.crash(id, down);
+                }
             }
             Action::PowerCut { down } => {
                 for id in 1..=self.nodes.len() as NodeId {
@@ -38,11 +43,11 @@ impl World {
             Action::Change(request) => self.request_change(request),
             Action::Transfer { to } => self.request_transfer(to),
             Action::TakeSnapshot { victim } => {
-                let awake = |id: &NodeId| self.nodes[place(*id)].is_awake();
-                self.resolve(victim)
-                    .filter(awake)
-                    .into_iter()
-                    .for_each(|id| self.take_snapshot(id));
+                if let Some(id) = self.resolve(victim)
+                    && self.nodes[place(id)].is_awake()
+                {
+                    self.take_snapshot(id);
+                }
             }
             Action::FailSync { victim, down } => {
                 if let Some(id) = self.resolve(victim) {
@@ -57,7 +62,9 @@ impl World {
                 }
             }
             Action::Pause { victim, time } => {
-                self.resolve(victim).into_iter().for_each(|id| self.pause(id, time));
+                if let Some(id) = self.resolve(victim) {
+                    self.pause(id, time);
+                }
             }
             Action::Isolate { victim, way, time } => {
                 if let Some(id) = self.resolve(victim) {

@@ -41,8 +41,7 @@ impl World {
         self.clear_event_faults();
         self.network.heal();
         self.network.is_reliable = true;
-        let all = 1..=self.nodes.len() as NodeId;
-        for id in all.clone() {
+        for id in 1..=self.nodes.len() as NodeId {
             let node = &mut self.nodes[place(id)];
             node.stalled_until = 0;
             node.slowed_by = 0;
@@ -52,9 +51,15 @@ impl World {
             self.resume(id, pause);
             self.queue.add(self.now, SimulationEvent::Start(id));
         }
+        // Handle the starts that were just scheduled.
         self.run_until(self.now);
+        self.break_random_nodes();
+    }
+
+    /// Draws the nodes that stay broken, and breaks each one that the cluster can do without.
+    fn break_random_nodes(&mut self) {
         let random = &mut Random::new(self.plan.seed, self.plan.episode, Purpose::Breakage);
-        let mut candidates: Vec<NodeId> = all.collect();
+        let mut candidates: Vec<NodeId> = (1..=self.nodes.len() as NodeId).collect();
         let mut broken = Vec::new();
         for _ in 0..self.settings.broken {
             let id = candidates.remove(random.below(candidates.len() as u64) as usize);
@@ -81,8 +86,7 @@ impl World {
 
     /// Breaks a node for the rest of the episode. `how` is a random number below 5.
     fn break_node(&mut self, id: NodeId, how: u64) {
-        let cut = |direction| (direction, format!("n{id} is cut off {direction}"));
-        let (direction, text) = match how {
+        let direction = match how {
             0 => {
                 self.crash(id, 0);
                 self.nodes[place(id)].broken = true;
@@ -95,13 +99,13 @@ impl World {
                 self.broken.push(format!("the disk of n{id} has stopped"));
                 return;
             }
-            2 => cut(Direction::Both),
-            3 => cut(Direction::Out),
-            _ => cut(Direction::In),
+            2 => Direction::Both,
+            3 => Direction::Out,
+            _ => Direction::In,
         };
         self.cut(direction, Time::MAX, |node| node == id);
         self.nodes[place(id)].broken = true;
-        self.broken.push(text);
+        self.broken.push(format!("n{id} is cut off {direction}"));
     }
 
     /// Runs the liveness phase: writes are acknowledged continuously, one node leads, and the logs
@@ -109,30 +113,33 @@ impl World {
     pub(super) fn liveness_phase(&mut self) {
         let start = self.now;
         let end = self.plan.length;
-        let phase = end.saturating_sub(start);
+        let phase_length = end.saturating_sub(start);
         // The cluster has the first half of the phase to settle on a leader.
-        self.run_until(start + phase / 2);
+        self.run_until(start + phase_length / 2);
         let terms_at_half_time = self.oracle.facts.terms_led;
-        let members = self.leader_configuration().cloned();
+        let members_at_half_time = self.leader_configuration().cloned();
         let mut inherited = InheritedLog::default();
         while self.now < end && self.oracle.violation.is_none() {
-            let before = self.healthy_progress(&mut inherited);
+            let progress_before = self.healthy_progress(&mut inherited);
             self.run_until((self.now + SECOND).min(end));
             let last_acknowledged = self.clients.last_change;
             let now = self.now;
             // With one entry per append and slow disks, a quorum may have to catch up before a
             // write can be acknowledged.
-            let catches_up = self.healthy_progress(&mut inherited) > before;
+            let catches_up = self.healthy_progress(&mut inherited) > progress_before;
             self.check_progress(
                 now.saturating_sub(last_acknowledged) <= WRITE_GAP_MAX || catches_up,
                 || format!("no change was acknowledged since {} s", last_acknowledged / SECOND),
             );
         }
-        let changes = self.oracle.facts.terms_led - terms_at_half_time;
+        let leader_changes = self.oracle.facts.terms_led - terms_at_half_time;
         // A late membership change may remove the leader, so the leader may also change if the
         // configuration has changed.
-        let stays = changes == 0 || self.leader_configuration() != members.as_ref();
-        self.check_progress(stays, || format!("{changes} changes of leader in the calm"));
+        let is_leadership_stable =
+            leader_changes == 0 || self.leader_configuration() != members_at_half_time.as_ref();
+        self.check_progress(is_leadership_stable, || {
+            format!("{leader_changes} changes of leader in the calm")
+        });
         self.drain(end);
         self.resume_clients();
     }

@@ -91,13 +91,16 @@ impl Locks {
                 true
             }
             (Action::AcquireLock { name, lease, .. }, Answer::Acquired(token)) => {
-                let grows = *token > std::mem::replace(&mut self.token, *token);
-                self.held.insert(name, (*token, lease)).is_none() && grows
+                let has_token_grown = *token > self.token;
+                self.token = *token;
+                let was_free = self.held.insert(name, (*token, lease)).is_none();
+                was_free && has_token_grown
             }
             (Action::ReleaseLock { name, token }, Answer::Released) => {
                 self.held.remove(&name).is_some_and(|(held, _)| held == token)
             }
             (Action::RevokeLease { lease }, _) => self.end_lease(lease),
+            // An expiry counts only if the lease was not renewed after the entry `renewed`.
             (Action::EndLease { lease, renewed }, _)
                 if self.renewals.get(&lease).is_some_and(|last| last.index == renewed) =>
             {
@@ -154,14 +157,16 @@ impl World {
         {
             self.oracle.facts.leases_ended += 1;
             let lasted = self.now - renewal.time;
-            // The clock of the leader may be fast.
-            let is_over = lasted + MS >= renewal.ttl * 1000 / (1000 + RandomSettings::DRIFT);
+            // The leader's clock may be fast by `DRIFT` parts per thousand.
+            let shortest_ttl = renewal.ttl * 1000 / (1000 + RandomSettings::DRIFT);
+            let is_over = lasted + MS >= shortest_ttl;
             let text =
                 || format!("{entry} ends lease {lease} {} ms after its renewal", lasted / MS);
             self.oracle.check(is_over, Promise::LocksKept, text);
         }
-        let kept = self.locks.apply(entry.index, self.now, action, answer);
-        self.oracle
-            .check(kept, Promise::LocksKept, || format!("{entry} is answered with {answer:?}"));
+        let is_answer_allowed = self.locks.apply(entry.index, self.now, action, answer);
+        self.oracle.check(is_answer_allowed, Promise::LocksKept, || {
+            format!("{entry} is answered with {answer:?}")
+        });
     }
 }

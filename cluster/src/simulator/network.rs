@@ -59,26 +59,28 @@ impl Network {
         let Link { random, cut_until } = self.link(from, to);
         // Always draw the same number of random values, so that the fate of a message depends only
         // on its position in the link's sequence.
-        let [luck, first, second] = [random.next(), random.next(), random.next()];
+        let [fate_draw, delay_draw, copy_delay_draw] =
+            [random.next(), random.next(), random.next()];
         if *cut_until > now {
             return (None, None);
         }
-        let usual = |number: u64| MS / 5 + number % (3 * MS);
-        let delay = |number: u64, is_late: bool| {
-            let more = if is_late { 20 * MS + (number >> 20) % late_by } else { 0 };
-            usual(number) + more
+        let usual_delay = |draw: u64| MS / 5 + draw % (3 * MS);
+        let delay = |draw: u64, is_late: bool| {
+            let lateness = if is_late { 20 * MS + (draw >> 20) % late_by } else { 0 };
+            usual_delay(draw) + lateness
         };
         if is_reliable {
-            return (Some(usual(first)), None);
+            return (Some(usual_delay(delay_draw)), None);
         }
-        // Each decision shifts `luck` by another number of bits.
-        let chance = |shift: u32, per_thousand: u64| (luck >> shift) % 1000 < per_thousand;
+        // One draw serves four decisions: each one shifts it by a different number of bits.
+        let chance = |shift: u32, per_thousand: u64| (fate_draw >> shift) % 1000 < per_thousand;
         let is_lost = chance(0, loss);
         let is_late = chance(16, late);
         let is_repeated = chance(32, repeat);
+        // At least a fifth of the duplicates are late, even if no original is.
         let is_copy_late = chance(48, late.max(200));
-        let arrival = if is_lost { None } else { Some(delay(first, is_late)) };
-        let copy = if is_repeated { Some(delay(second, is_copy_late)) } else { None };
+        let arrival = if is_lost { None } else { Some(delay(delay_draw, is_late)) };
+        let copy = if is_repeated { Some(delay(copy_delay_draw, is_copy_late)) } else { None };
         (arrival, copy)
     }
 

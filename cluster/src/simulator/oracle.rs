@@ -307,21 +307,23 @@ impl Oracle {
     /// Checks that the sender's disk holds the vote or the entries that a message promises.
     pub(super) fn check_message(&mut self, node: &Node, message: &Message) {
         let disk = &node.disk;
-        let voted = |whom| {
-            disk.hard_state.term == message.term && disk.hard_state.vote == Some(whom)
-                || disk.hard_state.term > message.term
+        // A node with a later term on its disk can never vote in the message's term again.
+        let is_vote_durable = |candidate| {
+            let stored = &disk.hard_state;
+            (stored.term == message.term && stored.vote == Some(candidate))
+                || stored.term > message.term
         };
-        let kept = match &message.body {
+        let is_durable = match &message.body {
             Body::Vote { last, .. } => {
-                voted(message.from) && disk.term_at(last.index) == Some(last.term)
+                is_vote_durable(message.from) && disk.term_at(last.index) == Some(last.term)
             }
-            Body::VoteAnswer { granted: true } => voted(message.to),
-            // An entry that is no longer in the log was applied, and the snapshot covers it.
+            Body::VoteAnswer { granted: true } => is_vote_durable(message.to),
             Body::AppendAccepted { matched } => node.raft.as_ref().is_some_and(|core| {
-                let term = core.term_at(*matched);
-                term.map_or(*matched < core.first(), |term| {
-                    disk.holds(Position { term, index: *matched })
-                })
+                match core.term_at(*matched) {
+                    Some(term) => disk.holds(Position { term, index: *matched }),
+                    // An entry that is no longer in the log was applied, and the snapshot covers it.
+                    None => *matched < core.first(),
+                }
             }),
             Body::AppendRejected { .. } => {
                 self.facts.appends_rejected += 1;
@@ -329,28 +331,32 @@ impl Oracle {
             }
             _ => true,
         };
-        self.check(kept, Promise::PersistedBeforePromised, || {
+        self.check(is_durable, Promise::PersistedBeforePromised, || {
             format!("{message}, but its disk holds {:?}", disk.hard_state)
         });
     }
 
     /// Checks election safety and leader completeness for a new leader.
     pub(super) fn check_leader(&mut self, id: NodeId, term: Term, node: &Node) {
-        let other = *self.leaders.entry(term).or_insert_with(|| {
+        let first_leader = *self.leaders.entry(term).or_insert_with(|| {
             self.facts.terms_led += 1;
             id
         });
-        let text = || format!("n{other} and n{id} both lead term {term}");
-        self.check(other == id, Promise::ElectionSafety, text);
+        let text = || format!("n{first_leader} and n{id} both lead term {term}");
+        self.check(first_leader == id, Promise::ElectionSafety, text);
         let Some(core) = &node.raft else { return };
         self.check_votes(id, term, core.configuration());
         // Only entries that are still in the log are compared. The snapshot covers earlier entries.
         // The core also knows the term of the entry just before its first one.
-        let kept = (1..).zip(&self.committed).skip(core.first().saturating_sub(2) as usize);
-        let mut lacks = kept
-            .filter(|(index, known)| known.seen < term && core.term_at(*index) != Some(known.term));
-        let missing = lacks.next();
-        let missing = missing.map(|(index, known)| Position { term: known.term, index });
+        let compacted = core.first().saturating_sub(2) as usize;
+        let mut missing = None;
+        for (index, entry) in (1..).zip(&self.committed).skip(compacted) {
+            let was_committed_in_earlier_term = entry.seen < term;
+            if was_committed_in_earlier_term && core.term_at(index) != Some(entry.term) {
+                missing = Some(Position { term: entry.term, index });
+                break;
+            }
+        }
         self.check(missing.is_none(), Promise::LeaderCompleteness, || {
             format!("n{id} leads term {term} without {}", missing.unwrap_or_default())
         });
@@ -381,9 +387,22 @@ impl Oracle {
             self.check(is_same_answer, Promise::StateMachineSafety, text);
             let text = || format!("n{id} applies {entry} to another state than others");
             self.check(is_same_state, Promise::StateMachineSafety, text);
-            return state_hash;
+        } else {
+            self.record_first_application(id, nodes, entry, answer, state_hash);
         }
-        // This node is the first to apply the entry.
+        state_hash
+    }
+
+    /// Records an entry as committed when node `id` is the first to apply it. Checks that it is
+    /// durable, and that no other entry at its index was acknowledged before it was committed.
+    fn record_first_application(
+        &mut self,
+        id: NodeId,
+        nodes: &[Node],
+        entry: &Entry,
+        answer: Option<Applied>,
+        state_hash: u64,
+    ) {
         let seen = nodes[place(id)].raft.as_ref().map_or(0, crate::raft::Raft::term);
         self.facts.committed += 1;
         self.facts.committed_after_crash += u64::from(self.facts.crashes > 0);
@@ -392,11 +411,10 @@ impl Oracle {
         self.committed.push(CommittedEntry { term, payload, seen, answer, state_hash });
         self.check_durable(id, nodes, entry);
         self.acknowledged = self.acknowledged.max(entry.index);
-        let early = self.early.remove(&entry.index);
+        let acknowledged_term = self.early.remove(&entry.index);
         let text = || format!("{} was acknowledged, but {entry} is committed", entry.index);
-        let kept = early.is_none_or(|early| early == entry.term);
+        let kept = acknowledged_term.is_none_or(|term| term == entry.term);
         self.check(kept, Promise::AcknowledgedWriteKept, text);
-        state_hash
     }
 
     /// Checks the answer to a read at `index`. `applied` is the last index applied to the state

@@ -68,6 +68,8 @@ impl RandomSettings {
     /// The maximum clock drift, in thousandths.
     pub(super) const DRIFT: u64 = 50;
 
+    /// Draws the settings from the plan's seed and episode. Chances and clock rates are in parts
+    /// per thousand. A value that is listed twice is twice as likely.
     pub(super) fn draw(plan: &Plan) -> RandomSettings {
         let random = &mut Random::new(plan.seed, plan.episode, Purpose::Settings);
         let mut rates = [1000; ALL_NODES_MAX];
@@ -81,16 +83,16 @@ impl RandomSettings {
         if random.chance(300) {
             sync.fill_with(|| random.one_of(&[1, 4, 20, 60]) * MS);
         }
-        let needs = plan.bugs.needs();
+        let bug_needs = plan.bugs.needs();
         // Delayed messages must have arrived before the liveness phase expects stability.
-        let longest = plan.length / 20;
+        let longest_delay = plan.length / 20;
         let changes = random.chance(500);
         let snapshots = random.chance(600);
         RandomSettings {
             loss: random.one_of(&[0, 10, 50, 150]),
             repeat: random.one_of(&[0, 20, 100]),
             late: random.one_of(&[0, 10, 50, 150]),
-            late_by: (random.one_of(&[50, 300, 900, 3000]) * MS).min(longest),
+            late_by: (random.one_of(&[50, 300, 900, 3000]) * MS).min(longest_delay),
             sync,
             slow_syncs: random.one_of(&[0, 10, 30]),
             crashes: random.chance(750),
@@ -110,15 +112,16 @@ impl RandomSettings {
             transfer_time: random.one_of(&[5, 100, 1500]) * MS,
             broken_transfers: random.one_of(&[0, 100, 400]),
             late_transfers: random.one_of(&[0, 100, 300]),
-            transfers_late_by: longest.min(2000 * MS),
+            transfers_late_by: longest_delay.min(2000 * MS),
             gap: random.one_of(&[150, 400, 1000]) * MS,
+            // At most a minority stays broken.
             broken: random.below(plan.nodes.div_ceil(2)),
             rates,
             spread: random.one_of(&[300, 300, 40]) * MS,
             limits: Limits {
                 append_entries: {
                     let drawn = random.one_of(&[1, 2, 8, 1024]) as usize;
-                    needs.append_entries.map_or(drawn, |most| drawn.min(most))
+                    bug_needs.append_entries.map_or(drawn, |most| drawn.min(most))
                 },
                 append_bytes: random.one_of(&[100, 1 << 20, 1 << 20]) as usize,
                 appends_in_flight: random.one_of(&[1, 2, 4, 16]) as usize,

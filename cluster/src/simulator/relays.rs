@@ -69,6 +69,8 @@ impl World {
         self.flush_relays(id);
     }
 
+    /// Carries out what a node's relay layer has queued: sends packets, answers the reads of a
+    /// learner, and counts the acknowledgements that a seeded bug has forged.
     pub(super) fn flush_relays(&mut self, id: NodeId) {
         let applied = self.nodes[place(id)].store.applied();
         let Some(relays) = self.relays(id) else { return };

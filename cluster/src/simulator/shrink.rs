@@ -18,6 +18,9 @@ pub fn shrink(
 }
 
 /// Like [`shrink()`], for an episode of [`simulate_with`].
+///
+/// Returns the smallest failing plan found in about `runs` simulations, with its outcome, or `None`
+/// if `plan` itself does not fail.
 pub fn shrink_with(
     plan: &Plan,
     layers: Layers,
@@ -25,31 +28,32 @@ pub fn shrink_with(
     mut still_fails: impl FnMut(&Outcome) -> bool,
 ) -> Option<(Plan, Outcome)> {
     let simulate = |plan: &Plan| simulate_with(plan, layers);
-    let first = simulate(plan);
-    if !still_fails(&first) {
+    let original = simulate(plan);
+    if !still_fails(&original) {
         return None;
     }
     // Try without the actions that follow the violation.
-    let end = first.violation.as_ref().map_or(u64::MAX, |violation| violation.time);
-    let before = |(time, _): &&Timed| *time <= end;
-    let mut kept: Vec<Timed> = first.actions.iter().filter(before).copied().collect();
-    let cut = simulate(&Plan { actions: Some(kept.clone()), ..plan.clone() });
+    let end = original.violation.as_ref().map_or(u64::MAX, |violation| violation.time);
+    let precedes_violation = |(time, _): &&Timed| *time <= end;
+    let mut kept: Vec<Timed> =
+        original.actions.iter().filter(precedes_violation).copied().collect();
+    let shortened = simulate(&Plan { actions: Some(kept.clone()), ..plan.clone() });
     // The original plan and the shortened one have taken a run each.
     let mut runs_left = runs.saturating_sub(2);
-    let mut outcome = if still_fails(&cut) {
-        cut
+    let mut outcome = if still_fails(&shortened) {
+        shortened
     } else {
-        kept.clone_from(&first.actions);
-        first
+        kept.clone_from(&original.actions);
+        original
     };
-    let mut pieces = 1;
+    let mut groups = 1;
     // First remove all actions at once, then halves, quarters and so on.
     while !kept.is_empty() && runs_left > 0 {
-        let size = kept.len().div_ceil(pieces);
+        let group_size = kept.len().div_ceil(groups);
         let mut start = 0;
         let mut has_shrunk = false;
         while start < kept.len() && runs_left > 0 {
-            let end = (start + size).min(kept.len());
+            let end = (start + group_size).min(kept.len());
             let rest: Vec<Timed> = [&kept[..start], &kept[end..]].concat();
             let tried = simulate(&Plan { actions: Some(rest.clone()), ..plan.clone() });
             runs_left -= 1;
@@ -61,10 +65,11 @@ pub fn shrink_with(
                 start = end;
             }
         }
-        if size == 1 && !has_shrunk {
+        // Passes over single actions are repeated until one of them removes nothing.
+        if group_size == 1 && !has_shrunk {
             break;
         }
-        pieces = if size == 1 { kept.len().max(1) } else { pieces * 2 };
+        groups = if group_size == 1 { kept.len().max(1) } else { groups * 2 };
     }
     Some((Plan { actions: Some(kept), ..plan.clone() }, outcome))
 }

@@ -74,8 +74,11 @@ impl World {
     }
 
     /// Sends a leader's newest snapshot, which covers at least `snapshot`.
+    ///
+    /// While the network is unreliable, the transfer may break, or be abandoned: the sender then
+    /// learns of a failure, but the snapshot still arrives later.
     pub(super) fn send_snapshot(&mut self, from: NodeId, to: NodeId, snapshot: &Snapshot) {
-        let [luck, duration_draw, delay_draw] = [(); 3].map(|()| self.snapshots.next());
+        let [fate_draw, duration_draw, delay_draw] = [(); 3].map(|()| self.snapshots.next());
         let is_cut = self.network.is_cut(self.now, from, to);
         let [sender, receiver] = [from, to].map(|id| &self.nodes[place(id)]);
         let (Some(raft), Some(file)) = (&sender.raft, &sender.disk.file) else { return };
@@ -88,8 +91,8 @@ impl World {
             abandoned: false,
             file: file.clone(),
         };
-        // Each decision shifts `luck` by another number of bits.
-        let chance = |shift: u32, per_thousand: u64| (luck >> shift) % 1000 < per_thousand;
+        // One draw serves two decisions: each one shifts it by a different number of bits.
+        let chance = |shift: u32, per_thousand: u64| (fate_draw >> shift) % 1000 < per_thousand;
         let duration = MS + duration_draw % self.settings.transfer_time;
         let breaks = is_cut || receiver.raft.is_none() || chance(0, self.settings.broken_transfers);
         if breaks && !self.network.is_reliable {
@@ -128,19 +131,20 @@ impl World {
         let receiver = &self.nodes[place(to)];
         let has_restarted = (sender.incarnation, receiver.incarnation) != incarnations;
         let is_down = sender.raft.is_none() || receiver.raft.is_none();
-        if has_restarted || is_down || self.network.is_cut(self.now, from, to) {
-            if !abandoned {
-                self.end_transfer(&transfer, self.now, index, false);
-            }
-            return;
-        }
+        let is_lost = has_restarted || is_down || self.network.is_cut(self.now, from, to);
+        // The sender of an abandoned transfer has already learned of a failure.
         if !abandoned {
-            let time = self.now + self.snapshots.between(MS / 5, 3 * MS);
-            self.end_transfer(&transfer, time, index, true);
+            let has_arrived = !is_lost;
+            let delay = if has_arrived { self.snapshots.between(MS / 5, 3 * MS) } else { 0 };
+            self.end_transfer(&transfer, self.now + delay, index, has_arrived);
+        }
+        if is_lost {
+            return;
         }
         let snapshot = transfer.file.snapshot.clone();
         self.record_step(|| format!("n{to} gets a snapshot up to {} from n{from}", snapshot.last));
         self.nodes[place(to)].disk.store_snapshot(transfer.file.clone());
+        // If the core restores the snapshot during this event, the content is taken from here.
         self.arrived_snapshot = Some(transfer.file);
         self.event(to, Event::SnapshotArrived { from, term, snapshot });
         self.arrived_snapshot = None;

@@ -83,6 +83,8 @@ impl World {
         }
     }
 
+    /// Runs the episode: the safety phase with its faults for three quarters of the time, and then
+    /// the liveness phase, unless a violation was found.
     pub(super) fn run(mut self) -> Outcome {
         for id in 1..=self.nodes.len() as NodeId {
             self.start(id);
@@ -223,9 +225,11 @@ impl World {
         self.effects = effects;
     }
 
-    /// Carries out the effects of one step. A crash that one of them triggers follows the last one.
+    /// Carries out the effects of one step of a node. If an effect triggers an armed crash, the
+    /// node crashes after all effects are carried out. Otherwise it takes a snapshot, if one is
+    /// due.
     fn carry_out(&mut self, id: NodeId, effects: &mut Vec<Effect>) {
-        let mut crash_for = None;
+        let mut crash_downtime = None;
         for effect in effects.drain(..) {
             let Some(effect) = self.intercept(id, effect) else { continue };
             match effect {
@@ -238,7 +242,7 @@ impl World {
                     self.sync(id);
                 }
                 Effect::Send(message) => {
-                    crash_for = crash_for.or(self.crash_after_vote(&message.body));
+                    crash_downtime = crash_downtime.or(self.crash_after_vote(&message.body));
                     self.send(message);
                 }
                 Effect::Appended { tag, term, index } => {
@@ -251,7 +255,7 @@ impl World {
                 }
                 Effect::Apply(entries) => {
                     entries.iter().for_each(|entry| self.apply(id, entry));
-                    crash_for = crash_for.or(self.crash_after_first_commit(id));
+                    crash_downtime = crash_downtime.or(self.crash_after_first_commit(id));
                 }
                 Effect::ReadReady { tag, index } => self.read_ready(id, tag, index),
                 Effect::LeaseReady { tag, index } => {
@@ -264,7 +268,7 @@ impl World {
                         format!("n{id} is {role:?} in term {term}, led by {leader:?}")
                     });
                     if self.role_changed(id, role, term) {
-                        crash_for = crash_for.or(self.crash_after_election(id, term));
+                        crash_downtime = crash_downtime.or(self.crash_after_election(id, term));
                     }
                 }
                 Effect::SendSnapshot { to, snapshot } => self.send_snapshot(id, to, &snapshot),
@@ -281,7 +285,7 @@ impl World {
             }
         }
         self.flush_relays(id);
-        match crash_for {
+        match crash_downtime {
             Some(down) => self.crash(id, down),
             None => self.snapshot_if_due(id),
         }
@@ -336,19 +340,20 @@ impl World {
     /// if the deadline is later. Does nothing if the timer was stopped.
     fn timer_due(&mut self, id: NodeId, timer: Timer) {
         let now = self.now;
-        let paused = self.nodes[place(id)].held_events.is_some();
-        let ticking = self.nodes[place(id)].timer(timer);
-        if ticking.scheduled != Some(now) {
+        let is_paused = self.nodes[place(id)].held_events.is_some();
+        let state = self.nodes[place(id)].timer(timer);
+        // Only the event that was scheduled last for this timer counts.
+        if state.scheduled != Some(now) {
             return;
         }
-        ticking.scheduled = None;
-        match ticking.deadline {
+        state.scheduled = None;
+        match state.deadline {
             Some(deadline) if deadline > now => {
-                ticking.scheduled = Some(deadline);
+                state.scheduled = Some(deadline);
                 self.queue.add(deadline, SimulationEvent::TimerDue { node: id, timer });
             }
-            Some(_) if !paused => {
-                ticking.deadline = None;
+            Some(_) if !is_paused => {
+                state.deadline = None;
                 self.event(id, Event::Timeout(timer));
             }
             _ => {}
@@ -471,7 +476,8 @@ impl World {
         self.queue.add(time, SimulationEvent::Reply { client, attempt, reply });
     }
 
-    /// Handles a client request that reaches a node.
+    /// Handles a client request that reaches a node: forwards it to the leader, starts a read, or
+    /// proposes a write. A request is forwarded at most once.
     fn receive_request(&mut self, id: NodeId, request: Request) {
         let bugs = self.plan.bugs;
         let leader_of_learner = self.leader_of_learner(id);
@@ -506,6 +512,7 @@ impl World {
             let read = if by_lease { Event::ReadByLease } else { Event::Read };
             return self.event(id, read(vec![tag]));
         }
+        // With the bug, the leader compares now, and not when the entry is applied.
         let mut decided = false;
         if leads
             && bugs.has(Bug::CasAtLeader)

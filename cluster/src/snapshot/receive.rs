@@ -87,26 +87,32 @@ impl SnapshotFiles {
         chunks: mpsc::Receiver<Bytes>,
     ) -> Result<(Snapshot, Store), SnapshotError> {
         let name = file::incoming_name(&offer);
-        let taken = self.write_chunks(&offer, chunks);
+        let file_size = self.write_chunks(&offer, chunks);
         // The partial file stays, so that the next transfer can resume.
-        if matches!(taken, Ok(written) if written < offer.size) {
+        if matches!(file_size, Ok(written) if written < offer.size) {
             return Err(self.failed("write", &name, io::Error::other("the transfer broke off")));
         }
-        let received = taken.and_then(|_| {
-            let (snapshot, store) = self.read(&name)?;
-            if snapshot.last != offer.last {
-                let message = format!("{} was offered, but {} arrived", offer.last, snapshot.last);
-                return Err(self.damaged(&name, message));
-            }
-            let named = self.install(&name, offer.last);
-            named.map_err(|e| self.failed("rename", &name, e))?;
-            Ok((snapshot, store))
-        });
+        let received = file_size.and_then(|_| self.verify_and_install(&name, &offer));
         if received.is_err() {
             // If the file cannot be removed now, the next snapshot removes it.
             drop(self.disk.remove(&name));
         }
         received
+    }
+
+    /// Checks that the file `name` holds the offered snapshot, and gives it its final name.
+    fn verify_and_install(
+        &self,
+        name: &str,
+        offer: &Offer,
+    ) -> Result<(Snapshot, Store), SnapshotError> {
+        let (snapshot, store) = self.read(name)?;
+        if snapshot.last != offer.last {
+            let message = format!("{} was offered, but {} arrived", offer.last, snapshot.last);
+            return Err(self.damaged(name, message));
+        }
+        self.install(name, offer.last).map_err(|e| self.failed("rename", name, e))?;
+        Ok((snapshot, store))
     }
 
     /// Writes the chunks to the file. Returns the size of the file, which is then durable.

@@ -208,24 +208,27 @@ struct Writer {
 }
 
 impl Writer {
+    /// Writes and syncs the waiting batches, and publishes the progress, until the log is closed or
+    /// a write fails.
     fn run(mut self) {
         while let Some(batches) = self.next() {
-            let count = batches.len() as u64;
+            let new_batches = batches.len() as u64;
             let start = Instant::now();
-            let syncs = self.segments.syncs;
+            let syncs_before = self.segments.syncs;
             self.shared.timer.start(start);
             self.segments.push(batches);
             let flushed = self.segments.flush();
-            self.shared.timer.stop(self.segments.syncs > syncs);
+            let has_synced = self.segments.syncs > syncs_before;
+            self.shared.timer.stop(has_synced);
             if let Err(error) = flushed {
                 self.progress.send_modify(|p| p.failed = Some(error.to_string()));
                 return;
             }
             self.shared.held.store(self.segments.waiting_batches(), Ordering::Relaxed);
-            if count > 0 {
+            if new_batches > 0 {
                 let took = start.elapsed().as_micros() as u64;
                 self.metrics.slowest_us.fetch_max(took, Ordering::Relaxed);
-                self.metrics.batches.fetch_add(count, Ordering::Relaxed);
+                self.metrics.batches.fetch_add(new_batches, Ordering::Relaxed);
             }
             self.report_extent();
             if !self.segments.marks.is_empty() {
@@ -234,10 +237,10 @@ impl Writer {
             let durable = self.segments.durable();
             let full = self.segments.is_full();
             self.progress.send_if_modified(|progress| {
-                let is_news = (progress.durable, progress.full) != (durable, full);
+                let has_changed = (progress.durable, progress.full) != (durable, full);
                 progress.durable = durable;
                 progress.full = full;
-                is_news
+                has_changed
             });
         }
     }

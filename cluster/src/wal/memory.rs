@@ -350,9 +350,12 @@ impl DiskFile for MemoryFile {
         }
         inner.change()?;
         inner.syncs += 1;
+        // `fail_syncs` fails every sync. `fail_sync` counts down to a single failure.
         let fails = inner.fail_syncs || inner.fail_sync == Some(0);
         inner.fail_sync = inner.fail_sync.and_then(|others| others.checked_sub(1));
         if fails {
+            // As on Linux, the pages count as clean after a failed sync, although they are not
+            // written.
             inner.files[self.id].dirty.clear();
             return Err(io::Error::other("the disk is broken"));
         }

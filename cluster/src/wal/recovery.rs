@@ -95,6 +95,10 @@ fn segment_number(name: &str) -> Option<u64> {
 }
 
 /// Reads all segments of the log of `node`. Changes nothing on the disk.
+///
+/// Returns what the writer needs to resume, the recovered entries and hard state, and a report. The
+/// segment without a seal is the tail, where writing continues. Only an unused segment may follow
+/// it.
 pub(crate) fn scan(
     disk: &dyn Disk,
     node: u64,
@@ -104,28 +108,29 @@ pub(crate) fn scan(
     let mut report = RecoveryReport { segments: numbers.len() as u64, ..RecoveryReport::default() };
     let oldest = numbers.first().copied().unwrap_or(1);
     let mut replay = Replay::new(oldest == 1);
-    let mut last = None;
+    let mut last_record = None;
     let mut next_sequence = 1;
-    for expected in numbers.iter().copied() {
-        let name = segment_name(expected);
+    for number in numbers.iter().copied() {
+        let name = segment_name(number);
         let bytes = disk.read(&name).map_err(|e| WalError::io(disk, "read", &name, e))?;
         // The previous segment may lack its seal, because the new segment is created first. The
         // seal takes one sequence number, so the new segment starts after that number.
-        let first = next_sequence + u64::from(scan.tail.is_some());
+        let after_seal = next_sequence + u64::from(scan.tail.is_some());
         // If earlier segments were deleted, the oldest one may start at any sequence number.
-        let expected_first = (expected == 1 || expected > oldest).then_some(first);
-        let header = check_header(disk, &name, &bytes, (node, expected, expected_first))?;
-        let first = header.first;
-        let is_last = numbers.last() == Some(&expected);
+        let follows_deleted_segment = number != 1 && number <= oldest;
+        let expected_first = if follows_deleted_segment { None } else { Some(after_seal) };
+        let header = check_header(disk, &name, &bytes, node, number, expected_first)?;
+        let first_sequence = header.first;
+        let is_last = numbers.last() == Some(&number);
         let segment = Segment { disk, name: &name, bytes: &bytes, header };
         replay.highest = 0;
-        let (end, records) = segment.replay(first, &mut replay)?;
+        let (end, records) = segment.replay(first_sequence, &mut replay)?;
         report.records += records;
-        last = segment.last_record(&end).or(last);
+        last_record = segment.last_record(&end).or(last_record);
         if let Some(index) = replay.reset.take() {
             scan.sealed.iter_mut().for_each(|segment| segment.highest = index);
         }
-        let is_unused = is_last && end.sequence == first;
+        let is_unused = is_last && end.sequence == first_sequence;
         if is_unused && let Some(tail) = &mut scan.tail {
             // The segment was created but never used, because of a crash before the previous one
             // was sealed.
@@ -139,13 +144,13 @@ pub(crate) fn scan(
         next_sequence = end.sequence;
         if end.sealed && is_last {
             let message = "this segment is missing: the one before it says that it exists";
-            return Err(damage(disk, &segment_name(expected + 1), 0, message.to_owned()));
+            return Err(damage(disk, &segment_name(number + 1), 0, message.to_owned()));
         }
         scan.highest = replay.highest;
         if end.sealed {
             let bytes = end.offset as u64;
             let highest = replay.highest;
-            scan.sealed.push(SealedSegment { number: expected, bytes, highest });
+            scan.sealed.push(SealedSegment { number, bytes, highest });
         } else {
             scan.tail = Some(segment.tail(&end));
             if end.dirty > 0 {
@@ -159,7 +164,7 @@ pub(crate) fn scan(
     }
     scan.stale.extend(oldest..replay.first_segment());
     if let Some(tail) = &mut scan.tail {
-        tail.last = last;
+        tail.last = last_record;
     }
     let oldest = segment_name(oldest);
     let log = replay.finish().map_err(|message| damage(disk, &oldest, 0, message))?;
@@ -183,7 +188,9 @@ fn check_header(
     disk: &dyn Disk,
     name: &str,
     bytes: &[u8],
-    (node, number, expected_first): (u64, u64, Option<u64>),
+    node: u64,
+    number: u64,
+    expected_first: Option<u64>,
 ) -> Result<Header, WalError> {
     let header = Header::decode(bytes).map_err(|message| damage(disk, name, 0, message))?;
     if header.node != node {
@@ -222,7 +229,11 @@ struct SegmentEnd {
 }
 
 impl Segment<'_> {
-    /// Passes the records of the segment to `replay`, and returns their end and their number.
+    /// Passes the records of the segment to `replay`, from sequence number `first` up to the seal
+    /// or the first invalid record. Returns where they end and how many there are.
+    ///
+    /// Bytes other than zero after the end count as `dirty`. They are a torn record, unless they
+    /// follow the seal or include an intact record, which is damage.
     fn replay(&self, first: u64, replay: &mut Replay) -> Result<(SegmentEnd, u64), WalError> {
         let mut end = SegmentEnd {
             offset: SEGMENT_HEADER_SIZE,

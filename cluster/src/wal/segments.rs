@@ -85,6 +85,8 @@ impl Segments {
     }
 
     /// Removes a torn record at the end of a log that was read, and prepares for writing.
+    ///
+    /// Creates the first segment if the log has none, and removes stale segments.
     pub(super) fn resume(
         disk: Arc<dyn Disk>,
         scan: Scan,
@@ -168,7 +170,8 @@ impl Segments {
     /// # Errors
     /// Returns an error if the disk is broken. The log must not be written again after that.
     pub(super) fn flush(&mut self) -> io::Result<()> {
-        self.next_segment.prepare(self.offset > self.header.size / 2)?;
+        let is_half_full = self.offset > self.header.size / 2;
+        self.next_segment.prepare(is_half_full)?;
         let mut payload = Vec::new();
         let mut last_ticket = self.durable;
         while let Some(queued) = self.queue.pop_front() {
@@ -182,16 +185,18 @@ impl Segments {
             let size = item.size();
             let is_record_full = payload.len() + size > PAYLOAD_MAX;
             let needs_newer_format = self.refuses(&item);
-            if !payload.is_empty()
-                && (is_record_full || needs_newer_format || !self.fits(payload.len() + size))
-            {
+            // Items share a record until the next one needs a new record or a new segment.
+            let ends_record =
+                is_record_full || needs_newer_format || !self.fits(payload.len() + size);
+            if ends_record && !payload.is_empty() {
                 self.write_payload(&payload)?;
                 payload.clear();
             }
             if needs_newer_format || !self.fits(payload.len() + size) {
                 self.queue.push_front(Queued::Item(item));
                 self.durable = last_ticket;
-                match self.start_segment(size)? {
+                let reaction_to_full_disk = self.start_segment(size)?;
+                match reaction_to_full_disk {
                     None => continue,
                     Some(Reaction::Pretend) => return self.pretend_written(),
                     Some(_) => return self.compact_ahead(),
@@ -219,27 +224,11 @@ impl Segments {
         Ok(())
     }
 
-    /// When the disk is full, writes a queued compaction out of order to free space. The
-    /// compaction's base entry must already be written, no earlier queued item may truncate the log
-    /// below that entry, and at least one segment must become deletable. Earlier queued compactions
-    /// are dropped.
+    /// When the disk is full, writes a queued compaction out of order, provided that it frees at
+    /// least one segment. That compaction and the earlier ones leave the queue.
     fn compact_ahead(&mut self) -> io::Result<()> {
         self.remove_obsolete()?;
-        let mut highest_base = self.last;
-        let mut found = None;
-        for (place, queued) in self.queue.iter().enumerate() {
-            match queued {
-                Queued::Item(Item::Reset(_)) => break,
-                Queued::Item(Item::TruncateFrom(index)) => {
-                    highest_base = highest_base.min(index.saturating_sub(1));
-                }
-                Queued::Item(Item::Compaction(compact)) if compact.base.index <= highest_base => {
-                    found = Some((place, compact.clone()));
-                }
-                Queued::Item(_) | Queued::End(_) => {}
-            }
-        }
-        let Some((place, compact)) = found else { return Ok(()) };
+        let Some((place, compact)) = self.last_writable_compaction() else { return Ok(()) };
         if self.covered_segments(&compact).is_empty()
             || self.free_bytes() < COMPACTION_SIZE + SEAL_SIZE
         {
@@ -257,6 +246,26 @@ impl Segments {
         item.encode(&mut payload);
         self.write_payload(&payload)?;
         self.remove_obsolete()
+    }
+
+    /// Returns the last queued compaction that may overtake the items before it, with its place in
+    /// the queue. Its base entry must be written already, and none of those items may remove it.
+    fn last_writable_compaction(&self) -> Option<(usize, Compaction)> {
+        let mut highest_base = self.last;
+        let mut found = None;
+        for (place, queued) in self.queue.iter().enumerate() {
+            match queued {
+                Queued::Item(Item::Reset(_)) => break,
+                Queued::Item(Item::TruncateFrom(index)) => {
+                    highest_base = highest_base.min(index.saturating_sub(1));
+                }
+                Queued::Item(Item::Compaction(compact)) if compact.base.index <= highest_base => {
+                    found = Some((place, compact.clone()));
+                }
+                Queued::Item(_) | Queued::End(_) => {}
+            }
+        }
+        found
     }
 
     /// Records the effect of an item that is about to be written: the last index, the hard state,
@@ -277,12 +286,12 @@ impl Segments {
                 self.sealed.iter_mut().for_each(|segment| segment.highest = position.index);
             }
             Item::Compaction(compact) => {
-                let old = self.covered_segments(compact);
-                let next = self.sealed.get(old.len()).map(|segment| segment.number);
-                compact.first_segment = next.unwrap_or(self.header.number);
+                let covered = self.covered_segments(compact);
+                let first_needed = self.sealed.get(covered.len()).map(|segment| segment.number);
+                compact.first_segment = first_needed.unwrap_or(self.header.number);
                 compact.hard_state = self.hard_state;
-                if old.len() > self.obsolete.len() {
-                    self.obsolete = old;
+                if covered.len() > self.obsolete.len() {
+                    self.obsolete = covered;
                 }
             }
             Item::Seal => {}
@@ -411,26 +420,26 @@ fn open_last_segment(disk: &dyn Disk, tail: &LastSegment) -> io::Result<Box<dyn 
     if let Some(leftover) = &tail.leftover {
         disk.remove(leftover)?;
     }
-    let open = |name: &str| {
+    let open_and_rewrite_last_record = |name: &str| {
         let mut file = disk.open(name)?;
         if let Some(last) = tail.last.as_ref().filter(|last| last.file == name) {
             file.write(last.offset, &last.bytes)?;
         }
         io::Result::Ok(file)
     };
-    let before = segment_name(tail.header.number.saturating_sub(1));
-    if disk.names()?.contains(&before) {
-        open(&before)?.sync()?;
+    let previous_segment = segment_name(tail.header.number.saturating_sub(1));
+    if disk.names()?.contains(&previous_segment) {
+        open_and_rewrite_last_record(&previous_segment)?.sync()?;
     }
-    let mut file = open(&tail.name)?;
-    let rest = tail.header.size - tail.offset;
-    if tail.dirty && rest > ALWAYS_ZEROED {
-        let mut marked = vec![0; rest as usize];
-        marked[0] = u8::MAX;
-        file.write(tail.offset, &marked)?;
+    let mut file = open_and_rewrite_last_record(&tail.name)?;
+    let bytes_after_end = tail.header.size - tail.offset;
+    if tail.dirty && bytes_after_end > ALWAYS_ZEROED {
+        let mut zeros_with_torn_mark = vec![0; bytes_after_end as usize];
+        zeros_with_torn_mark[0] = u8::MAX;
+        file.write(tail.offset, &zeros_with_torn_mark)?;
         file.sync()?;
     }
-    file.write(tail.offset, &vec![0; rest.min(ALWAYS_ZEROED) as usize])?;
+    file.write(tail.offset, &vec![0; bytes_after_end.min(ALWAYS_ZEROED) as usize])?;
     file.sync()?;
     disk.sync()?;
     Ok(file)

@@ -108,7 +108,8 @@ impl Clients {
         self.clients.iter().map(|client| client.wake).min().unwrap_or(Time::MAX)
     }
 
-    /// Lets the clients act whose time has come.
+    /// Lets each client that is due send a new transaction, retry its current one, or give up on
+    /// it. Fails if the oracle finds that a refused transaction has taken effect.
     pub(super) fn act(&mut self, world: &mut World) -> Result<(), Broken> {
         for place in 0..self.clients.len() {
             if self.clients[place].wake > world.now {
@@ -124,12 +125,15 @@ impl Clients {
             let client = &mut self.clients[place];
             // An attempt that never got an outcome may have taken effect.
             invocation.is_doubtful |= invocation.awaited.is_some();
+            // Without a session (0), a retry could execute the transaction twice.
             let attempts_max = if client.session == 0 { 1 } else { ATTEMPTS };
             if invocation.attempts == attempts_max {
-                world.count(if invocation.is_doubtful { "unknown outcomes" } else { "refusals" });
-                match invocation.is_doubtful {
-                    true => self.oracle.abandon(invocation.number),
-                    false => self.oracle.fail(invocation.number)?,
+                if invocation.is_doubtful {
+                    world.count("unknown outcomes");
+                    self.oracle.abandon(invocation.number);
+                } else {
+                    world.count("refusals");
+                    self.oracle.fail(invocation.number)?;
                 }
                 continue;
             }
@@ -148,7 +152,8 @@ impl Clients {
         Ok(())
     }
 
-    /// Shows a commit or a result to the oracle. After any other outcome, the operation stays open.
+    /// Passes a commit, or the result of an attempt that a client still awaits, to the oracle. If
+    /// the attempt brought no result, the client keeps its operation and retries it later.
     pub(super) fn observe(
         &mut self,
         observation: Observation,
@@ -166,7 +171,7 @@ impl Clients {
         let Some(invocation) = client.current.take() else { return Ok(()) };
         client.wake = world.now + self.random.below(self.pause);
         match outcome {
-            // Some answers are lost on their way to the client.
+            // 50 in 1000 answers are lost on their way to the client, and go to the next arm.
             Outcome::Executed { result, replayed } if !self.random.chance(50) => {
                 world.count(if replayed { "answers replayed" } else { "transactions" });
                 let is_full_read =

@@ -117,6 +117,7 @@ impl Episode {
         self.random.one_of(&self.world.voters.iter().copied().collect::<Vec<_>>())
     }
 
+    /// Injects a fault. Faults that concern one node hit a random voter.
     fn inject(&mut self, fault: Fault) {
         let target = self.voter();
         let voters = self.world.voters.clone();
@@ -124,8 +125,9 @@ impl Episode {
         let others = voters.iter().copied().filter(|other| *other != target);
         match fault {
             Fault::Crash | Fault::CrashSeveral => {
-                let share = if matches!(fault, Fault::Crash) { 0 } else { 700 };
-                for id in others.filter(|_| self.random.chance(share)).chain([target]) {
+                let others_per_thousand = if matches!(fault, Fault::Crash) { 0 } else { 700 };
+                for id in others.filter(|_| self.random.chance(others_per_thousand)).chain([target])
+                {
                     world.crash(id);
                     world.count("crashes");
                 }
@@ -149,15 +151,18 @@ impl Episode {
                 let next = world.map.split(self.clients.key(), Vec::new(), &voters);
                 world.map = next.unwrap_or_else(|_| world.map.clone());
             }
+            // Once there are enough shards, a split becomes a move. Without nodes, the map picks
+            // them.
             Fault::Split | Fault::Move => {
                 let next = world.map.relocate(&self.clients.key(), Vec::new(), &voters);
                 world.map = next.unwrap_or_else(|_| world.map.clone());
             }
+            // Changes alternate between adding a voter and removing one.
             Fault::ChangeVoters if voters.len() as u64 > self.plan.nodes => {
-                let rest = others.collect();
-                if world.map.group_lost_with(&rest).is_none() {
+                let remaining_voters = others.collect();
+                if world.map.group_lost_with(&remaining_voters).is_none() {
                     world.crash(target);
-                    world.voters = rest;
+                    world.voters = remaining_voters;
                     world.count("changes of voters");
                 }
             }
@@ -189,15 +194,19 @@ impl Episode {
         world.voters.clone().into_iter().for_each(|id| world.start(id));
     }
 
-    /// Lets the cluster recover without a node that it can spare, which may have been a coordinator.
+    /// Heals all faults, and checks that the cluster recovers: all keys can be read, handovers and
+    /// transactions end, and replicas agree.
+    ///
+    /// If the cluster can spare a random voter, that voter is crashed for good first, because
+    /// recovery must not depend on the node that coordinated a transaction.
     fn recover(&mut self) -> Result<(), Broken> {
         self.heal();
         self.world.hardware.losses_per_thousand = 0;
         let dead = self.voter();
-        let rest = self.world.voters.iter().copied().filter(|id| *id != dead).collect();
-        if self.world.map.group_lost_with(&rest).is_none() && self.world.voters.len() > 3 {
+        let survivors = self.world.voters.iter().copied().filter(|id| *id != dead).collect();
+        if self.world.map.group_lost_with(&survivors).is_none() && self.world.voters.len() > 3 {
             self.world.crash(dead);
-            self.world.directors = rest.into_iter().take(1).collect();
+            self.world.directors = survivors.into_iter().take(1).collect();
         }
         self.clients.reads_everything = true;
         self.await_that("no client can read all keys", |episode| episode.clients.full_reads > 0)?;
@@ -214,8 +223,9 @@ impl Episode {
         self.await_that("the replicas of a shard differ", |Episode { world, .. }| {
             world.map.shards.iter().all(|shard| {
                 let hosts = shard.nodes.iter().filter_map(|id| world.nodes.get(id)?.host.as_ref());
-                let machines: Vec<_> =
-                    hosts.map(|h| h.replicas().get(&shard.group).map(|r| &r.machine)).collect();
+                let machines: Vec<_> = hosts
+                    .map(|host| host.replicas().get(&shard.group).map(|replica| &replica.machine))
+                    .collect();
                 machines.iter().all(|machine| machine.is_some() && *machine == machines[0])
             })
         })

@@ -27,6 +27,8 @@ fn hardware() -> Hardware {
     }
 }
 
+/// Returns the rate of writes to `groups` groups during the time `measured`, after a warm-up. Each
+/// client sends its next write, to a random key, as soon as the previous one is answered.
 fn writes_per_second(groups: u32, measured: Time) -> f64 {
     let nodes = 3 * u64::from(groups);
     let mut world =
@@ -56,7 +58,9 @@ fn writes_per_second(groups: u32, measured: Time) -> f64 {
         for observation in world.run_until(WARM_UP + measured) {
             if let Observation::Outcome(client, outcome) = observation {
                 assert!(matches!(outcome, Outcome::Executed { .. }), "{outcome:?}");
-                writes += u32::from(world.now >= WARM_UP);
+                if world.now >= WARM_UP {
+                    writes += 1;
+                }
                 write(&mut world, client);
             }
         }

@@ -200,8 +200,10 @@ impl World {
         std::mem::take(&mut self.observations)
     }
 
+    /// Passes one input to a node, carries out all work that follows, and starts its disk writes.
     fn step(&mut self, id: NodeId, host: &mut Host, input: Input) {
-        host.set_time(self.now, false);
+        let is_backlogged = false;
+        host.set_time(self.now, is_backlogged);
         let node = self.nodes.entry(id).or_default();
         match input {
             Input::Tick => self.tick(id, host),
@@ -221,7 +223,8 @@ impl World {
             }
             Input::Stored(checkpoint) => {
                 host.checkpoint_stored(&checkpoint);
-                node.journal.drain(..(checkpoint.position - node.checkpoint.position) as usize);
+                let covered_writes = (checkpoint.position - node.checkpoint.position) as usize;
+                node.journal.drain(..covered_writes);
                 node.checkpoint = *checkpoint;
                 node.is_storing = false;
             }
@@ -267,19 +270,21 @@ impl World {
         self.hardware.rate.and_then(size).unwrap_or(0) as u64
     }
 
+    /// Sends the letters of a node, appends its records to its journal, and notes what it reports.
     fn carry_out(&mut self, id: NodeId, output: Output) {
         let Output { letters, records, outcomes, elected, commits, marks, .. } = output;
         for (to, letters) in letters {
             // The constant stands for the headers of TCP, HTTP/2 and gRPC.
-            let sending = self.duration_of(100 + self.size_of(&letters));
+            let transmission_time = self.duration_of(100 + self.size_of(&letters));
             let node = self.nodes.entry(id).or_default();
-            node.link_free = node.link_free.max(self.now) + sending;
-            let sent = node.link_free + self.delays.get(&id).copied().unwrap_or(0);
+            // A node sends one frame at a time. `link_free` is when its last frame has left.
+            node.link_free = node.link_free.max(self.now) + transmission_time;
+            let departure = node.link_free + self.delays.get(&id).copied().unwrap_or(0);
             let Hardware { latency: (shortest, longest), losses_per_thousand, .. } = self.hardware;
             if self.cuts.contains(&(id, to)) || self.random.chance(losses_per_thousand) {
                 self.count("lost frames");
             } else {
-                let arrival = sent + self.random.between(shortest, longest);
+                let arrival = departure + self.random.between(shortest, longest);
                 self.schedule(arrival, to, Input::Frame(id, letters));
             }
         }
@@ -308,21 +313,24 @@ impl World {
     fn use_disk(&mut self, id: NodeId, host: &Host) {
         let (shortest, longest) = self.hardware.sync;
         let node = self.nodes.entry(id).or_default();
-        let is_needed = host.needs_checkpoint();
-        let is_due = is_needed || node.journal.len() >= self.hardware.checkpoint_every;
-        let stores = is_due && !std::mem::replace(&mut node.is_storing, true);
-        let position = node.checkpoint.position + node.journal.len() as u64;
-        if position > node.durable && !node.is_syncing {
+        let has_received_snapshot = host.needs_checkpoint();
+        let is_due = has_received_snapshot || node.journal.len() >= self.hardware.checkpoint_every;
+        let starts_checkpoint = is_due && !node.is_storing;
+        if starts_checkpoint {
+            node.is_storing = true;
+        }
+        let journal_end = node.checkpoint.position + node.journal.len() as u64;
+        if journal_end > node.durable && !node.is_syncing {
             node.is_syncing = true;
             let bytes = std::mem::take(&mut node.unsynced_bytes);
-            let synced =
+            let synced_at =
                 self.now + self.duration_of(bytes) + self.random.between(shortest, longest);
-            self.schedule(synced, id, Input::Synced(position));
+            self.schedule(synced_at, id, Input::Synced(journal_end));
         }
-        if stores {
-            self.count(if is_needed { "snapshots received" } else { "checkpoints" });
-            let stored = self.now + self.random.between(shortest, 10 * longest);
-            self.schedule(stored, id, Input::Stored(Box::new(host.checkpoint())));
+        if starts_checkpoint {
+            self.count(if has_received_snapshot { "snapshots received" } else { "checkpoints" });
+            let stored_at = self.now + self.random.between(shortest, 10 * longest);
+            self.schedule(stored_at, id, Input::Stored(Box::new(host.checkpoint())));
         }
     }
 }
