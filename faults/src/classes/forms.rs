@@ -77,10 +77,13 @@ impl SmallForm {
         environment: &dyn Environment,
         random: &mut Random,
     ) {
+        if class.is_own() {
+            return;
+        }
         draft.how = match class.name() {
-            _ if class.is_own() => return,
             "kill" if environment.can_shut_down() && random.chance(30) => {
-                // A start takes between milliseconds and seconds.
+                // A start takes between milliseconds and seconds, so `again_ms` is drawn on a
+                // logarithmic scale, from 4 ms to about a second.
                 let least = 4 << random.below(8);
                 if random.chance(50) {
                     json!({ "orderly": true, "again_ms": least + random.below(least) })

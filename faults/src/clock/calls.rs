@@ -109,15 +109,14 @@ impl Call {
         });
     }
 
-    /// Returns the argument to replace, and its new value.
+    /// Converts the deadline, timeout or timer setting of a call to the machine's time. Returns the
+    /// index of the argument to replace and its new value, or `None` to leave the call alone.
     fn translate(
         &mut self,
         thread: Thread,
         registers: &Registers,
         table: &Table,
     ) -> Option<(usize, u64)> {
-        // A timer's setting holds its interval, and then its first expiry.
-        const VALUE_OFFSET: u64 = 16;
         let arguments = registers.arguments();
         let copy = registers.scratch();
         if let Some((index, clock)) = deadline_argument(registers) {
@@ -126,17 +125,31 @@ impl Call {
             thread.write_time(copy, table.machine_time(clock, deadline), NANOSECOND)?;
             return Some((index, copy));
         }
+        if matches!(registers.call(), EPOLL_WAIT | EPOLL_PWAIT) {
+            // The kernel would begin the whole timeout again after each restart.
+            const TIMEOUT_ARGUMENT: usize = 3;
+            let waited_ms = (Clock::STEADY.now() - self.began.machine) / MILLION;
+            let timeout_ms = Nanos::from(arguments[TIMEOUT_ARGUMENT] as i32);
+            return (waited_ms > 0 && timeout_ms > 0)
+                .then(|| (TIMEOUT_ARGUMENT, (timeout_ms - waited_ms).max(0) as u64));
+        }
+        Self::translate_timer(thread, registers, table)
+    }
+
+    /// If the call arms a timer, writes a copy of its setting in the machine's time to the thread's
+    /// scratch memory. Returns the index of the setting among the arguments, and the copy's address.
+    fn translate_timer(
+        thread: Thread,
+        registers: &Registers,
+        table: &Table,
+    ) -> Option<(usize, u64)> {
+        // A timer's setting holds its interval, and then its first expiry.
+        const VALUE_OFFSET: u64 = 16;
+        let arguments = registers.arguments();
+        let copy = registers.scratch();
         let id = arguments[0] as i32;
         let has_abstime_flag = arguments[1] & 1 != 0;
         let (index, unit, clock, is_absolute) = match registers.call() {
-            // The kernel would begin the whole timeout again after each restart.
-            EPOLL_WAIT | EPOLL_PWAIT => {
-                const TIMEOUT_ARGUMENT: usize = 3;
-                let waited = (Clock::STEADY.now() - self.began.machine) / MILLION;
-                let timeout = Nanos::from(arguments[TIMEOUT_ARGUMENT] as i32);
-                return (waited > 0 && timeout > 0)
-                    .then(|| (TIMEOUT_ARGUMENT, (timeout - waited).max(0) as u64));
-            }
             TIMERFD_SETTIME => {
                 (2, NANOSECOND, timers::clock_of_descriptor(thread.0, id)?, has_abstime_flag)
             }
@@ -179,15 +192,17 @@ impl Call {
         };
         let call = self.entry.call();
         let now = Clock::STEADY.now();
+        // `due` is what the node's clock would show if it had kept pace with the machine's during
+        // the call. `lost` is how far it is behind that.
         let due = self.began.node + (now - self.began.machine);
         let lost = due - table.node_time(Clock::STEADY, now);
         if error == ERESTART_RESTARTBLOCK && lost > 0 && matches!(call, NANOSLEEP | CLOCK_NANOSLEEP)
         {
             // After a signal, the program sleeps for the rest that the kernel reports.
-            let rest = arguments[if call == NANOSLEEP { 1 } else { 3 }];
-            thread
-                .read_time(rest, NANOSECOND)
-                .and_then(|time| thread.write_time(rest, time + lost, NANOSECOND));
+            let rest_address = arguments[if call == NANOSLEEP { 1 } else { 3 }];
+            if let Some(time) = thread.read_time(rest_address, NANOSECOND) {
+                thread.write_time(rest_address, time + lost, NANOSECOND);
+            }
         }
         if restart(thread, registers) {
             return Exit::Restart;
@@ -239,7 +254,11 @@ fn deadline_argument(registers: &Registers) -> Option<(usize, Clock)> {
     (arguments[index] != 0).then_some((index, clock))
 }
 
-/// Returns whether a call was interrupted. If so, it will start again, in a way that shows its deadline.
+/// Returns whether a call was interrupted, and if so, makes the kernel start it again.
+///
+/// Two errors are replaced by `ERESTARTNOHAND`, which repeats the original call: `EINTR`, which
+/// would reach the program, and `ERESTART_RESTARTBLOCK` for a call with a deadline, because
+/// `restart_syscall` would hide that deadline from the tracer.
 pub(super) fn restart(thread: Thread, registers: &mut Registers) -> bool {
     if registers.call() < 0 {
         return false;
@@ -255,16 +274,18 @@ pub(super) fn restart(thread: Thread, registers: &mut Registers) -> bool {
         registers.set_call(FUTEX);
     }
     // A `close` has freed its descriptor even if it fails, so it must not run again.
-    let must_change = (error == EINTR && registers.call() != CLOSE)
+    let must_replace_error = (error == EINTR && registers.call() != CLOSE)
         || (error == ERESTART_RESTARTBLOCK && deadline_argument(registers).is_some());
     // The kernel looks at the internal error only if the thread has something pending.
-    if must_change && thread.control(Request::Interrupt, 0).is_ok() {
+    if must_replace_error && thread.control(Request::Interrupt, 0).is_ok() {
         registers.set_result(-ERESTARTNOHAND);
     }
-    must_change || RESTARTS.contains(&error)
+    must_replace_error || RESTARTS.contains(&error)
 }
 
 /// If the call has read a clock, replaces its result by the node's time, and counts the reading.
+///
+/// Returns `None` if no result was replaced.
 pub(super) fn answer(
     thread: Thread,
     registers: &mut Registers,
@@ -278,19 +299,19 @@ pub(super) fn answer(
         (TIME, None) => (Clock::WALL, first, SECOND),
         _ => return None,
     };
-    let now = clock.now();
-    let time = table.node_time(clock, now);
-    if unit == SECOND {
-        registers.set_result((time / SECOND) as i64);
-        // The address may be null.
-        thread.write(address, (time / SECOND) as i64);
+    let machine_time = clock.now();
+    let node_time = table.node_time(clock, machine_time);
+    if registers.call() == TIME {
+        registers.set_result((node_time / SECOND) as i64);
+        // `time` also stores its result. The address may be null, so a failure is ignored.
+        thread.write(address, (node_time / SECOND) as i64);
     } else {
-        thread.write_time(address, time, unit)?;
+        thread.write_time(address, node_time, unit)?;
     }
     if clock.is_wall() {
         reading.wall_answers += 1;
-        reading.wall_off += u64::from(time != now);
-        reading.wall_ahead_ns = (time - now) as i64;
+        reading.wall_off += u64::from(node_time != machine_time);
+        reading.wall_ahead_ns = (node_time - machine_time) as i64;
     } else {
         reading.steady_answers += 1;
         reading.steady_off += u64::from(table.skew.rate_ppm != 0);

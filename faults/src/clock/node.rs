@@ -115,21 +115,21 @@ impl std::fmt::Debug for NodeClock {
 
 /// Scans for new processes until the node is released after its skew, or its clocks are dropped.
 fn keep_scanning(shared: &Weak<Mutex<ClockState>>) {
-    let mut scanned = Instant::now();
+    let mut last_scan = Instant::now();
     loop {
         std::thread::sleep(SEARCH_INTERVAL);
         let Some(shared) = shared.upgrade() else { return };
         let mut state = shared.lock();
-        if state.has_processes && scanned.elapsed() < SCAN_INTERVAL {
+        if state.has_processes && last_scan.elapsed() < SCAN_INTERVAL {
             continue;
         }
         let _ = state.scan();
-        scanned = Instant::now();
-        let is_over = state.skew == Skew::default() && state.changed.elapsed() >= LINGER;
-        let release = |tracer: &Tracer| {
+        last_scan = Instant::now();
+        let is_skew_over = state.skew == Skew::default() && state.changed.elapsed() >= LINGER;
+        let try_release = |tracer: &Tracer| {
             tracer.run(&(state.list)(), |tracees| tracees.release()).unwrap_or(true)
         };
-        if is_over && state.tracer.as_ref().is_none_or(release) {
+        if is_skew_over && state.tracer.as_ref().is_none_or(try_release) {
             state.has_scanner = false;
             return;
         }
@@ -137,27 +137,31 @@ fn keep_scanning(shared: &Weak<Mutex<ClockState>>) {
 }
 
 impl ClockState {
-    /// Traces all processes, and then gives them the skew. Fails if another scan is not likely to do better.
+    /// Traces all processes of the node, and then gives them the skew. The processes are listed
+    /// again until no new one appears, at most [`MAX_LISTS`] times.
+    ///
+    /// If a process cannot be traced, no new skew is set, but a heal goes ahead. That is an error
+    /// unless this is a heal, or the process only did not stop in time (`WouldBlock`).
     fn scan(&mut self) -> io::Result<()> {
         let Some(tracer) = &self.tracer else { return Ok(()) };
-        let is_blocked = |error: &io::Error| error.kind() == ErrorKind::WouldBlock;
+        let is_temporary = |error: &io::Error| error.kind() == ErrorKind::WouldBlock;
         let skew = self.skew;
         let is_healed = self.skew == Skew::default();
         let mut pids = Vec::new();
-        let mut adopted = Ok(true);
+        let mut found_new = Ok(true);
         for _ in 0..MAX_LISTS {
             pids = (self.list)();
             let listed = pids.clone();
-            adopted = tracer.run(&pids, move |tracees| tracees.adopt(&listed, skew))?;
-            let must_list_again = match &adopted {
+            found_new = tracer.run(&pids, move |tracees| tracees.adopt(&listed, skew))?;
+            let must_list_again = match &found_new {
                 Ok(has_new) => *has_new,
-                Err(error) => is_blocked(error),
+                Err(error) => is_temporary(error),
             };
             if !must_list_again {
                 break;
             }
         }
-        let can_change = is_healed || adopted.is_ok();
+        let can_change = is_healed || found_new.is_ok();
         self.has_processes = !pids.is_empty();
         (self.reading, self.has_fixed_timers) = tracer.run(&pids, move |tracees| {
             if can_change {
@@ -165,8 +169,8 @@ impl ClockState {
             }
             (tracees.reading(), tracees.has_fixed_timers)
         })?;
-        match adopted {
-            Err(error) if !is_healed && !is_blocked(&error) => Err(error),
+        match found_new {
+            Err(error) if !is_healed && !is_temporary(&error) => Err(error),
             _ => Ok(()),
         }
     }

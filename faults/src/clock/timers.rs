@@ -63,23 +63,25 @@ pub(super) struct Timer {
 }
 
 impl Timer {
-    /// Returns `None` if the timer is not armed. The program must not use it until [`Self::set`].
+    /// Reads a timer's setting from `/proc`, and converts it to the node's time. Returns `None` if
+    /// the timer is not armed. The program must not use the timer until [`Self::set`].
     pub(super) fn read(fd: TimerFd, table: &Table) -> Option<Self> {
         // This also advances a periodic timer that has expired.
         fd.get().ok()?;
         let text =
             fs::read_to_string(format!("/proc/self/fdinfo/{}", fd.as_fd().as_raw_fd())).ok()?;
-        let time = |name| {
+        let time_field = |name| {
             let (seconds, nanos) = field(&text, name)?.trim_matches(['(', ')']).split_once(", ")?;
             Some(seconds.parse::<Nanos>().ok()? * SECOND + nanos.parse::<Nanos>().ok()?)
         };
         let flags = i32::from_str_radix(field(&text, "settime flags:")?, 8).ok()?;
         let clock = Clock::new(field(&text, "clockid:")?.parse().ok()?)?;
         let clock = if flags & libc::TFD_TIMER_ABSTIME == 0 { Clock::STEADY } else { clock };
-        let interval = time("it_interval:")?;
+        let interval = time_field("it_interval:")?;
         let ticks = field(&text, "ticks:")?.parse().ok()?;
-        let left = match time("it_value:")? {
+        let left = match time_field("it_value:")? {
             left if left > 0 => left,
+            // A periodic timer that has just expired is still armed.
             _ if ticks > 0 && interval > 0 => interval,
             _ => return None,
         };

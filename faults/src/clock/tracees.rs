@@ -95,8 +95,11 @@ impl Tracees {
     }
 
     /// Traces and patches these processes for `skew`. Returns whether any of them was new.
+    ///
+    /// Processes that have ended are skipped. After any other failure, the remaining processes are
+    /// still adopted, and the last error is returned.
     pub(super) fn adopt(&mut self, pids: &[i32], skew: Skew) -> io::Result<bool> {
-        let is_down = !self.prune();
+        let had_threads = self.prune();
         self.is_active = true;
         self.has_drift |= skew.rate_ppm != 0;
         let mut result = Ok(false);
@@ -111,7 +114,7 @@ impl Tracees {
             }
         }
         // A new container may have read the machine's time, so a slow clock catches up while its node is down.
-        if is_down && self.table.ahead(Clock::STEADY) < 0 {
+        if !had_threads && self.table.ahead(Clock::STEADY) < 0 {
             self.table = Table::default().changed_to(self.table.skew);
         }
         result
@@ -135,20 +138,24 @@ impl Tracees {
         process.patch(places.into_values()).map(|()| !process.is_patched)
     }
 
-    /// Keeps all threads of a process out of its code until their stops are handled. Returns where each will continue.
+    /// Keeps all threads of a process from running its code until their stops are handled. Returns
+    /// the program counter of each thread that has not ended.
+    ///
+    /// A running thread can start others, so the threads are listed until no new one appears.
     fn hold(&mut self, pid: i32) -> io::Result<BTreeMap<Thread, u64>> {
         let deadline = Instant::now() + STOP_LIMIT;
-        let mut places = BTreeMap::new();
+        let mut program_counters = BTreeMap::new();
         loop {
             let threads = numbers_in(pid, "task").map(Thread);
-            let new: Vec<Thread> = threads.filter(|thread| !places.contains_key(thread)).collect();
-            if new.is_empty() {
-                return Ok(places
-                    .into_iter()
-                    .filter_map(|(thread, place)| Option::zip(Some(thread), place))
-                    .collect());
+            let new_threads: Vec<Thread> =
+                threads.filter(|thread| !program_counters.contains_key(thread)).collect();
+            if new_threads.is_empty() {
+                let alive = program_counters.into_iter().filter_map(
+                    |(thread, counter): (Thread, Option<u64>)| Some((thread, counter?)),
+                );
+                return Ok(alive.collect());
             }
-            for &thread in &new {
+            for &thread in &new_threads {
                 let activity = self.threads.get(&thread).map(|tracee| &tracee.activity);
                 // A thread in a traced call stops by itself before it returns to its code.
                 if matches!(activity, Some(Activity::Calling(call)) if !call.may_read_timer()) {
@@ -161,8 +168,8 @@ impl Tracees {
                     Err(errno) => return Err(errno.into()),
                 }
             }
-            for thread in new {
-                places.insert(thread, thread.place(deadline)?);
+            for thread in new_threads {
+                program_counters.insert(thread, thread.place(deadline)?);
             }
         }
     }
@@ -246,14 +253,18 @@ impl Tracees {
         lost
     }
 
-    /// Handles a stop, and resumes the thread. Fails if it has been killed meanwhile.
+    /// Handles a ptrace stop, and then resumes, holds or detaches the thread. Fails if the thread
+    /// has been killed meanwhile.
+    ///
+    /// `status` is a signal, a ptrace event, or [`CALL_STOP`] at both the entry and the exit of a
+    /// system call. The thread's activity tells these two apart.
     pub(super) fn on_stop(&mut self, thread: Thread, status: i32) -> nix::Result<()> {
-        let before = thread.registers()?;
-        let is_alarm =
-            status == libc::SIGALRM || (status == CALL_STOP && calls::sets_alarm(&before));
-        let lost = if is_alarm { self.mark_alarm(thread, status != CALL_STOP) } else { 0 };
+        let original_registers = thread.registers()?;
+        let is_alarm = status == libc::SIGALRM
+            || (status == CALL_STOP && calls::sets_alarm(&original_registers));
+        let alarm_delay = if is_alarm { self.mark_alarm(thread, status != CALL_STOP) } else { 0 };
         let tracee = self.threads.entry(thread).or_default();
-        let mut registers = before;
+        let mut registers = original_registers;
         let table = &self.table;
         let mut must_detach = false;
         tracee.is_reading &= status != CALL_STOP;
@@ -265,12 +276,13 @@ impl Tracees {
                 must_detach = !self.is_active || patch().is_err();
                 Activity::Running
             }
+            // The exit of a call.
             (Activity::Calling(call), CALL_STOP) => {
-                let counted = self.reading.steady_off;
+                let drifted_readings_before = self.reading.steady_off;
                 if calls::answer(thread, &mut registers, table, &mut self.reading).is_some() {
                     self.reading.pid = thread.0.unsigned_abs().into();
                 }
-                if self.reading.steady_off != counted {
+                if self.reading.steady_off != drifted_readings_before {
                     let since = std::mem::replace(&mut self.drifted, Clock::STEADY.now());
                     let gained =
                         (self.drifted - since) * Nanos::from(table.skew.rate_ppm) / MILLION;
@@ -295,9 +307,10 @@ impl Tracees {
                 self.has_fixed_timers |= self.has_drift && call.may_use_fixed_timer();
                 Activity::Calling(call)
             }
-            (_, libc::SIGALRM) if lost > 0 => {
-                Activity::Held(table.node_time(Clock::STEADY, Clock::STEADY.now()) + lost, status)
-            }
+            (_, libc::SIGALRM) if alarm_delay > 0 => Activity::Held(
+                table.node_time(Clock::STEADY, Clock::STEADY.now()) + alarm_delay,
+                status,
+            ),
             // The call began when the thread had the machine's time.
             (Activity::Unknown, _) if calls::restart(thread, &mut registers) => {
                 Activity::Restarting(Call::new(&registers, &Table::default()))
@@ -305,14 +318,14 @@ impl Tracees {
             (Activity::Unknown, _) => Activity::Running,
             (activity, _) => activity,
         };
-        if registers != before {
+        if registers != original_registers {
             thread.set_registers(&registers)?;
         }
         match tracee.activity {
             Activity::Held(..) => Ok(()),
             _ if must_detach => thread.control(Request::Detach, 0).map(|()| self.on_end(thread)),
             _ if is_pause(status) => thread.control(Request::Listen, 0),
-            // A smaller status is a signal, which is passed on.
+            // A status below `CALL_STOP` is a signal, which is passed on.
             _ => thread.control(Request::Resume, if status < CALL_STOP { status } else { 0 }),
         }
     }

@@ -104,15 +104,16 @@ fn serve(mut tracees: Tracees, jobs: &Receiver<Job>, timer: &TimerFd) -> io::Res
     loop {
         // A caller announces a job through the timer. Setting the timer may erase that, so the queue is read afterwards.
         let due = tracees.resume_due();
-        let is_due = due.is_some_and(|due| due - Clock::STEADY.now() < SPIN_LIMIT);
-        if !is_due && let Some(due) = due {
+        let is_due_soon = due.is_some_and(|due| due - Clock::STEADY.now() < SPIN_LIMIT);
+        if !is_due_soon && let Some(due) = due {
             ring_at(timer, due);
         }
         let job = jobs.try_recv();
-        let mut flags = if is_due || job.is_ok() { libc::WNOHANG } else { 0 };
+        let mut wait_flags = if is_due_soon || job.is_ok() { libc::WNOHANG } else { 0 };
         match job {
             Ok(job) => job(&mut tracees),
             Err(TryRecvError::Empty) => {}
+            // The owner is gone: restore the clocks, and end once no thread is traced.
             Err(TryRecvError::Disconnected) if !tracees.prune() => return Ok(()),
             Err(TryRecvError::Disconnected) => {
                 tracees.set(Skew::default());
@@ -121,15 +122,17 @@ fn serve(mut tracees: Tracees, jobs: &Receiver<Job>, timer: &TimerFd) -> io::Res
             }
         }
         // The kernel reports threads in a fixed order. All stops are collected first, so that no thread starves.
-        while let Some((thread, status)) = wait(None, flags | libc::WNOWAIT) {
-            flags = libc::WNOHANG;
+        while let Some((thread, status)) = wait(None, wait_flags | libc::WNOWAIT) {
+            wait_flags = libc::WNOHANG;
             if let Some(status) = status.filter(|status| is_pause(*status)) {
                 // The status is not consumed, so `/proc/PID/stat` tells a pause from the other stops.
                 let _ = tracees.on_stop(thread, status);
             } else if thread.0 == alarm.pid.as_raw() {
-                status.ok_or(Errno::ECHILD).and_then(|_| kill(alarm.pid, Signal::SIGCONT))?;
+                // Without a status, the alarm has ended.
+                status.ok_or(Errno::ECHILD)?;
+                kill(alarm.pid, Signal::SIGCONT)?;
             } else {
-                stops.extend(wait(Some(thread), flags));
+                stops.extend(wait(Some(thread), wait_flags));
             }
         }
         for (thread, status) in stops.drain(..) {
@@ -168,6 +171,8 @@ struct Alarm {
 }
 
 impl Alarm {
+    /// Starts the child that stops itself each time `timer` expires. It shares this process's
+    /// memory and descriptors, and dies with the calling thread, whose signals stay blocked.
     fn start(timer: &TimerFd) -> io::Result<Self> {
         extern "C" fn run(arguments: *mut c_void) -> c_int {
             let mut ticks = 0_u64;

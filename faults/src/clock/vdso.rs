@@ -62,6 +62,8 @@ impl Vdso {
         VDSO.as_ref().map_err(String::clone)
     }
 
+    /// Reads this process's vDSO, and builds two images from it. In `patched`, each time function
+    /// jumps to a system call. In `bypassed`, `clock_gettime` jumps to the bypass, if there is one.
     fn read() -> Result<Self, String> {
         if !cfg!(target_arch = "x86_64") {
             return Err("clock faults need an x86-64 processor".into());
@@ -70,6 +72,8 @@ impl Vdso {
         let entries: Option<Vec<usize>> =
             FUNCTIONS.iter().map(|(name, _)| function(&original, name)).collect();
         let entries = entries.ok_or("the vDSO of this kernel lacks the usual time functions")?;
+        // The mapping ends with the bypass at offset `code`, and the system calls at offset
+        // `calls`.
         let calls = original.len().saturating_sub(FUNCTIONS.len() * CALL_BYTES);
         let code = calls.saturating_sub(BYPASS_BYTES);
         if loaded_bytes(&original).is_none_or(|loaded| loaded > code) {
@@ -86,7 +90,7 @@ impl Vdso {
             patched.extend([0xb8, call as u8, 0, 0, 0, 0x0f, 0x05, 0xc3]);
         }
         let mut bypassed = patched.clone();
-        let target = bypass.map_or(calls, |_| code);
+        let target = if bypass.is_some() { code } else { calls };
         bypassed[clock_gettime..][..JUMP_BYTES].copy_from_slice(&jump(clock_gettime, target));
         Ok(Self { original, patched, bypassed, entries, code, calls })
     }
@@ -98,7 +102,11 @@ fn jump(from: usize, to: usize) -> [u8; JUMP_BYTES] {
     [0xe9, a, b, c, d]
 }
 
-/// Returns the bypass for `place`, with the instructions that the jump at `entry` overwrites. `None` if they are unusual.
+/// Returns the machine code of the bypass, to be stored at offset `place`.
+///
+/// The patch overwrites the first instructions of the function at offset `entry`. The bypass runs
+/// copies of them, and then jumps to the rest of the function. Returns `None` if one of them is not
+/// known to be safe to copy.
 fn bypass(elf: &[u8], entry: usize, place: usize) -> Option<Vec<u8>> {
     // cmp edi, CLOCK_MONOTONIC; jne to the system call that follows the bypass
     let mut code = vec![0x83, 0xff, 1, 0x75, BYPASS_BYTES as u8 - 5];

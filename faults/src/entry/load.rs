@@ -92,12 +92,14 @@ impl LoadChange {
     /// Draws the optional parts. Each is mostly absent, because one extreme hides what another would show.
     pub(crate) fn widened(mut self, random: &mut Random, limits: LoadLimits) -> Self {
         if random.chance(50) {
-            let mut factor = || random.weighted(&[(1, 0), (2, 1), (1, 8)]).unwrap_or(1);
+            let least_write_weight = limits.needs_writes.into();
+            // Each kind of operation gets the weight 0, 1 or 8.
+            let mut draw_weight = || random.weighted(&[(1, 0), (2, 1), (1, 8)]).unwrap_or(1);
             self.weights = Some(LoadWeights {
-                read: factor(),
-                write: factor().max(limits.needs_writes.into()),
-                cas: factor(),
-                delete: factor(),
+                read: draw_weight(),
+                write: draw_weight().max(least_write_weight),
+                cas: draw_weight(),
+                delete: draw_weight(),
             });
         }
         if !limits.keeps_rate && !limits.needs_writes && random.chance(30) {

@@ -187,7 +187,7 @@ impl Receipt {
     /// Creates the receipt of an entry that is about to be injected.
     #[must_use]
     pub fn begin(entry: &Entry, injected: Nanos) -> Self {
-        // A strike adds the one moment that came.
+        // The receipt leaves out the moments that the entry waits for. The one that comes is added later.
         let mut plain = entry.clone();
         plain.set_aim(None);
         Self {

@@ -50,30 +50,34 @@ async fn pass_on(
     let opened = tokio::select! {
         biased;
         opened = http2::open(sender.clone(), &head, body.is_end_stream()) => opened,
-        given_up = poll_fn(|context| respond.poll_reset(context)) => {
-            return given_up.map_or_else(|error| Err(error.into()), |_| Ok(RequestEnd::Sent));
+        caller_reset = poll_fn(|context| respond.poll_reset(context)) => {
+            // The caller has given up, so nothing is left to forward.
+            return match caller_reset {
+                Ok(_) => Ok(RequestEnd::Sent),
+                Err(error) => Err(error.into()),
+            };
         }
     };
     // If the target accepts no more calls, it has not processed this one. Report that as `REFUSED_STREAM`.
-    let refused = |broken| match broken {
+    let refused = |failure| match failure {
         CallFailure::Gone => CallFailure::Reset(Reason::REFUSED_STREAM),
         reset @ CallFailure::Reset(_) => reset,
     };
-    let (response, to) = opened.map_err(refused)?;
-    let mut requests = Requests::new(Arc::clone(relay), head, sender, body, to);
+    let (response, to_target) = opened.map_err(refused)?;
+    let mut requests = Requests::new(Arc::clone(relay), head, sender, body, to_target);
     let mut request = pin!(requests.pass_on());
     let mut reply = pin!(replies::pass_on(relay, response, respond));
-    let mut asking = true;
+    let mut is_request_open = true;
     loop {
         tokio::select! {
             biased;
             replied = &mut reply => return replied,
-            asked = &mut request, if asking => match asked {
+            request_end = &mut request, if is_request_open => match request_end {
                 Ok(RequestEnd::Dropped) => return Ok(RequestEnd::Dropped),
                 Err(CallFailure::Gone) => return Err(CallFailure::Gone),
                 // If the request was reset, the reply decides how the call ends: it was either reset too, or has
                 // already arrived.
-                Ok(RequestEnd::Sent) | Err(CallFailure::Reset(_)) => asking = false,
+                Ok(RequestEnd::Sent) | Err(CallFailure::Reset(_)) => is_request_open = false,
             },
         }
     }

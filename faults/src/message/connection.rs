@@ -55,62 +55,68 @@ pub(super) async fn relay_connection(relay: Arc<RelayLink>, down: TcpStream) {
 }
 
 /// Performs the HTTP/2 handshake with the target and then, once the target has answered, with the dialling node.
+///
+/// Returns the handle that opens calls at the target, and both connections. Returns `None` if the
+/// target closes its connection first.
 async fn handshake(
-    up: TcpStream,
-    down: TcpStream,
+    target: TcpStream,
+    caller: TcpStream,
 ) -> Result<Option<(SendRequest<Bytes>, TargetConnection, CallerConnection)>, h2::Error> {
-    let (sender, mut up) = client::Builder::new()
+    let (sender, mut target) = client::Builder::new()
         .initial_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .enable_push(false)
         .max_concurrent_reset_streams(MAX_RESETS)
         .max_local_error_reset_streams(Some(MAX_RESETS))
-        .handshake(up)
+        .handshake(target)
         .await?;
-    let Some(mut pings) = up.ping_pong() else { return Ok(None) };
+    let Some(mut pings) = target.ping_pong() else { return Ok(None) };
     tokio::select! {
-        ended = &mut up => return ended.map(|()| None),
+        ended = &mut target => return ended.map(|()| None),
         pong = pings.ping(Ping::opaque()) => { pong?; }
     }
-    let down = server::Builder::new()
+    let caller = server::Builder::new()
         .initial_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .max_concurrent_streams(MAX_CALLS)
         .max_concurrent_reset_streams(MAX_RESETS)
         .max_pending_accept_reset_streams(MAX_RESETS)
         .max_local_error_reset_streams(Some(MAX_RESETS))
-        .handshake(down);
-    let mut down = std::pin::pin!(down);
-    let down = tokio::select! {
-        ended = &mut up => return ended.map(|()| None),
-        down = &mut down => down?,
+        .handshake(caller);
+    let mut caller = std::pin::pin!(caller);
+    let caller = tokio::select! {
+        ended = &mut target => return ended.map(|()| None),
+        caller = &mut caller => caller?,
     };
-    Ok(Some((sender, up, down)))
+    Ok(Some((sender, target, caller)))
 }
 
 /// Forwards calls until the caller closes its connection, or until shortly after the target does.
 async fn serve(
     relay: Arc<RelayLink>,
     sender: SendRequest<Bytes>,
-    mut up: TargetConnection,
-    mut down: CallerConnection,
+    mut target: TargetConnection,
+    mut caller: CallerConnection,
 ) {
     let mut calls = JoinSet::new();
     let mut close_at = None;
+    // Calls that lost their target. They are kept, because dropping one would reset it, whereas the
+    // caller should see its connection close.
     let mut unanswered = Vec::new();
     loop {
+        // No further reply can come, so only wait for the last ones to be flushed.
         if calls.is_empty() && !unanswered.is_empty() {
             close_at = close_at.map(|close_at: Instant| close_at.min(Instant::now() + FLUSH_TIME));
         }
         tokio::select! {
-            ended = &mut up, if close_at.is_none() => {
+            ended = &mut target, if close_at.is_none() => {
                 if ended.is_err() {
                     return;
                 }
-                down.graceful_shutdown();
+                caller.graceful_shutdown();
                 close_at = Some(Instant::now() + DRAIN_LIMIT);
             }
-            accepted = down.accept() => {
+            accepted = caller.accept() => {
                 let Some(Ok((request, respond))) = accepted else { return };
                 calls.spawn(call::forward_call(Arc::clone(&relay), sender.clone(), request, respond));
             }

@@ -59,6 +59,8 @@ impl Relays {
         Self::open(upstreams, namespaces.namespace(host), listen)
     }
 
+    /// Opens a port with `listen` for each link, and starts the thread that relays its connections
+    /// to the address in `upstreams`.
     fn open(
         upstreams: &BTreeMap<Link, SocketAddr>,
         namespace: Option<&Arc<NodeNamespace>>,

@@ -30,23 +30,24 @@ pub(super) async fn pass_on(
     };
     let (head, body) = response.into_parts();
     let framer = Framer::of(&head.headers);
-    let ended = body.is_end_stream();
-    let mut to = respond.send_response(Response::from_parts(head, ()), ended)?;
-    if ended {
+    let has_no_body = body.is_end_stream();
+    let mut to_caller = respond.send_response(Response::from_parts(head, ()), has_no_body)?;
+    if has_no_body {
         return Ok(RequestEnd::Sent);
     }
-    let mut answer = Reply { framer, arrived: 0, lost: 0 };
-    let passed = answer.pump(relay, body, &mut to).await;
-    if let Err(CallFailure::Reset(reason)) = &passed {
-        to.send_reset(*reason);
+    let mut reply = Reply { framer, arrived: 0, lost: 0 };
+    let outcome = reply.pump(relay, body, &mut to_caller).await;
+    if let Err(CallFailure::Reset(reason)) = &outcome {
+        to_caller.send_reset(*reason);
     }
-    if matches!(passed, Ok(RequestEnd::Dropped)) {
-        if !gives_up(relay, poll_fn(|context| to.poll_reset(context))).await {
-            to.send_reset(Reason::CANCEL);
+    if matches!(outcome, Ok(RequestEnd::Dropped)) {
+        if !gives_up(relay, poll_fn(|context| to_caller.poll_reset(context))).await {
+            to_caller.send_reset(Reason::CANCEL);
         }
+        // The call is over. `Dropped` would make `forward_call` wait for the caller again.
         return Ok(RequestEnd::Sent);
     }
-    passed
+    outcome
 }
 
 /// Lets the caller of a lost call wait. Returns whether it gave up (`reset`) by itself. The wait ends with the fault,
@@ -69,6 +70,8 @@ struct Reply {
 }
 
 impl Reply {
+    /// Forwards the reply's messages and trailers to the caller, except for the messages that the
+    /// rule drops. If it drops all of them, returns `Dropped` and leaves the stream open.
     async fn pump(
         &mut self,
         relay: &RelayLink,

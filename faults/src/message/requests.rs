@@ -110,6 +110,8 @@ impl Requests {
         passed
     }
 
+    /// Forwards the request until it ends, and inserts delayed and replayed messages between the
+    /// caller's own. Stops reading from the caller while the queue of delayed messages is full.
     async fn pump(&mut self) -> Result<RequestEnd, CallFailure> {
         loop {
             let can_insert = !self.framer.is_within_oversized_message();
@@ -180,6 +182,7 @@ impl Requests {
             self.delayed.insert((Instant::now() + fate.delay, number), delayed);
         }
         match copy {
+            // The copy of a first message waits until it is known whether the request is a stream.
             Some(copy) if self.arrived == 1 => self.copy = Some((copy, active)),
             Some(copy) => self.send_copy(copy, &active).await?,
             None => {}

@@ -113,6 +113,9 @@ impl Catalog {
     ///
     /// The moments of one [step](Moment::step) take turns in one place of the list. Otherwise the chance meetings of two
     /// threads would pass for the rarest moments.
+    ///
+    /// Only moments that `fits` accepts are returned. With `in_restart`, the counts are those from
+    /// restarts of a node.
     pub(crate) fn most_wanted(
         &self,
         class: &str,
@@ -142,9 +145,11 @@ impl Catalog {
             let seen: u128 = step.iter().map(|candidate| candidate.seen).sum();
             let is_seldom = seen * RARITY <= most_seen || (!moment.is_on_disk() && seen <= RARITY);
             let is_rare = !in_restart && (is_seldom || moment.follows_layout_change());
+            // A try at a common step counts several times, so rare steps get more turns.
             let tries = if is_rare { tries } else { tries * RARE_STRIKES };
             let tries = tries.min(u32::MAX.into()) as u64;
-            // Writes are frequent, but a torn one is as rare as anything.
+            // Among equally tried steps, torn writes go first, however frequent writes are. The rest go
+            // by their order of magnitude, and the shuffle breaks ties.
             let rank = (tries, !is_torn(moment), seen.ilog2());
             ranked.push((rank, WantedMoment { moment: moment.clone(), tries, is_rare }));
         }

@@ -41,8 +41,9 @@ pub(crate) fn path_kind(path: &str) -> String {
     let mut rest = path;
     while let Some(first) = rest.chars().next() {
         let is_temporary = rest.starts_with("tmp");
-        let is_letter = |c: char| c.is_ascii_alphanumeric() || (is_temporary && c == '_');
-        let end = rest.find(|c| !is_letter(c)).unwrap_or(rest.len()).max(first.len_utf8());
+        // A word is a run of letters and digits, or any other single character.
+        let is_in_word = |c: char| c.is_ascii_alphanumeric() || (is_temporary && c == '_');
+        let end = rest.find(|c| !is_in_word(c)).unwrap_or(rest.len()).max(first.len_utf8());
         let word;
         (word, rest) = rest.split_at(end);
         let stem = word.trim_end_matches(|c: char| c.is_ascii_digit());
@@ -53,14 +54,19 @@ pub(crate) fn path_kind(path: &str) -> String {
             || (is_hex(word) && (has_digit(word) || word.len() >= 4))
         {
             // Numbers that hyphens join become a single `N`.
-            match kind.ends_with("N-") {
-                true => kind.truncate(kind.len() - 1),
-                false => kind.push('N'),
+            if kind.ends_with("N-") {
+                kind.pop();
+            } else {
+                kind.push('N');
             }
         } else if first.is_control() || first.is_whitespace() {
             kind.push('_');
         } else {
-            kind.extend([stem, if stem == word { "" } else { "N" }]);
+            kind += stem;
+            let ends_with_number = stem != word;
+            if ends_with_number {
+                kind.push('N');
+            }
         }
     }
     kind.chars().take(KIND_LIMIT).collect()

@@ -43,19 +43,24 @@ impl Cluster {
         if self.lost.is_empty() && !counts_as_lost(fault) {
             return None;
         }
-        let room = self.budget.down.saturating_sub(self.lost.len() + self.disabled);
-        let room = if self.has_outage && counts_as_lost(fault) { 0 } else { room };
-        // Other shapes and patterns disable nodes besides the chosen ones.
-        let is_divisible = |load| {
+        let spare_nodes = self.budget.down.saturating_sub(self.lost.len() + self.disabled);
+        let spare_nodes = if self.has_outage && counts_as_lost(fault) { 0 } else { spare_nodes };
+        // A fault can shrink only if it disables exactly the chosen nodes.
+        let can_shrink = |load| {
             load == entry.target.size(self.size)
                 && entry.shape.is_none_or(|shape| shape == PartitionShape::Isolate)
         };
         let kept = match fault.load(entry, self.size, &self.budget) {
-            Load::Nodes(load) if load <= room && !chosen.is_empty() => return None,
-            Load::Nodes(load) if is_divisible(load) => room.min(chosen.len()),
+            Load::Nodes(load) if load <= spare_nodes && !chosen.is_empty() => return None,
+            Load::Nodes(load) if can_shrink(load) => spare_nodes.min(chosen.len()),
             Load::Nodes(_) | Load::Outage => 0,
         };
         chosen.truncate(kept);
+        Some(self.shrink_note(kept))
+    }
+
+    /// Says why a fault was skipped, or hits only `kept` nodes.
+    fn shrink_note(&self, kept: usize) -> String {
         let lost: Vec<String> = self.lost.iter().map(NodeId::to_string).collect();
         let verb = if lost.len() == 1 { "was" } else { "were" };
         let what = if kept == 0 { "skipped".to_owned() } else { format!("shrunk to {kept}") };
@@ -66,7 +71,7 @@ impl Cluster {
         } else {
             format!("{lost} {verb} still down")
         };
-        Some(format!("{what}: {why}, and the system survives the loss of {down}"))
+        format!("{what}: {why}, and the system survives the loss of {down}")
     }
 }
 

@@ -48,6 +48,10 @@ fn stop_at(aim: &Aim, waited: Duration, seed: u64) -> WatchCommand {
 
 impl Player<'_> {
     /// Waits until a node that the entry may hit reaches a moment. The disks then stay stopped.
+    ///
+    /// The nodes are polled. A node's disk is armed when the node becomes free to be hit, and
+    /// released when it no longer is. Returns `None`, with all disks released, if no moment comes
+    /// in time or `stopped` is set.
     pub(super) async fn await_moment(
         &self,
         entry: &Entry,
@@ -61,7 +65,8 @@ impl Player<'_> {
         while start.elapsed() < aim.within && !*stopped.borrow() {
             let free = self.free_nodes(entry, fault);
             let waited = start.elapsed();
-            let due = (0..aim.any_of.len()).take_while(|place| aim.delay(*place) <= waited).count();
+            let due_moments =
+                (0..aim.any_of.len()).take_while(|place| aim.delay(*place) <= waited).count();
             for node in environment.nodes() {
                 let last_look = last_looks.remove(&node);
                 let now = environment.now();
@@ -71,11 +76,16 @@ impl Player<'_> {
                     (false, Some(_)) => Release,
                     (false, None) => continue,
                 };
-                last_looks.extend(free.contains(&node).then_some((node, now)));
+                if free.contains(&node) {
+                    last_looks.insert(node, now);
+                }
                 let reached =
-                    watch(environment, node, command, Stage::Running, &aim.any_of[..due]).await;
+                    watch(environment, node, command, Stage::Running, &aim.any_of[..due_moments])
+                        .await;
                 // The first look at a node only arms its disk, and may report what came earlier.
-                let Some(((place, moment), not_before)) = reached.zip(last_look) else { continue };
+                let Some(not_before) = last_look else { continue };
+                let Some((place, moment)) = reached else { continue };
+                // A fault for several nodes lets the others reach a moment too.
                 if entry.target.size(free.len()) > 1 && moment.is_on_disk() {
                     sleep(OTHERS_WAIT).await;
                 }
@@ -125,7 +135,11 @@ impl Player<'_> {
         watch_all(self.environment, &self.environment.nodes(), Release, Stage::Running).await;
     }
 
-    /// Injects a fault at a moment, and lets the disks go on.
+    /// Injects a fault at the moment that was `reached`, releases the disks, and records the
+    /// strike.
+    ///
+    /// The disks of other nodes are released at once. Those of the fault's nodes are held until the
+    /// injection ends, or only for [`BRIEF_HOLD`] if the fault may need the disk to answer.
     pub(super) async fn strike(
         &self,
         fault: &dyn Fault,
@@ -152,8 +166,11 @@ impl Player<'_> {
         injected
     }
 
-    /// Restarts the node of a fault, and injects the fault again if a moment comes. Returns the evidence if the fault is
-    /// healed, and otherwise leaves in `seen` what the next heal needs.
+    /// Heals a fault of one node, and injects it again if the node reaches a moment during its
+    /// restart or within `aim.within` after it.
+    ///
+    /// Returns the evidence if the heal succeeded and no moment came. `None` means that the caller
+    /// must still heal the fault, with `seen`, which a second injection replaces.
     pub(super) async fn strike_in_restart(
         &self,
         fault: &dyn Fault,
@@ -168,10 +185,10 @@ impl Player<'_> {
         let mut healed = None;
         let mut stopped = context.stopped.clone();
         // If no moment comes, the fault was an ordinary one.
-        let mut plain = context.entry.clone();
-        plain.set_aim(None);
-        let ordinary = Context { entry: &plain, stopped: stopped.clone(), ..*context };
-        let restart = async {
+        let mut entry_without_aim = context.entry.clone();
+        entry_without_aim.set_aim(None);
+        let ordinary = Context { entry: &entry_without_aim, stopped: stopped.clone(), ..*context };
+        let heal_and_wait = async {
             healed = fault.heal(&ordinary, seen).await.ok();
             tokio::select! {
                 () = sleep(aim.within), if healed.is_some() => {}
@@ -191,7 +208,7 @@ impl Player<'_> {
             }
         };
         let reached = tokio::select! {
-            () = restart => None,
+            () = heal_and_wait => None,
             reached = moment => Some(reached),
         };
         let Some(reached) = reached else {
@@ -213,22 +230,26 @@ impl Player<'_> {
     fn note_strike(&self, entry: &Entry, reached: Reached, in_effect: Nanos) {
         let Reached { node, place, moment, not_before, waited } = reached;
         let Some(aim) = entry.aim() else { return };
-        let delay = aim.delay(place);
+        let arming_delay = aim.delay(place);
         // `exact` waits only for the moment that came, so that a replay strikes there again.
         let mut exact = entry.clone();
         let within = if aim.in_restart { aim.within } else { aim.within.max(LEAST_SECOND_WAIT) };
         let any_of = vec![aim.any_of[place].clone()];
         exact.set_aim(Some(&Aim { any_of, within, at_once: 0, ..aim }));
         if let Trigger::At { time } = &mut exact.trigger {
-            *time += delay;
+            *time += arming_delay;
         }
-        let delay_ns = in_effect.0.saturating_sub(not_before.0);
+        let reaction_ns = in_effect.0.saturating_sub(not_before.0);
         let strike = Strike {
             node,
             moment: moment.clone(),
             in_restart: aim.in_restart,
-            waited: waited.saturating_sub(delay),
-            delay_ms: if moment.is_on_disk() { None } else { Some(delay_ns.div_ceil(1_000_000)) },
+            waited: waited.saturating_sub(arming_delay),
+            delay_ms: if moment.is_on_disk() {
+                None
+            } else {
+                Some(reaction_ns.div_ceil(1_000_000))
+            },
         };
         self.update(entry.id, |receipt| {
             receipt.how = exact.how.clone();

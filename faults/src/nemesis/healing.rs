@@ -8,7 +8,10 @@ use serde_json::Value;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Each attempt may take `limit`. If all attempts fail, returns the last error.
+/// Heals a fault in up to [`HEAL_ATTEMPTS`] attempts, each of which may take `limit`.
+///
+/// If all fail, returns the last error with its cause: `MembersUnchanged` if a membership change
+/// timed out during that attempt, or no cause if the environment does not count such timeouts.
 pub(super) async fn heal(
     fault: &dyn Fault,
     context: &Context<'_>,
@@ -17,20 +20,27 @@ pub(super) async fn heal(
 ) -> HealResult {
     let changes_members = fault.power() == Capability::Membership;
     let administration = if changes_members { context.administration().ok() } else { None };
-    let timeouts = || match administration {
+    let count_timeouts = || match administration {
         Some(administration) => administration.timed_out_changes(context.nodes),
         None => Some(0),
     };
     let mut attempt = 1;
     let node_wait_end = Instant::now() + limit;
     loop {
-        let timeouts_before = timeouts();
-        let cause =
-            |now| if Some(now) > timeouts_before { Cause::MembersUnchanged } else { Cause::Other };
+        let timeouts_before = count_timeouts();
         match with_time_limit(limit, "the heal", fault.heal(context, seen)).await {
             Ok(evidence) => return Ok(evidence),
             Err(_) if attempt < HEAL_ATTEMPTS => attempt += 1,
-            Err(error) => return Err((error, timeouts().map(cause))),
+            Err(error) => {
+                let cause = match count_timeouts() {
+                    None => None,
+                    timeouts_after if timeouts_after > timeouts_before => {
+                        Some(Cause::MembersUnchanged)
+                    }
+                    Some(_) => Some(Cause::Other),
+                };
+                return Err((error, cause));
+            }
         }
         sleep(HEAL_PAUSE).await;
         // The command of an own fault may need a node that another fault has crashed meanwhile.

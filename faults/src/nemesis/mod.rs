@@ -118,7 +118,8 @@ impl Nemesis {
         Self::play_with(schedule, Some(&repeats), environment, Box::pin(stop)).await
     }
 
-    /// `stop` is boxed, so that this function is compiled once, and not for the future of each caller.
+    /// Plays all entries concurrently. When `stop` completes, they heal their faults and end early.
+    /// `stop` is boxed, so that this function is compiled once, and not for each caller.
     async fn play_with(
         schedule: &Schedule,
         repeats: Option<&Repeats>,
@@ -298,15 +299,14 @@ impl<'a> Player<'a> {
             let in_effect = self.environment.now();
             self.update(entry.id, |receipt| receipt.in_effect = Some(in_effect));
             let longest = entry.duration + INJECT_LIMIT + restarts;
-            let went_on =
+            let sustained =
                 with_time_limit(longest, "the fault", fault.sustain(&context, &mut seen)).await;
-            failure = went_on.err().map(|error| format!("could not continue: {error}"));
+            failure = sustained.err().map(|error| format!("could not continue: {error}"));
         }
         let restarted = if restarts_nodes(fault) { context.nodes } else { &[] };
         watch_all(self.environment, restarted, WatchCommand::NewProcess, Stage::Running).await;
-        if let Some(aim) =
-            aim.filter(|aim| aim.in_restart && failure.is_none() && !*context.stopped.borrow())
-        {
+        let may_strike_again = failure.is_none() && !*context.stopped.borrow();
+        if may_strike_again && let Some(aim) = aim.filter(|aim| aim.in_restart) {
             let again = Box::pin(self.strike_in_restart(fault, &context, &aim, &mut seen));
             let limit = HEAL_LIMIT + restarts + aim.within + entry.duration;
             match with_time_limit(limit, "the restart", again).await {
@@ -352,7 +352,7 @@ impl<'a> Player<'a> {
         let scope = Scope::of(entry, self.environment);
         let nodes = &scope.nodes;
         let cluster = self.cluster(&active, &scope);
-        let mut down = self.unavailable_nodes(&active, fault, cluster.as_ref(), nodes);
+        let mut excluded = self.unavailable_nodes(&active, fault, cluster.as_ref(), nodes);
         let spared = if let Some(cluster) = &cluster
             && fault.damages_files()
         {
@@ -361,24 +361,24 @@ impl<'a> Player<'a> {
         } else {
             Vec::new()
         };
-        down.extend(&spared);
+        excluded.extend(&spared);
         let unchanged: Vec<NodeId> = scope.among(fault.unchanged_nodes(self.environment, entry));
-        down.extend(&unchanged);
+        excluded.extend(&unchanged);
         let has_no_choice = entry.same_as.is_some()
             || matches!(entry.target, Target::All | Target::Node(_))
-            || down.len() == nodes.len();
+            || excluded.len() == nodes.len();
         if has_no_choice && fault.can_target_down_node() {
-            down.clear();
+            excluded.clear();
         }
         let leader = self.leader_for(fault, &scope);
-        let avoided = entry.target.avoided(nodes, &down, &self.environment.leaders());
+        let avoided = entry.target.avoided(nodes, &excluded, &self.environment.leaders());
         let mut random = Random::new(entry.seed, TARGET_STREAM);
         let mut hit = self.hit.lock();
         let mut resolved = entry
             .same_as
-            .and_then(|earlier| resolve_again(entry.target, nodes, hit.get(&earlier)?, &down))
+            .and_then(|earlier| resolve_again(entry.target, nodes, hit.get(&earlier)?, &excluded))
             .unwrap_or_else(|| resolve(entry.target, nodes, leader, &avoided, &mut random));
-        resolved.include(struck.filter(|node| !down.contains(node)));
+        resolved.include(struck.filter(|node| !excluded.contains(node)));
         let mut limit_note =
             cluster.as_ref().and_then(|cluster| cluster.admit(entry, fault, &mut resolved.nodes));
         if limit_note.is_none() && resolved.nodes.is_empty() {
@@ -460,7 +460,7 @@ impl<'a> Player<'a> {
             active.values().filter(|other| other.is_lost).flat_map(|other| &other.receipt.nodes);
         lost.extend(counted.filter(|node| scope.nodes.contains(node)));
         let has_outage = active.values().any(|other| other.is_outage);
-        let counted_twice = |fault: &ActiveFault| {
+        let already_lost = |fault: &ActiveFault| {
             fault.receipt.nodes.iter().filter(|node| lost.contains(node)).count()
         };
         let is_in_scope = |other: &&ActiveFault| {
@@ -469,7 +469,7 @@ impl<'a> Player<'a> {
         let disabled = active
             .values()
             .filter(is_in_scope)
-            .map(|other| other.load.saturating_sub(counted_twice(other)))
+            .map(|other| other.load.saturating_sub(already_lost(other)))
             .sum();
         Some(Cluster { budget, size: scope.nodes.len(), lost, disabled, has_outage })
     }
@@ -481,29 +481,27 @@ impl<'a> Player<'a> {
         }
     }
 
-    /// Writes the end event and the receipt, and releases the nodes.
-    fn end(
-        &self,
-        id: u64,
-        failed: Option<String>,
-        healed: HealResult,
-    ) -> (Receipt, Option<String>) {
+    /// Writes the end event and the receipt, and releases the nodes. `play_error` says why the
+    /// fault could not be injected or sustained. Returns the receipt, and the error if the heal
+    /// failed.
+    fn end(&self, id: u64, play_error: Option<String>, healed: HealResult) -> EndedFault {
         let mut active = self.active.lock();
         let ActiveFault { mut receipt, down, .. } =
             active.remove(&id).expect("it was active until now");
-        let mut failure = None;
+        let mut heal_error = None;
         match healed {
-            Ok(found) => {
+            Ok(proof) => {
                 receipt.healed = Some(self.environment.now());
                 let strike = receipt.strike();
-                receipt.evidence = found.evidence;
+                receipt.evidence = proof.evidence;
                 if let Some(strike) = &strike {
                     receipt.set_strike(strike);
                 }
-                receipt.effective = found.effective && failed.is_none();
-                receipt.reason = found.reason;
+                receipt.effective = proof.effective && play_error.is_none();
+                receipt.reason = proof.reason;
                 // The cause that the class has found counts only if the fault was in place.
-                let cause = if failed.is_none() { Cause::stored(&receipt.evidence) } else { None };
+                let cause =
+                    if play_error.is_none() { Cause::stored(&receipt.evidence) } else { None };
                 if !receipt.effective {
                     cause.unwrap_or(Cause::Other).store(&mut receipt.evidence);
                 }
@@ -513,18 +511,18 @@ impl<'a> Player<'a> {
                     cause.store(&mut receipt.evidence);
                 }
                 receipt.reason = format!("could not be healed: {error}");
-                failure = Some(receipt.reason.clone());
+                heal_error = Some(receipt.reason.clone());
                 if down {
                     self.unrecovered.lock().extend(&receipt.nodes);
                 }
             }
         }
-        if let Some(failed) = failed {
-            receipt.reason = failed;
+        if let Some(play_error) = play_error {
+            receipt.reason = play_error;
         }
         self.environment.record(&receipt.fault, event(&receipt, "end"));
         self.environment.receipt(&receipt);
-        (receipt, failure)
+        (receipt, heal_error)
     }
 
     async fn release_network(&self) -> Result<(), EnvironmentError> {

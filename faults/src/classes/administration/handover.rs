@@ -124,6 +124,8 @@ struct StartedHandover {
     group: u64,
 }
 
+/// Starts a handover from the shard of the fault's first node to a new group on random running
+/// nodes. Returns the map from before and the new group, as a [`StartedHandover`].
 async fn start(context: &Context<'_>, kind: Kind) -> Result<Value, EnvironmentError> {
     context.require_nodes()?;
     let failed = |why: &str| EnvironmentError(why.to_owned());
@@ -134,7 +136,8 @@ async fn start(context: &Context<'_>, kind: Kind) -> Result<Value, EnvironmentEr
     let dead = context.environment.dead_nodes();
     nodes.retain(|node| !dead.contains(node));
     random.shuffle(&mut nodes);
-    // A new leader that is cut off would stall the handover until the heal, and no node would keep an old map.
+    // Nodes that are cut off come last, and the fault's own node just before them. A new leader that
+    // is cut off would stall the handover until the heal, and no node would keep an old map.
     let cut = context.wiring.cut_nodes().await;
     nodes.sort_by_key(|node| (cut.contains(node), *node == context.nodes[0]));
     // Empty if too few nodes are running.

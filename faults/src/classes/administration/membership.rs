@@ -112,6 +112,8 @@ impl Fault for Membership {
         })
     }
 
+    /// Replaces each removed node by a new one, and admits that as a voter. `seen` is what the
+    /// injection returned, or null if it failed.
     fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
         Box::pin(async move {
             let Ok(administration) = administration(context) else {
@@ -128,15 +130,15 @@ impl Fault for Membership {
                 administration.remove_all(context.nodes).await?;
             }
             let mut replaced = Vec::new();
-            let mut with = Members::default();
+            let mut members_after = Members::default();
             for &node in context.nodes {
                 replaced.push(administration.replace(node).await?);
             }
             keep_as_learners(context, administration).await?;
             for &node in context.nodes {
-                with = administration.admit(node).await?;
+                members_after = administration.admit(node).await?;
             }
-            Ok(prove(seen, &replaced, &with))
+            Ok(prove(seen, &replaced, &members_after))
         })
     }
 }
@@ -169,25 +171,29 @@ fn may_leave(
     context.nodes.iter().try_for_each(|node| administration.may_leave(*node))
 }
 
-/// Checks that each node left the voters and ended, and that its successor votes. `without` are the
-/// members after the removal, and `with` those after the last admission.
-fn prove(seen: &Value, replaced: &[ObservedProcess], with: &Members) -> Evidence {
-    let without: Members = parse(seen, "without").unwrap_or_default();
+/// Checks that each node left the voters and ended, and that its successor votes. `seen` is what
+/// the injection returned, and `replaced` are the new processes.
+fn prove(seen: &Value, replaced: &[ObservedProcess], after_admission: &Members) -> Evidence {
+    let after_removal: Members = parse(seen, "without").unwrap_or_default();
     let gone: Vec<ObservedProcess> = parse(seen, "gone").unwrap_or_default();
     let prove_one = |new: &ObservedProcess| {
         let node = new.node;
-        match (gone.iter().find(|old| old.node == node), with.voter(node)) {
-            _ if without.voters.is_empty() => Err("its removal was not observed".to_owned()),
-            (None, _) => Err(format!("the old process of {node} was not seen to end")),
-            (Some(old), _) if old.state != ProcessState::Gone || old.pid == new.pid => {
-                Err(format!("process {} of {node} was still there", old.pid))
-            }
-            _ if without.voter(node).is_some() => {
-                Err(format!("{node} still voted after its removal"))
-            }
-            (_, Some(member)) if with.index > without.index => Ok(format!(
+        if after_removal.voters.is_empty() {
+            return Err("its removal was not observed".to_owned());
+        }
+        let Some(old) = gone.iter().find(|old| old.node == node) else {
+            return Err(format!("the old process of {node} was not seen to end"));
+        };
+        if old.state != ProcessState::Gone || old.pid == new.pid {
+            return Err(format!("process {} of {node} was still there", old.pid));
+        }
+        if after_removal.voter(node).is_some() {
+            return Err(format!("{node} still voted after its removal"));
+        }
+        match after_admission.voter(node) {
+            Some(member) if after_admission.index > after_removal.index => Ok(format!(
                 "{node} left as of entry {}; {member} votes as of entry {}",
-                without.index, with.index
+                after_removal.index, after_admission.index
             )),
             _ => Err(format!("{node} was not seen to vote again")),
         }
@@ -196,7 +202,9 @@ fn prove(seen: &Value, replaced: &[ObservedProcess], with: &Members) -> Evidence
     Evidence {
         effective: reasons.is_ok(),
         reason: reasons.map_or_else(|why| why, |all| all.join("; ")),
-        evidence: json!({ "without": without, "gone": gone, "replaced": replaced, "with": with }),
+        evidence: json!({
+            "without": after_removal, "gone": gone, "replaced": replaced, "with": after_admission
+        }),
     }
 }
 

@@ -103,6 +103,7 @@ impl Fault for Restore {
         Box::pin(async move { context.require_nodes().and(backups(context)).map(|_| json!([])) })
     }
 
+    /// Takes and restores backups until the fault ends, and appends each outcome to `seen`.
     fn sustain<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
         Box::pin(async move {
             let backups = backups(context)?;
@@ -110,28 +111,31 @@ impl Fault for Restore {
             let pause = Duration::from_millis(options.pause_ms.unwrap_or(DEFAULT_PAUSE_MS));
             let mut random = Random::new(context.entry.seed, BACKUP_STREAM);
             let end = Instant::now() + context.entry.duration;
-            let left = || end.saturating_duration_since(Instant::now());
+            let time_left = || end.saturating_duration_since(Instant::now());
             // The first backup may outlast the entry, or else a slow machine would never finish one.
-            let mut limit = Duration::MAX;
+            let mut backup_limit = Duration::MAX;
             loop {
                 let mode = options.mode.or(random.weighted(&MODES)).unwrap_or(BackupMode::Copy);
-                // A node that lags is the likeliest to serve a wrong backup.
                 let nodes: Vec<_> = context.nodes.iter().map(|node| (1, *node)).collect();
-                let may_choose = context.entry.target == Target::All && random.chance(70);
+                let prefers_lagging_node = context.entry.target == Target::All && random.chance(70);
                 let drawn = random.weighted(&nodes);
-                let first = if may_choose { None } else { drawn };
+                // `None` asks the node that lags most, which is the likeliest to serve a wrong
+                // backup.
+                let first_asked = if prefers_lagging_node { None } else { drawn };
                 let outcome = tokio::select! {
                     biased;
-                    outcome = backups.restore(mode, first) => outcome,
-                    _ = context.sleep(limit) => return Ok(()),
+                    outcome = backups.restore(mode, first_asked) => outcome,
+                    _ = context.sleep(backup_limit) => return Ok(()),
                 };
-                seen.as_array_mut().into_iter().for_each(|all| all.push(json!(outcome)));
-                let wait = pause.max(Duration::from_millis(1)).min(left());
+                if let Some(outcomes) = seen.as_array_mut() {
+                    outcomes.push(json!(outcome));
+                }
+                let wait = pause.max(Duration::from_millis(1)).min(time_left());
                 let is_interrupted = !context.sleep(wait).await;
-                if is_interrupted || left().is_zero() {
+                if is_interrupted || time_left().is_zero() {
                     return Ok(());
                 }
-                limit = left();
+                backup_limit = time_left();
             }
         })
     }
@@ -152,6 +156,8 @@ fn backups<'a>(context: &Context<'a>) -> Result<&'a dyn Backups, EnvironmentErro
     context.environment.backups().ok_or_else(missing)
 }
 
+/// The fault is effective if any backup was restored or found unusable. Otherwise the reason names
+/// the last obstacle.
 fn prove(seen: &Value) -> Evidence {
     let outcomes = Vec::<RestoreOutcome>::deserialize(seen).unwrap_or_default();
     let mut restored = 0;

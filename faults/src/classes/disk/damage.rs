@@ -123,7 +123,8 @@ enum Damage {
     Truncation,
 }
 
-/// Returns a list with the damage to each node, and the reason why the node refused to start, if it did.
+/// Kills each node, damages one of its files, and tries to restart it. Returns a list of the
+/// damaged nodes, each with the place of the damage and the reason if it refused to start.
 async fn inject(context: &Context<'_>, damage: Damage) -> Result<Value, EnvironmentError> {
     let mut hits = Vec::new();
     for &node in context.nodes {
@@ -146,6 +147,8 @@ async fn inject(context: &Context<'_>, damage: Damage) -> Result<Value, Environm
     Ok(json!(hits))
 }
 
+/// Kills the nodes, undoes the damage of either kind, and restarts them. `seen` is the list from
+/// [`inject`]. The fault is effective if a file was damaged and all nodes run again.
 async fn heal(
     context: &Context<'_>,
     damage: Damage,

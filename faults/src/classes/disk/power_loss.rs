@@ -276,7 +276,9 @@ impl Fault for PowerLoss {
             seen.lost.sort_by_key(|reply| reply.node);
             for &node in context.nodes {
                 let files = disks.watch(node, WatchCommand::LostFiles).await?.lost_files;
-                seen.files.extend((!files.is_empty()).then_some((node, files)));
+                if !files.is_empty() {
+                    seen.files.insert(node, files);
+                }
             }
             Ok(json!(seen))
         })
@@ -333,29 +335,31 @@ async fn await_crash_points(
     Ok(reached)
 }
 
+/// The fault is effective if all processes died, each disk reads back what should have survived,
+/// something was lost or the fault aimed at a disk operation, and all nodes run again.
 fn prove(context: &Context<'_>, seen: &SeenAtPowerLoss, restarted: &[ObservedProcess]) -> Evidence {
-    let mut all = LostData::default();
+    let mut total = LostData::default();
     for lost in seen.lost.iter().filter_map(|reply| reply.answer.lost) {
-        all.bytes += lost.bytes;
-        all.torn_bytes += lost.torn_bytes;
-        all.names += lost.names;
+        total.bytes += lost.bytes;
+        total.torn_bytes += lost.torn_bytes;
+        total.names += lost.names;
     }
     let alive = seen.killed.iter().find(|process| process.state != ProcessState::Gone);
-    let differs = seen.lost.iter().find(|reply| {
+    let mismatched_disk = seen.lost.iter().find(|reply| {
         reply.answer.digest.is_none() || reply.answer.digest != reply.answer.read_back
     });
     // A stop between two disk operations tests the recovery, even if nothing is lost.
-    let is_on_disk = |aim: Aim| aim.any_of.iter().all(Moment::is_on_disk);
+    let aims_at_disk = |aim: Aim| aim.any_of.iter().all(Moment::is_on_disk);
     let (effective, reason) = if let Some(alive) = alive {
         (false, format!("process {} of {} was still there", alive.pid, alive.node))
-    } else if let Some(reply) = differs {
+    } else if let Some(reply) = mismatched_disk {
         (false, format!("the disk of {} does not match what should have survived", reply.node))
-    } else if all.bytes + all.names == 0 && !context.entry.aim().is_some_and(is_on_disk) {
+    } else if total.bytes + total.names == 0 && !context.entry.aim().is_some_and(aims_at_disk) {
         (false, "no unsynced data was lost".to_owned())
     } else if let Some(node) = first_not_running(context.nodes, restarted) {
         (false, format!("{node} was not seen running again"))
     } else {
-        let LostData { bytes, names, torn_bytes } = all;
+        let LostData { bytes, names, torn_bytes } = total;
         let files = seen
             .files
             .iter()

@@ -261,6 +261,8 @@ fn prove_all(deltas: &[TrafficDelta]) -> Evidence {
     Evidence { effective, reason, evidence: json!({ "wires": deltas }) }
 }
 
+/// Proves a cut of single connections: bytes waited, and none passed in a held direction. `before`
+/// and `after` are the connections' counters at the injection and at the heal.
 fn prove_one(
     how: ClientCutOptions,
     deltas: &[TrafficDelta],
@@ -268,13 +270,13 @@ fn prove_one(
     after: &[ConnectionBytes],
 ) -> Evidence {
     let held = traffic::total(deltas, |counters| counters.held_bytes);
-    let held_directions = [how.holds_requests(), how.holds_answers()];
     let passed_nothing = |earlier: &ConnectionBytes| {
-        let now = after.iter().find(|other| other.id == earlier.id);
-        now.is_some_and(|now| {
-            let both = earlier.passed.iter().zip(now.passed).zip(held_directions);
-            both.into_iter().all(|((before, after), held)| !held || *before == after)
-        })
+        let Some(later) = after.iter().find(|other| other.id == earlier.id) else { return false };
+        let [requests_before, answers_before] = earlier.passed;
+        let [requests_after, answers_after] = later.passed;
+        let has_leaked = (how.holds_requests() && requests_after != requests_before)
+            || (how.holds_answers() && answers_after != answers_before);
+        !has_leaked
     };
     let (effective, reason) = if before.is_empty() {
         (false, "it never took effect".to_owned())

@@ -121,24 +121,24 @@ impl Fault for Flap {
 
 fn prove(deltas: &[TrafficDelta]) -> Evidence {
     // The counters at the start were read before the first hold, so every hold is counted.
-    let holds = deltas.iter().map(|delta| delta.counters.flaps).min().unwrap_or(0);
+    let fewest_holds = deltas.iter().map(|delta| delta.counters.flaps).min().unwrap_or(0);
     let leaked = traffic::total(deltas, |counters| counters.leaked_bytes);
-    let held = traffic::total(deltas, |counters| counters.held_bytes);
+    let held_bytes = traffic::total(deltas, |counters| counters.held_bytes);
     let hung = traffic::total(deltas, |counters| counters.hung);
     let evidence = json!({ "wires": deltas });
     let (effective, reason) = if deltas.is_empty() {
         (false, "it never took effect".to_owned())
     } else if leaked > 0 {
         (false, format!("{leaked} bytes crossed links that were held"))
-    } else if holds < 2 {
-        (false, format!("a link was held {holds} times only"))
-    } else if held == 0 && hung == 0 {
+    } else if fewest_holds < 2 {
+        (false, format!("a link was held {fewest_holds} times only"))
+    } else if held_bytes == 0 && hung == 0 {
         return traffic::idle("nothing tried to cross a held link", evidence);
     } else {
         (
             true,
             format!(
-                "each link was held {holds} times or more, {held} bytes and {hung} new connections waited"
+                "each link was held {fewest_holds} times or more, {held_bytes} bytes and {hung} new connections waited"
             ),
         )
     };

@@ -205,8 +205,11 @@ fn begin(
     Ok(Value::Null)
 }
 
-/// Waits for a connection with one peer, so that only one part of the network chooses. Nodes that have called each
-/// other come first, and among them the leader, because followers may have nothing to say to each other.
+/// Tells the network to hold or reset one connection between a target node and one peer.
+///
+/// Only one pair of nodes is armed, so that only one part of the network chooses the connection.
+/// Pairs that have connected before are preferred, and among them those with the leader, because
+/// followers may have nothing to say to each other.
 fn begin_on_connection(
     context: &Context<'_>,
     fate: ConnectionFate,
@@ -218,7 +221,8 @@ fn begin_on_connection(
     let leader = environment.leader();
     let rank = |link: &Link| {
         let is_used = environment.network().opened_connections(*link) > 0;
-        (is_used, [Some(link.from), Some(link.to)].contains(&leader))
+        let touches_leader = leader == Some(link.from) || leader == Some(link.to);
+        (is_used, touches_leader)
     };
     let disturbance = match fate {
         ConnectionFate::Hang => Disturbance::HoldConnection,

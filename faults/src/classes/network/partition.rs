@@ -199,9 +199,7 @@ impl Fault for Partition {
             10..90 => random.between(long.start, long.end),
             _ => random.between(long.end, Duration::from_secs(6)),
         };
-        let deliver = (60, Heal::Deliver);
-        let mixed = (20, Heal::Mixed);
-        let heal = random.weighted(&[deliver, mixed, (20, Heal::Cut)]);
+        let heal = random.weighted(&[(60, Heal::Deliver), (20, Heal::Mixed), (20, Heal::Cut)]);
         let accept = if random.chance(50) { AcceptPolicy::Hang } else { AcceptPolicy::Serve };
         let how = json!(PartitionOptions { accept, side: Vec::new(), from: None });
         let load = partition_load(shape, target.size(nodes), nodes, budget);
@@ -218,7 +216,8 @@ impl Fault for Partition {
     fn check(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Result<(), String> {
         let PartitionOptions { accept, side, from } = entry.options_or_default()?;
         let is_isolated = entry.shape.is_none_or(|shape| shape == PartitionShape::Isolate);
-        if from.is_some() && !(is_isolated && entry.target.size(nodes) == 1) {
+        let isolates_one_node = is_isolated && entry.target.size(nodes) == 1;
+        if from.is_some() && !isolates_one_node {
             return Err("`from` needs the shape `isolate` and a target of one node".to_owned());
         }
         if !matches!(accept, AcceptPolicy::Serve | AcceptPolicy::Hang) {

@@ -160,6 +160,9 @@ impl Fault for Unreachable {
     }
 }
 
+/// The fault is effective if no connection was opened, and the counters show an attempt that met
+/// the `accept` policy. Attempts at a closed port cannot be counted, so there it is enough that the
+/// ports refused the probes of the proxy and that existing connections were reset.
 fn prove(accept: AcceptPolicy, deltas: &[TrafficDelta]) -> Evidence {
     let opened = traffic::total(deltas, |counters| counters.opened);
     let unanswered = traffic::total(deltas, |counters| counters.unanswered);
@@ -167,7 +170,7 @@ fn prove(accept: AcceptPolicy, deltas: &[TrafficDelta]) -> Evidence {
     let taken = traffic::total(deltas, |counters| counters.taken);
     let reset = traffic::total(deltas, |counters| counters.reset);
     // The proxy tests each port at the beginning and at the end of the fault.
-    let closed = deltas.iter().all(|delta| delta.counters.closed >= 2);
+    let refused_both_probes = deltas.iter().all(|delta| delta.counters.closed >= 2);
     let is_portless = |delta: &TrafficDelta| delta.counters.closed == 0;
     let evidence = json!({ "wires": deltas });
     let (effective, reason) = match accept {
@@ -192,7 +195,9 @@ fn prove(accept: AcceptPolicy, deltas: &[TrafficDelta]) -> Evidence {
         AcceptPolicy::Refuse if deltas.iter().any(is_portless) => {
             (refused > 0, format!("{refused} calls were refused, none got through"))
         }
-        AcceptPolicy::Refuse if !closed => (false, "a port did not refuse a call".to_owned()),
+        AcceptPolicy::Refuse if !refused_both_probes => {
+            (false, "a port did not refuse a call".to_owned())
+        }
         AcceptPolicy::Refuse if reset > 0 => (
             true,
             format!(

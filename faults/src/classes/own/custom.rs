@@ -46,13 +46,15 @@ impl Player<'_> {
         Err(EnvironmentError(prove(&outcomes).reason))
     }
 
-    /// Waits until the fault has lasted for its time, and `evidence` has succeeded or given up.
+    /// Runs the command `evidence` for all injected nodes at once, and records each output or
+    /// failure in `seen`. Returns when the fault's duration is over and all commands have ended. If
+    /// the fault must end early, the commands get [`EVIDENCE_GRACE`] more.
     pub(super) async fn observe(&self, seen: &mut Value) -> Result<(), EnvironmentError> {
         let mut outcomes = outcomes(seen);
         let calls = outcomes.iter_mut().map(|outcome| -> BoxFuture<'_, ()> {
             Box::pin(async move {
                 let Some(injected) = &outcome.injected else { return };
-                let given_up = async {
+                let grace_over = async {
                     // This sleep returns only when the fault must end.
                     self.context.sleep(Duration::MAX).await;
                     tokio::time::sleep(EVIDENCE_GRACE).await;
@@ -62,7 +64,7 @@ impl Player<'_> {
                         outcome.failure = result.as_ref().err().map(ToString::to_string);
                         outcome.evidence = result.ok();
                     }
-                    () = given_up => {
+                    () = grace_over => {
                         let node = outcome.node;
                         outcome.failure = Some(format!("`evidence` for {node} had not succeeded when the fault had to end"));
                     }

@@ -80,16 +80,22 @@ impl OwnClass {
         lasts: Option<Duration>,
     ) -> &'static Self {
         static KNOWN: Mutex<Vec<&OwnClass>> = Mutex::new(Vec::new());
-        let class = Self { name: "", kind: kind.map(str::to_owned), loses_node, target, lasts };
-        let is_equal = |other: &&Self| {
-            other.name == name && **other == Self { name: other.name, ..class.clone() }
+        let with_name = |name: &'static str| Self {
+            name,
+            kind: kind.map(str::to_owned),
+            loses_node,
+            target,
+            lasts,
         };
         let mut known = KNOWN.lock();
-        known.iter().copied().find(is_equal).unwrap_or_else(|| {
-            let class: &Self = Box::leak(Box::new(Self { name: name.to_owned().leak(), ..class }));
-            known.push(class);
-            class
-        })
+        for &class in known.iter() {
+            if class.name == name && *class == with_name(class.name) {
+                return class;
+            }
+        }
+        let class: &Self = Box::leak(Box::new(with_name(name.to_owned().leak())));
+        known.push(class);
+        class
     }
 
     /// Returns whether the faults of the class delete the data of their nodes.

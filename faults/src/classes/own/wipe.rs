@@ -51,20 +51,25 @@ impl Player<'_> {
     }
 
     /// Brings the nodes back one by one, and waits until each has caught up.
+    ///
+    /// `seen` is what the injection returned, or null if it failed. Nodes that were taken out are
+    /// wiped and start anew, and others are only restarted. The fault is effective if the injection
+    /// succeeded and each node had data to lose.
     pub(super) async fn rebuild(&self, seen: &Value) -> Result<Evidence, EnvironmentError> {
         // A failed removal may have taken effect. If it cannot be completed either, the nodes keep their data.
-        let mut is_out = !seen.is_null();
-        if !is_out && self.changes_members() && self.take_out().await.is_ok() {
+        let mut are_taken_out = !seen.is_null();
+        if !are_taken_out && self.changes_members() && self.take_out().await.is_ok() {
             self.kill_removed().await;
-            is_out = true;
+            are_taken_out = true;
         }
         let mut reasons = Vec::new();
         let mut returned = Vec::new();
-        let mut missed = None;
+        let mut why_ineffective = None;
         for &node in self.context.nodes {
-            let process = if is_out {
+            let process = if are_taken_out {
                 if !self.commands.wipe(node).await? {
-                    missed = Some(format!("{node} had no file in {{data}}, so it lost no data"));
+                    why_ineffective =
+                        Some(format!("{node} had no file in {{data}}, so it lost no data"));
                 }
                 self.start_anew(node).await?
             } else {
@@ -83,8 +88,12 @@ impl Player<'_> {
             // The field tells the receipt that a failed injection was a failed command.
             evidence["commands"] = json!([]);
         }
-        let effective = !seen.is_null() && missed.is_none();
-        Ok(Evidence { effective, reason: missed.unwrap_or_else(|| reasons.join("; ")), evidence })
+        let effective = !seen.is_null() && why_ineffective.is_none();
+        Ok(Evidence {
+            effective,
+            reason: why_ineffective.unwrap_or_else(|| reasons.join("; ")),
+            evidence,
+        })
     }
 
     /// Starts a node without data. A node that an earlier attempt has started keeps what it has received since.

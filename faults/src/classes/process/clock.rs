@@ -94,7 +94,7 @@ impl ClockOptions {
         let may_drift = u64::from(budget.drift_ppm > 0);
         // Most steps go back, because that prolongs leases that should have expired. A step forwards only ends leases
         // early.
-        let back = random.chance(85);
+        let goes_back = random.chance(85);
         let step_ms = draw_step(random);
         let strobe_ms = 50 + random.below(450);
         let is_full_rate = random.chance(50);
@@ -104,12 +104,13 @@ impl ClockOptions {
         } else {
             u32::try_from(partial_rate).unwrap_or(u32::MAX)
         };
-        let sign = if back { -1 } else { 1 };
-        let stays = Self { step_ms: sign * step_ms, ..Self::default() };
-        let strobes = Self { strobe_ms: Some(strobe_ms), ..stays };
+        let sign = if goes_back { -1 } else { 1 };
+        let step = Self { step_ms: sign * step_ms, ..Self::default() };
+        let strobe = Self { strobe_ms: Some(strobe_ms), ..step };
         let rate_ppm = i32::try_from(i64::from(rate) * sign).unwrap_or(0);
-        let drifts = Self { rate_ppm, ..Self::default() };
-        let choices = [(60 * may_step, stays), (20 * may_step, strobes), (20 * may_drift, drifts)];
+        let drift = Self { rate_ppm, ..Self::default() };
+        // A kind that the budget forbids gets the weight 0.
+        let choices = [(60 * may_step, step), (20 * may_step, strobe), (20 * may_drift, drift)];
         random.weighted(&choices).unwrap_or_default()
     }
 
@@ -311,11 +312,14 @@ impl Difference {
     }
 }
 
+/// Compares the nodes' clock counters at the injection (`seen`) with those at the heal. A step is
+/// effective if a node read a wrong time of day, and a rate if a node read a steady clock that had
+/// drifted in the requested direction.
 fn prove(how: ClockOptions, seen: &Value, after: &[NodeClock]) -> Evidence {
     let before = Vec::<NodeClock>::deserialize(seen).unwrap_or_default();
     let differences: Vec<Difference> =
         before.iter().zip(after).map(|(first, last)| Difference::between(first, last)).collect();
-    let wall: u64 = differences.iter().map(|difference| difference.wall_off).sum();
+    let wrong_wall_reads: u64 = differences.iter().map(|difference| difference.wall_off).sum();
     let drifted = differences.iter().filter(|difference| {
         difference.steady_off > 0
             && difference.steady_gained_us.signum() == i64::from(how.rate_ppm.signum())
@@ -323,7 +327,7 @@ fn prove(how: ClockOptions, seen: &Value, after: &[NodeClock]) -> Evidence {
     let drifted = drifted.count();
     let (effective, reason) = if differences.is_empty() {
         (false, "it never took effect".to_owned())
-    } else if how.step_ms != 0 && wall == 0 {
+    } else if how.step_ms != 0 && wrong_wall_reads == 0 {
         (false, "no node read the time of day while its wall clock was off".to_owned())
     } else if how.rate_ppm != 0 && drifted == 0 {
         (false, "no node's clock was seen to drift".to_owned())
@@ -332,7 +336,7 @@ fn prove(how: ClockOptions, seen: &Value, after: &[NodeClock]) -> Evidence {
         (true, format!("the clocks of {drifted} nodes were seen to drift by {rate} ppm"))
     } else {
         let step = how.step_ms;
-        (true, format!("{wall} reads of the time of day were {step} ms off"))
+        (true, format!("{wrong_wall_reads} reads of the time of day were {step} ms off"))
     };
     Evidence { effective, reason, evidence: json!({ "told": differences }) }
 }

@@ -131,21 +131,25 @@ impl Fault for Crash {
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
-        let together = if budget.crash >= nodes { 30 } else { 0 };
+        let together_weight = if budget.crash >= nodes { 30 } else { 0 };
         let kinds = [
-            (together, CrashPattern::Together),
+            (together_weight, CrashPattern::Together),
             (25, CrashPattern::Rolling),
             (45, CrashPattern::Loop),
         ];
         let kind = random.weighted(&kinds).unwrap_or(CrashPattern::Loop);
-        let leader = random.chance(60);
+        let targets_leader = random.chance(60);
         let times = 2 + u32::try_from(random.below(4)).unwrap_or(0);
-        let each = random.between(Duration::from_millis(300), Duration::from_secs(1));
+        let base_duration = random.between(Duration::from_millis(300), Duration::from_secs(1));
         let (target, times, duration) = match kind {
-            CrashPattern::Together => (Target::All, None, each * 2),
-            CrashPattern::Rolling => (Target::All, None, each * u32::try_from(nodes).unwrap_or(1)),
-            CrashPattern::Loop if leader => (Target::Leader, Some(times), each * 3),
-            CrashPattern::Loop => (Target::One, Some(times), each * 3),
+            CrashPattern::Together => (Target::All, None, base_duration * 2),
+            CrashPattern::Rolling => {
+                (Target::All, None, base_duration * u32::try_from(nodes).unwrap_or(1))
+            }
+            CrashPattern::Loop if targets_leader => {
+                (Target::Leader, Some(times), base_duration * 3)
+            }
+            CrashPattern::Loop => (Target::One, Some(times), base_duration * 3),
         };
         let how = CrashOptions { kind, times };
         let load = how.load(target.size(nodes), budget);
@@ -225,21 +229,24 @@ impl Fault for Crash {
 }
 
 /// Performs a rolling restart: each node is back before the next is killed. The first node is already down.
+///
+/// `seen` is updated after every step, because the fault may end at any of them.
 async fn crash_one_by_one(context: &Context<'_>, seen: &mut Value) -> Result<(), EnvironmentError> {
     let mut kills = KillsAndRestarts::deserialize(&*seen).unwrap_or_default();
     let turns = u32::try_from(context.nodes.len()).unwrap_or(1);
-    let half = context.entry.duration / turns / 2;
+    // Each node is down for the first half of its turn, and up for the second.
+    let half_turn = context.entry.duration / turns / 2;
     for (turn, &node) in context.nodes.iter().enumerate() {
         if turn > 0 {
             kills.killed.push(context.environment.kill(node).await?);
             *seen = json!(kills);
         }
-        if !context.sleep(half).await {
+        if !context.sleep(half_turn).await {
             return Ok(());
         }
         kills.restarted.push(context.environment.restart(node).await?);
         *seen = json!(kills);
-        if !context.sleep(half).await {
+        if !context.sleep(half_turn).await {
             return Ok(());
         }
     }
@@ -259,16 +266,18 @@ async fn crash_again(
         if !context.sleep(pause).await {
             return Ok(());
         }
-        let again = context.nodes.iter().map(|&node| {
-            let life = random.between(Duration::ZERO, MAX_UPTIME);
-            let again: BoxFuture<'_, _> =
-                Box::pin(restart_and_kill(context.environment, node, life));
-            again
+        let attempts = context.nodes.iter().map(|&node| {
+            let uptime = random.between(Duration::ZERO, MAX_UPTIME);
+            let attempt: BoxFuture<'_, _> =
+                Box::pin(restart_and_kill(context.environment, node, uptime));
+            attempt
         });
-        for died in run_all(again.collect()).await {
-            let (sighting, served) = died?;
-            kills.killed.push(sighting);
-            kills.in_recovery += usize::from(!served);
+        for result in run_all(attempts.collect()).await {
+            let (killed, has_served) = result?;
+            kills.killed.push(killed);
+            if !has_served {
+                kills.in_recovery += 1;
+            }
         }
         *seen = json!(kills);
     }
@@ -299,6 +308,8 @@ async fn restart_and_kill(
     Ok((killed?, served))
 }
 
+/// The fault is effective if each node was killed as often as requested and runs again as a new
+/// process. A loop must also have killed some process during its recovery.
 fn prove(how: CrashOptions, nodes: &[NodeId], kills: &KillsAndRestarts) -> Evidence {
     let KillsAndRestarts { killed, in_recovery, restarted } = kills;
     let kills_of = |node: NodeId| killed.iter().filter(move |dead| dead.node == node);

@@ -98,16 +98,19 @@ impl Fault for Pause {
             0..35 => random.between(Duration::from_millis(300), Duration::from_millis(1500)),
             _ => random.between(Duration::from_millis(1500), Duration::from_secs(4)),
         };
-        let asleep = Draft::new(target, nodes, duration);
+        let plain_pause = Draft::new(target, nodes, duration);
         let together = target == Target::LeaderMinority;
-        if target == Target::One || nodes < 2 || !random.chance(if together { 70 } else { 40 }) {
-            return asleep;
+        let hits_leader_with_peers = target != Target::One && nodes >= 2;
+        let resumes_cut_off =
+            hits_leader_with_peers && random.chance(if together { 70 } else { 40 });
+        if !resumes_cut_off {
+            return plain_pause;
         }
         // The leader is stopped for longer than an election takes. After it resumes, it stays cut off for about as long
         // as a leader needs to step down by itself.
         let duration = random.between(Duration::from_millis(1500), Duration::from_secs(3));
         let alone_percent = 25 + u32::try_from(random.below(16)).unwrap_or(0);
-        Draft { duration, how: json!(PauseOptions { alone_percent, together }), ..asleep }
+        Draft { duration, how: json!(PauseOptions { alone_percent, together }), ..plain_pause }
     }
 
     fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {

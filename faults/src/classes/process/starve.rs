@@ -178,20 +178,24 @@ fn processors<'a>(context: &Context<'a>) -> Result<&'a dyn Processors, Environme
     context.environment.processors().ok_or_else(missing)
 }
 
+/// The fault is effective if each node was sampled often enough, and was stopped in at least half
+/// of the requested share of the samples.
 fn prove(how: StarveOptions, seen: &Value) -> Evidence {
     let watched = Vec::<ObservedNode>::deserialize(seen).unwrap_or_default();
     let wanted = 100 - how.run_percent;
-    let share = |observed: &ObservedNode| 100 * observed.stopped / observed.looks.max(1);
+    let stopped_percent = |observed: &ObservedNode| 100 * observed.stopped / observed.looks.max(1);
     let (effective, reason) = if watched.is_empty() {
         (false, "no node was starved".to_owned())
     } else if let Some(observed) = watched.iter().find(|observed| observed.looks < MIN_OBSERVATIONS)
     {
         (false, format!("{} was sampled only {} times", observed.node, observed.looks))
-    } else if let Some(observed) = watched.iter().find(|observed| share(observed) < wanted / 2) {
-        let seen = share(observed);
+    } else if let Some(observed) =
+        watched.iter().find(|observed| stopped_percent(observed) < wanted / 2)
+    {
+        let seen = stopped_percent(observed);
         (false, format!("{} was seen stopped {seen} % of the time, not {wanted} %", observed.node))
     } else {
-        let least = watched.iter().map(share).min().unwrap_or_default();
+        let least = watched.iter().map(stopped_percent).min().unwrap_or_default();
         (
             true,
             format!(

@@ -66,7 +66,8 @@ pub(crate) fn add_name(
             let inode = fields.u64()?;
             tree.link(inode, (directory, fields.name()?))?;
             touch_inode(tree, inode)?;
-            return touch(tree, directory).map(|()| inode);
+            touch(tree, directory)?;
+            return Ok(inode);
         }
         op::MKDIR => {
             let mode = fields.u32()?;
@@ -100,11 +101,9 @@ pub(crate) fn add_name(
         }
     };
     tree.metadata_mut(inode)?.special = special;
-    adopt(
-        tree,
-        inode,
-        (header.user, if inherited_setgid == 0 { header.group } else { parent.group }),
-    )?;
+    // A directory with the setgid bit passes its group on.
+    let group = if inherited_setgid == 0 { header.group } else { parent.group };
+    adopt(tree, inode, (header.user, group))?;
     if header.operation != op::TMPFILE {
         touch(tree, directory)?;
     }
@@ -154,6 +153,8 @@ pub(crate) fn read_link(tree: &Tree, inode: u64) -> nix::Result<Vec<u8>> {
     }
 }
 
+/// Carries out `SETATTR`, and returns the reply with the new attributes. The request carries all
+/// attributes, and a bit mask says which of them to set.
 pub(crate) fn set_attributes(
     tree: &mut Tree,
     inode: u64,
@@ -165,7 +166,7 @@ pub(crate) fn set_attributes(
     const ACCESSED: u32 = 1 << 4;
     const MODIFIED: u32 = 1 << 5;
     const DROP_PRIVILEGES: u32 = 1 << 11;
-    let which = fields.u32()?;
+    let mask = fields.u32()?;
     let _padding_and_handle = fields.bytes(12)?;
     let size = fields.u64()?;
     let _lock_owner = fields.u64()?;
@@ -173,31 +174,32 @@ pub(crate) fn set_attributes(
     let seconds = [fields.u64()?, fields.u64()?, fields.u64()?];
     let nanoseconds = [fields.u32()?, fields.u32()?, fields.u32()?];
     let [mode, _, user, group] = [fields.u32()?, fields.u32()?, fields.u32()?, fields.u32()?];
-    if which & SIZE != 0 {
+    if mask & SIZE != 0 {
         tree.resize(inode, size)?;
         touch(tree, inode)?;
     }
-    if which & DROP_PRIVILEGES != 0 {
+    if mask & DROP_PRIVILEGES != 0 {
         drop_privileges(tree, inode)?;
     }
-    if which & (MODE | USER | GROUP | ACCESSED) != 0 {
-        tree.note_change(inode, false);
+    if mask & (MODE | USER | GROUP | ACCESSED) != 0 {
+        let of_data = false;
+        tree.note_change(inode, of_data);
     }
-    if which & MODE != 0 {
+    if mask & MODE != 0 {
         tree.set_mode(inode, mode)?;
     }
     let metadata = tree.metadata_mut(inode)?;
-    if which & USER != 0 {
+    if mask & USER != 0 {
         metadata.user = user;
     }
-    if which & GROUP != 0 {
+    if mask & GROUP != 0 {
         metadata.group = group;
     }
     let time = |at: usize| Duration::new(seconds[at], nanoseconds[at].min(999_999_999));
-    if which & ACCESSED != 0 {
+    if mask & ACCESSED != 0 {
         metadata.times.accessed = time(0);
     }
-    if which & MODIFIED != 0 {
+    if mask & MODIFIED != 0 {
         metadata.times.modified = time(1);
     }
     touch_inode(tree, inode)?;

@@ -30,6 +30,7 @@ pub(crate) fn read(
         _ => xattrs.keys().flat_map(|name| name.bytes().chain([0])).collect(),
     };
     match limit {
+        // The caller only asks how large a buffer it needs.
         0 => Ok(fuse::size_reply(bytes.len() as u32)),
         _ if limit < bytes.len() => Err(Errno::ERANGE),
         _ => Ok(bytes),
@@ -42,6 +43,7 @@ pub(crate) fn change(
     header: Header,
     fields: &mut Arguments<'_>,
 ) -> nix::Result<()> {
+    // Work on a copy, so that a refused request changes nothing.
     let mut xattrs = tree.metadata(header.inode)?.xattrs.clone();
     if header.operation == op::REMOVEXATTR {
         let name = fields.name()?;
@@ -52,9 +54,9 @@ pub(crate) fn change(
         let size = fields.u32()?;
         let flags = fields.u32()?.cast_signed();
         let name = fields.name()?;
-        let padded =
-            [without_namespace(name)?.len(), size as usize].map(|bytes| bytes.next_multiple_of(4));
-        if padded.iter().sum::<usize>() > SINGLE_LIMIT_BYTES {
+        let name_bytes = without_namespace(name)?.len().next_multiple_of(4);
+        let value_bytes = (size as usize).next_multiple_of(4);
+        if name_bytes + value_bytes > SINGLE_LIMIT_BYTES {
             return Err(Errno::ENOSPC);
         }
         match xattrs.insert(name.to_owned(), fields.bytes(size as usize)?.to_vec()) {

@@ -57,35 +57,35 @@ pub fn install() -> Result<OwnedFd> {
     }
     let step = |code: u32, k, jt, jf| sock_filter { code: code as u16, jt, jf, k };
     let load = |offset| step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset, 0, 0);
-    let skip =
+    let compare_and_skip =
         |value, if_equal, if_not| step(libc::BPF_JMP | libc::BPF_JEQ, value, if_equal, if_not);
-    let end = |action| step(libc::BPF_RET, action, 0, 0);
-    let notify = end(libc::SECCOMP_RET_USER_NOTIF);
+    let return_action = |action| step(libc::BPF_RET, action, 0, 0);
+    let notify = return_action(libc::SECCOMP_RET_USER_NOTIF);
     // Each block of steps notifies the listener if the call matches, and otherwise skips to the next block.
     let syncs = CALLS.into_iter().flat_map(|(arch, sync, syncfs)| {
         [
             load(ARCH_OFFSET),
-            skip(arch, 0, 4),
+            compare_and_skip(arch, 0, 4),
             load(NUMBER_OFFSET),
-            skip(sync, 1, 0),
-            skip(syncfs, 0, 1),
+            compare_and_skip(sync, 1, 0),
+            compare_and_skip(syncfs, 0, 1),
             notify,
         ]
     });
     let refused = [
         (libc::SYS_fallocate, step(libc::BPF_JMP | libc::BPF_JSET, REFUSED_MODES, 0, 1)),
-        (libc::SYS_ioctl, skip(FS_IOC_FIEMAP, 0, 1)),
+        (libc::SYS_ioctl, compare_and_skip(FS_IOC_FIEMAP, 0, 1)),
     ];
     let refused = refused.into_iter().flat_map(|(number, test)| {
         let call = [
             load(ARCH_OFFSET),
-            skip(OWN_ARCH, 0, 5),
+            compare_and_skip(OWN_ARCH, 0, 5),
             load(NUMBER_OFFSET),
-            skip(number as u32, 0, 3),
+            compare_and_skip(number as u32, 0, 3),
         ];
         call.into_iter().chain([load(SECOND_ARGUMENT_OFFSET), test, notify])
     });
-    let mut steps = [end(libc::SECCOMP_RET_ALLOW); SYNC_STEPS + REFUSED_STEPS + 1];
+    let mut steps = [return_action(libc::SECCOMP_RET_ALLOW); SYNC_STEPS + REFUSED_STEPS + 1];
     for (place, step) in steps.iter_mut().zip(syncs.chain(refused)) {
         *place = step;
     }
@@ -231,7 +231,10 @@ impl SyncListener {
         Ok(events)
     }
 
-    /// Receives the call that a filter has announced. Returns its ID if it is a sync of this disk.
+    /// Receives the call that the filter `key` has announced, and adds what it means to `events`.
+    ///
+    /// A sync that may concern this disk stays suspended, and its ID is returned. Other calls are
+    /// resumed at once. An `ioctl` or `fallocate` on this disk is reported as a limitation.
     fn take_call(&mut self, key: u64, events: &mut Vec<Event>) -> Option<u64> {
         let received = self.filters.get_mut(&key).and_then(|filter| {
             let call = filter.receive();
@@ -242,6 +245,7 @@ impl SyncListener {
             events.push(Event::Missed);
             return None;
         };
+        // IDs are consecutive, so a gap means that a call was taken back before it was received.
         if filter.last_id.replace(id).is_some_and(|last| last.wrapping_add(1) != id) {
             events.push(Event::Missed);
         }
@@ -254,22 +258,22 @@ impl SyncListener {
         }
         let device = device_of(&descriptor);
         let [disk_device, _] = self.devices;
-        let is_own = device == disk_device;
+        let is_on_disk = device == disk_device;
         let may_concern_disk = device.is_none() || self.devices.contains(&device);
         if number == sync || (number == syncfs && may_concern_disk) {
-            if number == syncfs && !is_own {
+            if number == syncfs && !is_on_disk {
                 events.push(Event::Limited(Limitation::UnknownRange));
             }
             events.push(Event::Sync);
             return Some(id);
         }
-        let refused = if number == libc::SYS_ioctl as u32 {
+        let limitation = if number == libc::SYS_ioctl as u32 {
             Limitation::Ioctl
         } else {
             Limitation::Fallocate
         };
-        if is_own {
-            events.push(Event::Limited(refused));
+        if is_on_disk {
+            events.push(Event::Limited(limitation));
         }
         filter.resume(id);
         None

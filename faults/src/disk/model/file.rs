@@ -277,18 +277,14 @@ impl File {
 
     /// Returns what the disk holds after the kernel has written some of the unsynced data.
     fn draw_survivor(&self, torn: Torn, cut: Cut<'_>, random: &mut Random) -> Content {
-        let draw_before = |end: u64, random: &mut Random| {
-            let times = self.changes.iter().map(|change| (1, change.time));
-            random.weighted(&times.filter(|(_, time)| *time < end).collect::<Vec<_>>())
-        };
         // The power interrupts the writeback of the version at `last`. A complete writeback of the
         // version at `earlier` may precede it.
-        let mut older = draw_before(u64::MAX, random);
+        let mut older = self.draw_change_before(u64::MAX, random);
         if older.is_some() && random.chance(LATEST_VERSION_PERCENT) {
             older = None;
         }
         let last = older.or(self.changes.back().map(|change| change.time)).unwrap_or(u64::MAX);
-        let mut earlier = draw_before(last, random);
+        let mut earlier = self.draw_change_before(last, random);
         if earlier.is_some() && !random.chance(EARLIER_WRITEBACK_PERCENT) {
             earlier = None;
         }
@@ -298,33 +294,48 @@ impl File {
             let sectors = self.unsynced(time, cut, &disk);
             let kept =
                 if time == last { torn.keep(&sectors, random) } else { vec![true; sectors.len()] };
-            let mut end = 0;
-            let mut limit = self.version(time.min(cut.time), None).size();
+            let mut kept_end = 0;
+            let mut size_limit = self.version(time.min(cut.time), None).size();
             for ((sector, bytes), is_kept) in sectors.into_iter().zip(kept) {
                 let start = sector_offset(sector);
                 if is_kept {
                     disk.write(start, bytes);
-                    end = start + SECTOR as u64;
+                    kept_end = start + SECTOR as u64;
                 } else if cut.has_data_first && start + SECTOR as u64 > self.durable.size() {
-                    limit = limit.min(start);
+                    size_limit = size_limit.min(start);
                 }
             }
-            size = size.max(end.min(limit));
+            size = size.max(kept_end.min(size_limit));
         }
-        if !cut.has_data_first && random.chance(OWN_LENGTH_PERCENT) {
-            let time = draw_before(u64::MAX, random).unwrap_or(u64::MAX);
-            size = self.version(time.min(cut.time), None).size();
-            // A write extends the file page by page.
-            let first = self.durable.size() / PAGE as u64;
-            let last = size / PAGE as u64;
-            if first < last && random.chance(PARTIAL_LENGTH_PERCENT) {
-                size = (last - random.below(last - first)) * PAGE as u64;
-            }
-        } else if random.chance(OLD_LENGTH_PERCENT) {
-            size = self.durable.size();
-        }
+        let size = self.draw_length(size, cut, random);
         disk.resize(size.max(self.durable.size()));
         disk
+    }
+
+    /// Draws the time of one of the changes before `end`, if there are any.
+    fn draw_change_before(&self, end: u64, random: &mut Random) -> Option<u64> {
+        let times = self.changes.iter().map(|change| (1, change.time));
+        random.weighted(&times.filter(|(_, time)| *time < end).collect::<Vec<_>>())
+    }
+
+    /// Draws the length that survives a power loss: one that reached the disk apart from the data,
+    /// the durable one, or `data_end`, up to which data has survived.
+    fn draw_length(&self, data_end: u64, cut: Cut<'_>, random: &mut Random) -> u64 {
+        if !cut.has_data_first && random.chance(OWN_LENGTH_PERCENT) {
+            let time = self.draw_change_before(u64::MAX, random).unwrap_or(u64::MAX);
+            let size = self.version(time.min(cut.time), None).size();
+            // A write extends the file page by page.
+            let old_pages = self.durable.size() / PAGE as u64;
+            let new_pages = size / PAGE as u64;
+            if old_pages < new_pages && random.chance(PARTIAL_LENGTH_PERCENT) {
+                return (new_pages - random.below(new_pages - old_pages)) * PAGE as u64;
+            }
+            size
+        } else if random.chance(OLD_LENGTH_PERCENT) {
+            self.durable.size()
+        } else {
+            data_end
+        }
     }
 
     /// Returns how many bytes of `version` differ from `other`, in the pages that are not synced.

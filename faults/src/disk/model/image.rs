@@ -79,7 +79,7 @@ impl Image {
         // The prime and the offset basis of FNV-1a.
         const PRIME: u64 = 0x0100_0000_01b3;
         let mut digest = 0xcbf2_9ce4_8422_2325_u64;
-        let mut take = |zeros: u64, bytes: &[u8]| {
+        let mut hash_zeros_then_bytes = |zeros: u64, bytes: &[u8]| {
             // A zero byte only multiplies the digest. The count is split because an exponent has 32 bits.
             let high_factor = PRIME.wrapping_pow(1 << 16).wrapping_pow((zeros >> 16) as u32);
             let low_factor = PRIME.wrapping_pow(zeros as u32 & 0xffff);
@@ -89,15 +89,19 @@ impl Image {
             }
         };
         for (path, content) in &self.0 {
-            take(0, path.as_bytes());
-            take(0, &content.as_ref().map_or(u64::MAX, Content::size).to_le_bytes());
+            hash_zeros_then_bytes(0, path.as_bytes());
+            // A directory has no content, and `u64::MAX` stands for its size.
+            hash_zeros_then_bytes(
+                0,
+                &content.as_ref().map_or(u64::MAX, Content::size).to_le_bytes(),
+            );
             let Some(content) = content else { continue };
             let mut end = 0;
             for (offset, bytes) in blocks(content) {
-                take(offset - end, &bytes);
+                hash_zeros_then_bytes(offset - end, &bytes);
                 end = offset + bytes.len() as u64;
             }
-            take(content.size() - end, &[]);
+            hash_zeros_then_bytes(content.size() - end, &[]);
         }
         digest
     }

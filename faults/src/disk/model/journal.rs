@@ -67,9 +67,11 @@ impl Record {
 }
 
 impl Tree {
-    /// Changes names in one step. The directories must exist.
+    /// Changes names in one atomic step. Each naming is a directory, which must exist, a name in
+    /// it, and the inode that gets the name, or `None` to remove the name.
     pub(crate) fn set_names(&mut self, namings: &[(u64, &str, Option<u64>)]) -> Result<(), Errno> {
         self.clock += 1;
+        let of_data = false;
         let mut has_directory = false;
         for &(directory, name, inode) in namings {
             let names = self.names_mut(directory)?;
@@ -77,11 +79,11 @@ impl Tree {
                 Some(inode) => names.insert(name.to_owned(), inode),
                 None => names.remove(name),
             };
-            self.note_change(directory, false);
+            self.note_change(directory, of_data);
             for (inode, is_gained) in [(old, false), (inode, true)] {
                 let Some(inode) = inode else { continue };
                 self.count_name(directory, inode, is_gained);
-                self.note_change(inode, false);
+                self.note_change(inode, of_data);
                 has_directory |= self.attributes(inode).is_ok_and(|about| about.directory);
             }
         }
@@ -204,6 +206,7 @@ impl Tree {
         let touches = |linked: &BTreeSet<u64>, record: &Record| {
             record.places().iter().any(|(inode, _)| linked.contains(inode))
         };
+        // Add the directories of all records that touch the set, until it stops growing.
         let mut before = 0;
         while before < linked.len() {
             before = linked.len();
@@ -248,16 +251,17 @@ impl Tree {
         pages: &Range<u64>,
         only_data: bool,
     ) -> Result<(), Errno> {
-        let is_whole = self.file(inode)?.is_clean_outside(pages);
+        let covers_all_dirty_pages = self.file(inode)?.is_clean_outside(pages);
         if self.promises == Promises::Ext4 {
             let is_reshape =
                 |record: &&Record| matches!(record.change, Change::Shape(file, _) if file == inode);
-            self.commit_until(
-                self.journal.iter().rfind(is_reshape).map_or(0, |record| record.time),
-            );
+            let last_reshape =
+                self.journal.iter().rfind(is_reshape).map_or(0, |record| record.time);
+            self.commit_until(last_reshape);
         }
-        // On ext4, the other pages have no blocks yet, so the journal knows nothing of them.
-        let can_skip_journal = !is_whole
+        // On ext4, a data sync that only overwrites durable pages needs no further commit. The dirty
+        // pages outside the range have no blocks yet, so the journal knows nothing of them.
+        let can_skip_journal = !covers_all_dirty_pages
             && only_data
             && self.promises == Promises::Ext4
             && self.file(inode)?.is_in_place(pages);
@@ -265,7 +269,7 @@ impl Tree {
             self.commit_for(inode, only_data);
         }
         let file = self.file_mut(inode)?;
-        if is_whole {
+        if covers_all_dirty_pages {
             file.sync();
         } else {
             file.sync_pages(pages);
@@ -293,7 +297,9 @@ impl Tree {
         }
     }
 
-    /// Commits the records that survive a power loss. Returns the time of the last commit.
+    /// Draws the time at which a power loss cuts the journal, commits the records up to it that
+    /// survive, and returns that time. On ext4 all of them survive; under strict POSIX some may
+    /// not.
     fn commit_survivors(&mut self, random: &mut Random) -> u64 {
         let end = if random.chance(LATEST_CUT_PERCENT) {
             self.clock
@@ -308,10 +314,11 @@ impl Tree {
         self.commit(|record| {
             let places = record.places().into_iter().map(|(inode, name)| (inode, name.to_owned()));
             let is_directory = matches!(record.change, Change::Names { has_directory: true, .. });
+            let depends_on_lost_record = has_lost_directory
+                || (is_directory && !lost.is_empty())
+                || places.clone().any(|place| lost.contains(&place));
             let survives = record.time <= end
-                && !has_lost_directory
-                && (!is_directory || lost.is_empty())
-                && places.clone().all(|place| !lost.contains(&place))
+                && !depends_on_lost_record
                 && (is_ordered || random.chance(UNORDERED_SURVIVAL_PERCENT));
             if !survives {
                 lost.extend(places);
@@ -361,10 +368,11 @@ impl Tree {
         files
     }
 
-    /// Returns what was lost, and the files that lost bytes.
+    /// Simulates a power loss: cuts the journal, and resets each inode to what survives. Returns
+    /// the totals of what was lost, and the files that lost bytes.
     fn lose_inodes(&mut self, torn: Torn, random: &mut Random) -> (LostData, BTreeSet<u64>) {
         let mut files = BTreeSet::new();
-        let end =
+        let journal_end =
             if torn == Torn::Nothing { self.committed } else { self.commit_survivors(random) };
         let mut lost_shapes = BTreeMap::<u64, Vec<_>>::new();
         for Record { time, change } in std::mem::take(&mut self.journal) {
@@ -383,20 +391,21 @@ impl Tree {
             match &mut inode.kind {
                 Kind::File(file) => {
                     let shapes = lost_shapes.get(number).map_or(&[][..], Vec::as_slice);
-                    let own_end = shapes.first().map_or(self.clock, |(time, _)| time - 1);
-                    let time = if is_ext4 { end } else { own_end };
+                    let before_first_lost_shape =
+                        shapes.first().map_or(self.clock, |(time, _)| time - 1);
+                    let time = if is_ext4 { journal_end } else { before_first_lost_shape };
                     let has_data_first = is_ext4 && file.is_syncing;
-                    let bytes = lost.bytes;
+                    let bytes_before = lost.bytes;
                     file.lose(torn, Cut { time, lost: shapes, has_data_first }, random, lost);
-                    if lost.bytes > bytes {
+                    if lost.bytes > bytes_before {
                         files.insert(*number);
                     }
                 }
                 Kind::Directory { live, durable } => {
                     let changed =
                         live.iter().filter(|(name, number)| durable.get(*name) != Some(number));
-                    let back = durable.keys().filter(|name| !live.contains_key(*name));
-                    lost.names += (changed.count() + back.count()) as u64;
+                    let restored = durable.keys().filter(|name| !live.contains_key(*name));
+                    lost.names += (changed.count() + restored.count()) as u64;
                     live.clone_from(durable);
                 }
             }

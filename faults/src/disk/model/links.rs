@@ -80,17 +80,20 @@ impl Tree {
         }
     }
 
-    /// Deletes inodes that have no name, not even in the journal, unless `uses` says that they are still in use.
-    pub fn sweep(&mut self, uses: impl Fn(u64) -> bool) {
+    /// Marks the inodes without a live name as removed, unless they are in use. Deletes those that
+    /// no durable name or journal record refers to either. Commits the journal if the removed
+    /// inodes that remain hold more than a quarter of the capacity.
+    pub fn sweep(&mut self, is_in_use: impl Fn(u64) -> bool) {
         let mut used = Vec::new();
         while let Some(number) = self.orphans.pop_first() {
             let orphan = self.inodes.get_mut(&number).filter(|inode| inode.links.names == 0);
             let Some(inode) = orphan else { continue };
-            if uses(number) {
+            if is_in_use(number) {
                 used.push(number);
                 continue;
             }
-            if !std::mem::replace(&mut inode.links.is_removed, true) {
+            if !inode.links.is_removed {
+                inode.links.is_removed = true;
                 self.removed_bytes += inode.taken();
             }
             if inode.links.recorded == 0

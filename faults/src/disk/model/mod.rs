@@ -91,6 +91,12 @@ pub(crate) enum Kind {
     Directory { live: Names, durable: Names },
 }
 
+/// One version of an inode, either the live or the durable one.
+enum InodeView<'a> {
+    File(&'a Content),
+    Directory(&'a Names),
+}
+
 /// The attributes of an inode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attributes {
@@ -319,6 +325,7 @@ impl Tree {
             return Ok(());
         }
         if old.is_some() {
+            // ext4 starts to write a file that replaces another one (`auto_da_alloc`).
             self.start_writeback(inode);
         }
         self.set_names(&[(from_parent, from_name, None), (to_parent, to_name, Some(inode))])
@@ -442,8 +449,8 @@ impl Tree {
     #[must_use]
     pub fn live(&self) -> Image {
         self.image(|inode| match &inode.kind {
-            Kind::File(file) => Err(file.live()),
-            Kind::Directory { live, .. } => Ok(live),
+            Kind::File(file) => InodeView::File(file.live()),
+            Kind::Directory { live, .. } => InodeView::Directory(live),
         })
     }
 
@@ -451,14 +458,13 @@ impl Tree {
     #[must_use]
     pub fn durable(&self) -> Image {
         self.image(|inode| match &inode.kind {
-            Kind::File(file) => Err(file.durable()),
-            Kind::Directory { durable, .. } => Ok(durable),
+            Kind::File(file) => InodeView::File(file.durable()),
+            Kind::Directory { durable, .. } => InodeView::Directory(durable),
         })
     }
 
-    /// Collects one version of all files. `look` returns the names of a directory as `Ok`, and the
-    /// content of a file as `Err`.
-    fn image<'a>(&'a self, look: impl Fn(&'a Inode) -> Result<&'a Names, &'a Content>) -> Image {
+    /// Collects all regular files and directories, in the version that `view` selects.
+    fn image<'a>(&'a self, view: impl Fn(&'a Inode) -> InodeView<'a>) -> Image {
         let mut image = Image::default();
         let mut next = vec![(String::new(), ROOT)];
         while let Some((path, number)) = next.pop() {
@@ -466,20 +472,18 @@ impl Tree {
             if inode.metadata.special.is_some() {
                 continue;
             }
-            match look(inode) {
-                Ok(names) => {
-                    let below = |(name, number): (&String, &u64)| {
-                        (
-                            if path.is_empty() { name.clone() } else { format!("{path}/{name}") },
-                            *number,
-                        )
-                    };
-                    next.extend(names.iter().map(below));
+            match view(inode) {
+                InodeView::Directory(names) => {
+                    for (name, child) in names {
+                        let child_path =
+                            if path.is_empty() { name.clone() } else { format!("{path}/{name}") };
+                        next.push((child_path, *child));
+                    }
                     if !path.is_empty() {
                         image.directory(path);
                     }
                 }
-                Err(content) => image.add_content(path, content),
+                InodeView::File(content) => image.add_content(path, content),
             }
         }
         image

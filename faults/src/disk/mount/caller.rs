@@ -21,7 +21,8 @@ pub(super) enum SyncCall {
     Other,
 }
 
-/// Returns `None` without the right to trace the thread, or if a busy machine does not let it go to sleep.
+/// Returns the system call in which a thread waits for its sync. Returns `None` without the right
+/// to trace the thread, or if a busy machine does not let it go to sleep.
 pub(super) fn sync_call(thread: i32) -> Option<SyncCall> {
     let read = || std::fs::read_to_string(format!("/proc/{thread}/syscall")).ok();
     let mut text = read()?;
@@ -46,14 +47,17 @@ pub(super) fn sync_call(thread: i32) -> Option<SyncCall> {
     }
 }
 
-/// Returns the smallest range of a request's file that includes all that its caller shares at these addresses.
+/// Translates the `addresses` of an `msync` to offsets in the request's file, using the caller's
+/// shared mappings of that file. Returns the smallest range that covers them all, or `None` if
+/// there are none or they cannot be read in time.
 pub(super) fn mapped_bytes(header: Header, addresses: Range<u64>) -> Option<Range<u64>> {
     // Another thread of the caller may hold the lock of its mappings while it waits for this disk.
+    // So they are read on a separate thread, with a time limit.
     let (sender, receiver) = std::sync::mpsc::sync_channel(1);
     let read = move || drop(sender.send(std::fs::read(format!("/proc/{}/maps", header.thread))));
     std::thread::Builder::new().spawn(read).ok()?;
     let maps = receiver.recv_timeout(LIMIT).ok()?.ok()?;
-    let part = |line: &str| {
+    let file_range_of_mapping = |line: &str| {
         let words: Vec<&str> = line.split_whitespace().collect();
         let [place, rights, offset, _, inode, ..] = words[..] else { return None };
         let (start, end) = place.split_once('-')?;
@@ -66,7 +70,9 @@ pub(super) fn mapped_bytes(header: Header, addresses: Range<u64>) -> Option<Rang
         is_hit.then(|| from - start + offset..to - start + offset)
     };
     let maps = String::from_utf8_lossy(&maps);
-    maps.lines().filter_map(part).reduce(|a, b| a.start.min(b.start)..a.end.max(b.end))
+    maps.lines()
+        .filter_map(file_range_of_mapping)
+        .reduce(|a, b| a.start.min(b.start)..a.end.max(b.end))
 }
 
 fn hexadecimal(text: &str) -> Option<u64> {

@@ -33,6 +33,9 @@ pub(super) struct PendingPowerLoss {
 
 impl Mount {
     /// Reads and carries out commands; returns `false` if the controller closed its connection.
+    ///
+    /// Each line is a command for the watch or for the disk. `line` keeps an incomplete line
+    /// between calls.
     pub(super) fn read_commands(
         &mut self,
         control: &mut UnixStream,
@@ -131,6 +134,9 @@ impl Mount {
 
     /// Simulates the pending power loss once all files are closed. Otherwise a process could see an open file change,
     /// which cannot happen in a real power loss.
+    ///
+    /// Returns the reply to the command, or `None` if no power loss is pending or it must wait
+    /// longer.
     pub(super) fn lose_if_closed(&mut self) -> Option<ControlReply> {
         let PendingPowerLoss { torn, seed, ordered } = self.power_loss?;
         if self.tripwire.is_some() && ordered.elapsed() < TRIPWIRE_WAIT {
@@ -149,8 +155,10 @@ impl Mount {
         if self.tripwire.as_ref().is_some_and(|wire| !wire.is_set()) {
             self.sync_all();
         }
-        // A caller that is still alive is not part of the node.
-        self.listener.iter_mut().for_each(|listener| _ = listener.release(|_| true));
+        // Let all suspended syncs return: a caller that is still alive is not part of the node.
+        if let Some(listener) = &mut self.listener {
+            _ = listener.release(|_| true);
+        }
         self.synced_all = None;
         let random = &mut Random::new(seed, TORN_STREAM);
         let (lost, remaining_digest) = self.watch.lose_power(&mut self.tree, torn, random);

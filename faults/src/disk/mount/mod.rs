@@ -187,12 +187,13 @@ impl Mount {
         loop {
             let has_news = self.wait(&control)?;
             self.receive_syncs(has_news)?;
-            let mut turns = 0;
-            while turns < REQUESTS_PER_TURN && self.read_request(&mut buffer)? {
-                turns += 1;
+            let mut requests_read = 0;
+            while requests_read < REQUESTS_PER_TURN && self.read_request(&mut buffer)? {
+                requests_read += 1;
             }
             self.answer_due();
-            if turns < REQUESTS_PER_TURN {
+            let is_kernel_queue_empty = requests_read < REQUESTS_PER_TURN;
+            if is_kernel_queue_empty {
                 if let Some(answer) = self.lose_if_closed() {
                     send_reply(&mut control, answer)?;
                 }
@@ -213,17 +214,7 @@ impl Mount {
     fn wait(&self, control: &UnixStream) -> Result<bool> {
         /// The device and the controller come first among the watched descriptors.
         const FIRST_SYNC_SOURCE: usize = 2;
-        let listener = if self.is_stopped() { None } else { self.listener.as_ref() };
-        let calls = listener.into_iter().flat_map(|listener| &listener.calls);
-        let dues = self.pending.iter().filter_map(|pending| pending.due);
-        let next = dues.chain(calls.map(|call| call.due)).min();
-        let busy = next.is_some() || !self.pending.is_empty() || self.power_loss.is_some();
-        let next =
-            next.map_or(KILLED_CHECK_INTERVAL, |due| due.saturating_duration_since(Instant::now()));
-        let limit = if busy { next.min(KILLED_CHECK_INTERVAL) } else { IDLE_WAIT };
-        // Round up, to avoid waking before the deadline.
-        let limit = PollTimeout::try_from(limit + Duration::from_micros(999));
-        let limit = limit.unwrap_or(PollTimeout::from(10_u16));
+        let limit = self.poll_timeout();
         let syncs = self.listener.iter().flat_map(SyncListener::descriptors);
         let syncs = syncs.chain(self.tripwire.iter().map(Tripwire::descriptor));
         let watched = [self.device.as_fd(), control.as_fd()].into_iter().chain(syncs);
@@ -234,6 +225,24 @@ impl Mount {
             }
             Err(errno) => Err(errno.into()),
         }
+    }
+
+    /// Returns how long the loop may sleep. While anything is pending, that is until the next
+    /// request or sync call is due, and at most until the next check for killed threads.
+    fn poll_timeout(&self) -> PollTimeout {
+        // A stopped disk releases no sync calls.
+        let listener = if self.is_stopped() { None } else { self.listener.as_ref() };
+        let calls = listener.into_iter().flat_map(|listener| &listener.calls);
+        let request_dues = self.pending.iter().filter_map(|pending| pending.due);
+        let next_due = request_dues.chain(calls.map(|call| call.due)).min();
+        let limit = match next_due {
+            Some(due) => due.saturating_duration_since(Instant::now()).min(KILLED_CHECK_INTERVAL),
+            None if self.pending.is_empty() && self.power_loss.is_none() => IDLE_WAIT,
+            None => KILLED_CHECK_INTERVAL,
+        };
+        // Round up, to avoid waking before the deadline.
+        PollTimeout::try_from(limit + Duration::from_micros(999))
+            .unwrap_or(PollTimeout::from(10_u16))
     }
 
     /// Records when a limitation first showed. For an unknown range, records the latest time.
@@ -261,7 +270,9 @@ impl Mount {
         }
     }
 
-    /// Answers a request, or defers it.
+    /// Shows a request to the watch and the crash point, either of which may stop the disk. Then
+    /// answers the request, or queues it if a fault holds or delays it. A queued request without a
+    /// due time waits until the disk runs again.
     fn handle_request(&mut self, request: &[u8]) {
         let Ok((header, arguments)) = Header::parse(request) else { return };
         if let Some(reply) = self.tripwire.as_mut().and_then(|wire| wire.answer(header, arguments))
@@ -274,7 +285,7 @@ impl Mount {
                 || self.synced_all.is_some_and(|at| at.elapsed() < syncs::MAPPED_WRITES_LIMIT);
             self.watch.observe(&self.tree, header, arguments);
         }
-        // A moment before a sync is before the kernel has begun to write the file.
+        // A sync begins to write its file on arrival, unless the watch holds the disk just before it.
         if is_sync
             && !self.watch.is_holding()
             && let Ok(file) = self.tree.file_mut(header.inode)
@@ -305,7 +316,9 @@ impl Mount {
         self.pending.push(PendingRequest { request: request.to_vec(), header, due });
     }
 
-    /// Answers the pending requests that are due, and releases killed threads.
+    /// Does the deferred work that is due: closes, sync calls, writeback and pending requests. A
+    /// stopped disk does none of that. In any state, discards the requests of killed threads, and
+    /// all requests if a power loss is pending.
     fn answer_due(&mut self) {
         let now = Instant::now();
         self.watch.release_if_abandoned();
@@ -326,8 +339,9 @@ impl Mount {
             let is_due = !self.is_stopped() && pending.due.is_none_or(|due| due <= now);
             // A power loss must not wait for a command that runs beside the node, such as a probe.
             if self.power_loss.is_some() || caller::is_dying(pending.header.thread) {
-                // A process that ends sets the times of its mapped files. The kernel would keep an error, and give it
-                // to the next process that syncs such a file. The request is discarded all the same.
+                // A discarded request fails, except for `SETATTR`, which pretends to succeed. A process that
+                // ends sets the times of its mapped files, and the kernel would keep an error for the next
+                // process that syncs such a file.
                 let reply = match pending.header.operation {
                     op::SETATTR => self.tree.stat(pending.header.inode).map(fuse::attributes_reply),
                     _ => Err(Errno::EIO),

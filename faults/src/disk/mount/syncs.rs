@@ -75,11 +75,12 @@ impl Mount {
         let end = offset + length as u64;
         let is_writeback = requests::is_writeback(header, fields);
         // ext4 reserves the space of a mapped page before the page changes, so a full disk never drops such a change.
-        let filled = self.tree.filled.take_if(|_| is_writeback);
-        let taken = self.tree.taken();
+        // The limit of a full disk is therefore lifted during a writeback.
+        let lifted_limit = self.tree.filled.take_if(|_| is_writeback);
+        let taken_before = self.tree.taken();
         let reply = requests::write(&mut self.tree, header.inode, &mut { fields });
-        self.tree.filled = self.tree.filled.or(filled);
-        if filled.is_some_and(|filled| self.tree.taken() > filled.max(taken)) {
+        self.tree.filled = self.tree.filled.or(lifted_limit);
+        if lifted_limit.is_some_and(|limit| self.tree.taken() > limit.max(taken_before)) {
             self.note(Limitation::MappedOverflow);
         }
         if flags & O_DIRECT != 0 && !(offset | end).is_multiple_of(DIRECT_ALIGNMENT_BYTES) {
@@ -89,6 +90,7 @@ impl Mount {
         let file = self.tree.file_mut(header.inode)?;
         if is_writeback {
             file.is_mapped = true;
+            // A writeback soon after `sync` or `syncfs` belongs to that call, and becomes durable.
             if self.synced_all.is_some_and(|synced| synced.elapsed() < MAPPED_WRITES_LIMIT) {
                 self.tree.sync_range(header.inode, (offset, length as u64))?;
                 self.note(match self.tripwire {
@@ -97,6 +99,7 @@ impl Mount {
                 });
             }
         } else if flags & O_DSYNC != 0 {
+            // The thread's next sync covers this range.
             let writes = &mut self.handles.entry(handle).or_default().writes;
             let bytes = writes.entry(header.thread).or_insert(offset..end);
             *bytes = bytes.start.min(offset)..bytes.end.max(end);
@@ -121,13 +124,17 @@ impl Mount {
             ALL_PAGES
         });
         let is_dirty = self.tree.file(inode)?.is_dirty_within(&pages);
-        let fails = self.sync_failure.is_some_and(|command| {
-            let wants_new_file = command == DiskCommand::FailNewFileSync;
-            // A dirty file is new if it has no durable name.
-            is_dirty && self.tree.has_news(inode) != wants_new_file
-        });
+        let fails = is_dirty
+            && match self.sync_failure {
+                None => false,
+                // For a dirty file, `has_news` says whether it has a durable name. A new file has none.
+                Some(DiskCommand::FailNewFileSync) => !self.tree.has_news(inode),
+                Some(_) => self.tree.has_news(inode),
+            };
         if fails {
-            self.sync_failure.take_if(|command| *command != DiskCommand::FailEverySync);
+            if self.sync_failure != Some(DiskCommand::FailEverySync) {
+                self.sync_failure = None;
+            }
             self.figures.failed_syncs += 1;
             self.tree.file_mut(inode)?.fail_sync(&pages);
             return Err(Errno::EIO);
@@ -136,6 +143,10 @@ impl Mount {
     }
 
     /// Returns the pages that a sync covers, or `None` if that matters and is not certain.
+    ///
+    /// Asking `/proc` for the caller's system call is slow. It is skipped if the handle has long
+    /// seen only `fsync`, or if nothing is dirty outside the pages of the caller's synchronous
+    /// write.
     fn covered_pages(
         &mut self,
         header: Header,
@@ -144,9 +155,11 @@ impl Mount {
     ) -> Option<Range<u64>> {
         let file = self.tree.file(header.inode).ok()?;
         let handle = self.handles.entry(handle).or_default();
-        let written = handle.writes.remove(&header.thread).and_then(pages_around);
-        let is_plain = written.is_none() && !only_data && handle.plain_syncs >= PLAIN_SYNC_LIMIT;
-        if is_plain || file.is_clean_outside(&written.clone().unwrap_or_default()) {
+        let sync_write_pages = handle.writes.remove(&header.thread).and_then(pages_around);
+        let is_presumed_fsync =
+            sync_write_pages.is_none() && !only_data && handle.plain_syncs >= PLAIN_SYNC_LIMIT;
+        if is_presumed_fsync || file.is_clean_outside(&sync_write_pages.clone().unwrap_or_default())
+        {
             return Some(ALL_PAGES);
         }
         let pages = match caller::sync_call(header.thread) {
@@ -158,8 +171,10 @@ impl Mount {
                 caller::mapped_bytes(header, addresses).and_then(pages_around)
             }
             // Nothing points to a range: no synchronous write has come, and no mapped page that `msync` could mean.
-            None if written.is_none() && !(only_data && file.is_mapped) => return Some(ALL_PAGES),
-            Some(SyncCall::Other) | None if header.thread > 0 => written,
+            None if sync_write_pages.is_none() && !(only_data && file.is_mapped) => {
+                return Some(ALL_PAGES);
+            }
+            Some(SyncCall::Other) | None if header.thread > 0 => sync_write_pages,
             Some(SyncCall::Other) | None => None,
         };
         handle.plain_syncs = 0;

@@ -86,13 +86,18 @@ impl Tripwire {
             size: 1,
             mode: libc::S_IFREG | 0o600,
             links: 1,
+            user: header.user,
+            group: header.group,
             ..Stat::default()
         };
-        let stat = Stat { user: header.user, group: header.group, ..stat };
         if (header.operation, header.inode) == (op::LOOKUP, ROOT) && fields.name() == Ok(NAME) {
             return Some(Ok(fuse::lookup_reply(stat)));
         }
-        (header.inode == INODE && header.operation != op::FORGET).then(|| match header.operation {
+        // `FORGET` takes no reply.
+        if header.inode != INODE || header.operation == op::FORGET {
+            return None;
+        }
+        Some(match header.operation {
             op::GETATTR | op::SETATTR => Ok(fuse::attributes_reply(stat)),
             op::OPEN => Ok(fuse::open_reply(0)),
             op::READ => Ok(vec![0]),

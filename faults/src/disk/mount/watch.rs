@@ -65,6 +65,8 @@ pub(super) struct Watch {
 }
 
 impl Watch {
+    /// Carries out a command. Unless it asks for crash states or lost files, returns the moments
+    /// seen since the last report, and the wanted moment that was reached, if any.
     pub(super) fn execute(&mut self, command: WatchCommand) -> Sightings {
         let now = Instant::now();
         match command {
@@ -86,6 +88,7 @@ impl Watch {
             WatchCommand::NewProcess => self.previous = None,
             WatchCommand::StopAt(moments, seed) => {
                 let wanted = moments.into_iter().map(|(moment, delay)| {
+                    // In a series of equal operations, the seed chooses how many to let pass.
                     let is_series =
                         matches!(&moment, Moment::Between(Some(previous), next) if previous == next);
                     let skips = if is_series { seed % SERIES_LENGTH } else { 0 };
@@ -127,12 +130,17 @@ impl Watch {
         torn: Torn,
         random: &mut Random,
     ) -> (LostData, u64) {
-        let tear = self.tear.take().filter(|Tear { inode, offset, kept, .. }| {
-            tree.write(*inode, *offset, kept).and_then(|()| tree.sync_data(*inode)).is_ok()
-        });
+        let mut tear = self.tear.take();
+        if let Some(Tear { inode, offset, kept, .. }) = &tear {
+            let persisted = tree.write(*inode, *offset, kept).and_then(|()| tree.sync_data(*inode));
+            if persisted.is_err() {
+                tear = None;
+            }
+        }
         self.release();
         self.paths.clear();
-        let before = (torn == Torn::Nothing).then(|| tree.durable().digest());
+        // If nothing unsynced survives, the result is known before the loss.
+        let predicted_digest = (torn == Torn::Nothing).then(|| tree.durable().digest());
         let (mut lost, files) =
             tree.lose_files(torn, tear.as_ref().map(|write| write.inode), random);
         self.lost_files = files.into_iter().take(FILES_LIMIT).collect();
@@ -140,10 +148,14 @@ impl Watch {
             lost.torn_bytes += kept.len() as u64;
             lost.bytes += lost_bytes;
         }
-        (lost, before.unwrap_or_else(|| tree.durable().digest()))
+        (lost, predicted_digest.unwrap_or_else(|| tree.durable().digest()))
     }
 
-    /// Notes a request before it is carried out. Afterwards the watch may be holding.
+    /// Counts the moments of a request that is about to change the disk, and offers them to the
+    /// snapshots. If one of them is wanted, the watch holds the disk from now on.
+    ///
+    /// Every such request has a moment before it. A write that can tear has another in its middle.
+    /// The watch is idle until its first command, and ignores the controller's own requests.
     pub(super) fn observe(&mut self, tree: &Tree, header: Header, fields: Arguments<'_>) {
         if self.last_command.is_none() {
             return;
@@ -163,14 +175,20 @@ impl Watch {
             self.paths.clear();
         }
         let operation = format!("{verb} {path}");
-        let cut = self.cut(tree, header, fields);
+        let divided_write = self.cut(tree, header, fields);
         let now = Instant::now();
-        let mut due = self.wanted.iter_mut().enumerate().filter(|(_, wanted)| wanted.from <= now);
-        self.sightings.reached = due.find_map(|(place, wanted)| {
-            Some((place, wanted.advance(&operation, cut.map(|_| path.as_str()))?))
-        });
+        let tearable_path = divided_write.map(|_| path.as_str());
+        self.sightings.reached = None;
+        for (place, wanted) in self.wanted.iter_mut().enumerate() {
+            if wanted.from <= now
+                && let Some(moment) = wanted.advance(&operation, tearable_path)
+            {
+                self.sightings.reached = Some((place, moment));
+                break;
+            }
+        }
         if let (Some((_, Moment::DuringWrite(_))), Some((offset, kept, lost))) =
-            (&self.sightings.reached, cut)
+            (&self.sightings.reached, divided_write)
         {
             self.tear = Some(Tear {
                 inode: header.inode,
@@ -181,8 +199,9 @@ impl Watch {
         }
         let between =
             Moment::Between(self.predecessor(header.thread, &operation, &path), operation);
-        for moment in cut.map(|_| Moment::DuringWrite(path)).into_iter().chain([between]) {
-            self.snapshots.observe(tree, &moment, cut.map(|cut| (header.inode, cut)));
+        for moment in divided_write.map(|_| Moment::DuringWrite(path)).into_iter().chain([between])
+        {
+            self.snapshots.observe(tree, &moment, divided_write.map(|parts| (header.inode, parts)));
             if self.sightings.seen.len() < SEEN_LIMIT || self.sightings.seen.contains_key(&moment) {
                 *self.sightings.seen.entry(moment).or_default() += 1;
             }
@@ -215,7 +234,9 @@ impl Watch {
         is_controller
     }
 
-    /// Divides a write where a power loss can, and returns its offset and both parts. ext4 extends a file by whole pages.
+    /// Divides a write where a power loss could tear it: between sectors, or between pages if it
+    /// extends a file on ext4. Returns its offset, the part that is kept and the part that is lost.
+    /// Returns `None` for other requests, and for a write that cannot tear.
     fn cut<'a>(
         &mut self,
         tree: &Tree,
@@ -223,8 +244,10 @@ impl Watch {
         mut fields: Arguments<'a>,
     ) -> Option<(u64, &'a [u8], &'a [u8])> {
         let filled_page = self.filled_page.take();
-        let written = (header.operation == op::WRITE).then(|| requests::written(&mut fields));
-        let (offset, bytes) = written?.ok()?;
+        if header.operation != op::WRITE {
+            return None;
+        }
+        let (offset, bytes) = requests::written(&mut fields).ok()?;
         let end = offset.checked_add(bytes.len() as u64)?;
         // The kernel may pass on one write in two requests, which meet at the border of a page.
         if filled_page == Some((header.inode, offset)) {
@@ -251,12 +274,14 @@ impl Wanted {
                 .filter(|path| matches(pattern, path))
                 .map(|path| Moment::DuringWrite(path.to_owned())),
             Moment::Between(after, before) => {
+                // `after` and `before` are patterns. `self.after` is the operation that has matched
+                // `after`.
                 let is_first_half_met = after.is_some() == self.after.is_some();
                 if is_first_half_met && matches(before, operation) {
-                    let Some(skips) = self.skips.checked_sub(1) else {
+                    if self.skips == 0 {
                         return Some(Moment::Between(self.after.take(), operation.to_owned()));
-                    };
-                    self.skips = skips;
+                    }
+                    self.skips -= 1;
                 } else if after.as_ref().is_some_and(|after| matches(after, operation)) {
                     self.after = Some(operation.to_owned());
                 }

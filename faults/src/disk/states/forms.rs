@@ -55,12 +55,20 @@ impl Snapshot {
             Some((Torn::Nothing, _)) => "Only what was synced has survived".to_owned(),
             Some(_) => format!("What was synced has survived, and {survived} unsynced bytes"),
         };
-        let (before, after) = (listing(&self.tree), listing(&tree));
+        let text = data + &self.describe_differences(&tree) + ".";
+        Some((tree, text))
+    }
+
+    /// Returns a clause, starting with a semicolon, for each way in which a file of `survivor`
+    /// differs from the snapshot. At most [`NAMED_LIMIT`] differences are named.
+    fn describe_differences(&self, survivor: &Tree) -> String {
+        let before = listing(&self.tree);
+        let after = listing(survivor);
         let zeros = after.iter().filter_map(|(path, &(inode, length))| {
-            let left = end(&tree, inode, length)?;
-            let written = end(&self.tree, inode, length)?;
-            let count = left.iter().rev().take_while(|byte| **byte == 0).count();
-            let is_lost = written.iter().rev().take(count).any(|byte| *byte != 0);
+            let surviving_end = end(survivor, inode, length)?;
+            let written_end = end(&self.tree, inode, length)?;
+            let trailing_zeros = surviving_end.iter().rev().take_while(|byte| **byte == 0).count();
+            let is_lost = written_end.iter().rev().take(trailing_zeros).any(|byte| *byte != 0);
             is_lost.then(|| format!("; `{path}` ends with zeros in place of data"))
         });
         let changed = before.iter().filter_map(|(path, (inode, length))| match after.get(path) {
@@ -72,8 +80,7 @@ impl Snapshot {
         });
         let back = after.keys().filter(|path| !before.contains_key(*path));
         let files = changed.chain(back.map(|path| format!("; `{path}` is back"))).chain(zeros);
-        let text = data + &String::from_iter(files.take(NAMED_LIMIT)) + ".";
-        Some((tree, text))
+        files.take(NAMED_LIMIT).collect()
     }
 
     fn lose(&self, form: Form) -> (Tree, LostData) {
@@ -88,12 +95,15 @@ impl Snapshot {
 
     /// Returns the form in which nothing unsynced survives. If anything is unsynced, the form in
     /// which everything survives follows, and then drawn ones.
+    ///
+    /// A form is a kind of tear with its seed, or `None` for no loss. Drawn forms are left out if
+    /// they look like one of the first two, or like each other.
     fn choose_forms(&self) -> Vec<Form> {
         let mut forms = vec![Some((Torn::Nothing, 0))];
         let (tree, unsynced) = self.lose(forms[0]);
-        let oldest = listing(&tree);
-        let newest = listing(&self.tree);
-        if unsynced.bytes + unsynced.names == 0 && oldest == newest {
+        let synced_files = listing(&tree);
+        let live_files = listing(&self.tree);
+        if unsynced.bytes + unsynced.names == 0 && synced_files == live_files {
             return forms;
         }
         forms.push(None);
@@ -107,21 +117,22 @@ impl Snapshot {
             let form = Some((torn, random.draw()));
             let (tree, LostData { torn_bytes: survived, bytes: lost, .. }) = self.lose(form);
             let files = listing(&tree);
-            let is_extreme = (survived == 0 && files == oldest) || (lost == 0 && files == newest);
+            let is_extreme =
+                (survived == 0 && files == synced_files) || (lost == 0 && files == live_files);
             let is_same = |state: &DrawnState| state.files == files && state.survived == survived;
             if !is_extreme && !drawn.iter().any(is_same) {
                 drawn.push(DrawnState { form, files, survived });
             }
         }
         // Data without its names and lengths, and the reverse, are rare by chance and break most assumptions.
-        let mut skewed: Vec<&DrawnState> = Vec::new();
-        if oldest != newest {
-            let with_old_names = drawn.iter().filter(|state| state.files == oldest);
-            skewed.extend(with_old_names.max_by_key(|state| state.survived));
-            let with_new_names = drawn.iter().filter(|state| state.files == newest);
-            skewed.extend(with_new_names.min_by_key(|state| state.survived));
+        let mut preferred: Vec<&DrawnState> = Vec::new();
+        if synced_files != live_files {
+            let with_old_names = drawn.iter().filter(|state| state.files == synced_files);
+            preferred.extend(with_old_names.max_by_key(|state| state.survived));
+            let with_new_names = drawn.iter().filter(|state| state.files == live_files);
+            preferred.extend(with_new_names.min_by_key(|state| state.survived));
         }
-        for DrawnState { form, .. } in skewed.into_iter().chain(&drawn) {
+        for DrawnState { form, .. } in preferred.into_iter().chain(&drawn) {
             if forms.len() < FORM_LIMIT && !forms.contains(form) {
                 forms.push(*form);
             }

@@ -92,12 +92,16 @@ pub(super) struct Snapshots {
 }
 
 impl Snapshots {
+    /// Carries out a command of the controller. `Write` only starts a thread that writes a state to
+    /// a folder, and `Poll` fetches its result.
     pub(super) fn execute(&mut self, command: StateCommand) -> StateReply {
         match command {
             StateCommand::Start(seed) => self.random = Some(Random::new(seed, 0)),
             StateCommand::Stop => *self = Self::default(),
-            StateCommand::Next => return self.take_best(true).unwrap_or_default(),
-            StateCommand::NextNew => return self.take_best(false).unwrap_or_default(),
+            StateCommand::Next | StateCommand::NextNew => {
+                let may_repeat = matches!(command, StateCommand::Next);
+                return self.take_best(may_repeat).unwrap_or_default();
+            }
             StateCommand::KeepBaseline => self.baseline.clone_from(&self.current),
             StateCommand::Tried(moment) => {
                 if self.tried.len() >= SITUATION_LIMIT {
@@ -168,7 +172,12 @@ impl Snapshots {
         }
     }
 
-    /// Notes a moment before its operation is carried out.
+    /// Counts a moment before its operation is carried out, and may keep a snapshot of it. Does
+    /// nothing before [`StateCommand::Start`].
+    ///
+    /// Snapshots are kept per situation: the moment, with the last change of a name or length and
+    /// the number of syncs since. A snapshot expires once [`WRITTEN_LIMIT_BYTES`] were written
+    /// after it.
     pub(super) fn observe(
         &mut self,
         tree: &Tree,
@@ -203,7 +212,12 @@ impl Snapshots {
         }
     }
 
-    /// Clones the tree, unless the time or the memory is better used for other situations.
+    /// Stores a clone of the tree as the snapshot of `situation`, with the first part of `write`
+    /// applied. Returns `None` if nothing was stored.
+    ///
+    /// Time and memory are limited. Each clone moves `rested` ahead by [`TIME_PARTS`] times its
+    /// cost, and cloning pauses while that is too far ahead; a new situation gets more leeway. If
+    /// too many snapshots wait, the worst (highest) rank gives way to a better one.
     fn keep(
         &mut self,
         tree: &Tree,

@@ -72,14 +72,16 @@ impl<'a> Composer<'a> {
         let pattern = self.random.weighted(&choices)?;
         let mut entry = Entry {
             target: Target::One,
-            shape: pattern.shape.and(Some(PartitionShape::Isolate)),
+            shape: pattern.shape.map(|_| PartitionShape::Isolate),
             how: Value::Null,
             ..self.copy(pattern)
         };
         if entry.shape.is_some() {
             Partition::set_accept_policy(&mut entry.how, AcceptPolicy::Serve);
         }
-        pattern.kind().into_iter().for_each(|kind| entry.set_kind(kind));
+        if let Some(kind) = pattern.kind() {
+            entry.set_kind(kind);
+        }
         if entry.fault == POWER_LOSS {
             let torn =
                 [(35, Torn::Nothing), (20, Torn::Sectors), (15, Torn::Pages), (30, Torn::Subset)];
@@ -106,7 +108,8 @@ impl<'a> Composer<'a> {
         Some(Entry { id, trigger: at(time), ..crash })
     }
 
-    /// Lets a crash wait for the rare moments that fit and were struck least. Returns whether there are any.
+    /// Makes `crash` wait, for at most `within`, for any of up to `most` rare moments that fit and
+    /// were tried least. Returns false, and leaves `crash` alone, if there are none.
     pub(super) fn aim_at_rare(
         &mut self,
         crash: &mut Entry,
@@ -114,14 +117,17 @@ impl<'a> Composer<'a> {
         fits: impl Fn(&Moment) -> bool,
         (most, within): (usize, Duration),
     ) -> bool {
-        let mut wanted = catalog.most_wanted(&crash.fault, false, fits, &mut self.random);
+        let in_restart = false;
+        let mut wanted = catalog.most_wanted(&crash.fault, in_restart, fits, &mut self.random);
         wanted.retain(|candidate| candidate.is_rare);
-        // There are far more kinds of lines than of disk operations, and few of them matter.
+        // Prefer disk operations: there are far more kinds of log lines, and few of them matter.
         let has_disk = wanted.iter().any(|candidate| candidate.moment.is_on_disk());
-        let is_on_disk = has_disk && self.random.chance(80);
-        wanted.retain(|candidate| candidate.moment.is_on_disk() == is_on_disk);
-        let Some(least) = wanted.first().map(|candidate| candidate.tries) else { return false };
-        wanted.retain(|candidate| candidate.tries == least);
+        let aims_at_disk = has_disk && self.random.chance(80);
+        wanted.retain(|candidate| candidate.moment.is_on_disk() == aims_at_disk);
+        let Some(fewest_tries) = wanted.first().map(|candidate| candidate.tries) else {
+            return false;
+        };
+        wanted.retain(|candidate| candidate.tries == fewest_tries);
         self.random.shuffle(&mut wanted);
         let any_of =
             Vec::from_iter(wanted.into_iter().take(most).map(|candidate| candidate.moment));

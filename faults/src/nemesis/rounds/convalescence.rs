@@ -53,18 +53,20 @@ impl Convalescence {
             return false;
         }
         let restarts = |entry: &Entry| registry::by_name(&entry.fault).is_some_and(restarts_nodes);
+        // Restarted nodes count as lost. If this round restarts a node, so do all nodes that were
+        // hit: they may have missed writes, which that restart could then lose.
         let lost = if round.iter().any(restarts) { &self.hit } else { &self.restarted };
         let hits_only_lost_node = |entry: &Entry| {
             let is_lost = matches!(entry.target, Target::Node(node) if lost.contains(&node));
             is_lost && load(entry) == Some(Load::Nodes(1))
         };
-        let further: usize = round
+        let newly_disabled: usize = round
             .iter()
             .filter(|entry| !hits_only_lost_node(entry))
             .filter_map(load)
             .map(Load::nodes)
             .sum();
-        lost.is_empty() || lost.len() + further <= settings.budget.down
+        lost.is_empty() || lost.len() + newly_disabled <= settings.budget.down
     }
 }
 

@@ -134,15 +134,15 @@ impl Nemesis {
             let watched = if measures_failover { leader } else { None };
             last_id = schedule.renumber(last_id);
             let mut takeover = None;
-            let measured = async {
+            let failover_measured = async {
                 let Some(node) = watched else { return pending().await };
                 let fault = &schedule.entries[0];
                 outlast(fault, await_takeover(node), &mut to_outlast, &mut takeover).await;
             };
-            let ended = async {
+            let early_end = async {
                 tokio::select! {
                     () = stop.as_mut() => is_stopped = true,
-                    () = measured => {}
+                    () = failover_measured => {}
                 }
             };
             if schedule.entries.is_empty() {
@@ -151,13 +151,13 @@ impl Nemesis {
                     (settings.work / STRETCH_PART).min(LONGEST_STRETCH).min(interlude.left());
                 environment
                     .change_load(playback.heavy_load(LoadMix::Contention).unwrap_or_default());
-                let _ = timeout(length, ended).await;
+                let _ = timeout(length, early_end).await;
                 environment.change_load(LoadChange::default());
                 continue;
             }
-            let writes = environment.acknowledged_writes();
-            let round = Self::play(&schedule, environment, ended).await;
-            outcome.writes = environment.acknowledged_writes().saturating_sub(writes);
+            let writes_before = environment.acknowledged_writes();
+            let round = Self::play(&schedule, environment, early_end).await;
+            outcome.writes = environment.acknowledged_writes().saturating_sub(writes_before);
             outcome.receipts.clone_from(&round.receipts);
             if watched.is_some() {
                 interlude.scheduler.run.pacer.learn(&schedule.entries[0].fault, takeover);
@@ -208,19 +208,23 @@ impl Interlude<'_> {
     }
 
     /// Completes when the next round may begin, or with `None` if the faults are over.
+    ///
+    /// `last` is the outcome of the previous round. A sequel, which continues a theme, may begin
+    /// before the cluster has recovered. Any other round waits for the recovery. When the scheduler
+    /// has no more rounds, the environment may ask for further ones.
     async fn await_round(&mut self, mut last: RoundOutcome) -> Option<Proposal> {
         let environment = self.scheduler.run.composer.environment;
         if self.scheduler.has_sequel() {
             self.convalescence.add(&last);
             self.learn(std::mem::take(&mut last)).await;
             if let Some(sequel) = self.scheduler.sequel(self.left()) {
-                if !self
-                    .convalescence
-                    .allows(&sequel.schedule.entries, &self.scheduler.run.composer)
-                {
+                let entries = &sequel.schedule.entries;
+                let may_begin_at_once =
+                    self.convalescence.allows(entries, &self.scheduler.run.composer);
+                if !may_begin_at_once {
                     self.recover().await;
                 }
-                if sequel.schedule.entries.iter().all(|entry| entry.latest_end() <= self.left()) {
+                if entries.iter().all(|entry| entry.latest_end() <= self.left()) {
                     return Some(sequel);
                 }
             }

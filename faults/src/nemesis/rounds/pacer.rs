@@ -169,6 +169,7 @@ impl<'a> Pacer<'a> {
         );
         rounds.sort_by_key(|round| round.schedule.entries.len());
         let count = rounds.len();
+        // Each turn starts one round further on, and takes the first round that fits.
         let skipped = turn as usize - 1;
         rounds.into_iter().cycle().skip(skipped).take(count).find_map(|round| {
             let is_played_alone = round.schedule.entries.len() > 1
@@ -178,7 +179,8 @@ impl<'a> Pacer<'a> {
                 && !is_played_alone
                 && self.can_measure
                 && self.known_failover().is_some();
-            let mut schedule = self.fitted(round, false, is_measuring, left)?;
+            let is_new = false;
+            let mut schedule = self.fitted(round, is_new, is_measuring, left)?;
             if is_played_alone {
                 let entry = schedule.entries.into_iter().find(|entry| entry.fault == class)?;
                 let trigger = Trigger::At { time: Duration::ZERO };
@@ -194,13 +196,17 @@ impl<'a> Pacer<'a> {
     }
 
     /// Returns the next schedule that ends within `left`, and whether it measures a failover.
+    ///
+    /// That is another attempt for a class that has had no effect, if one is due, or else the next
+    /// round in the cycle that fits.
     pub(super) fn next(&mut self, left: Duration) -> Option<(Schedule, bool)> {
         let Playback { is_scaled, fits_classes, .. } = self.playback;
         let is_late = left < self.attempts_time;
-        let is_attempt_due = match self.unplayed.is_empty() {
-            true => is_late || fits_classes || self.playback.explores,
+        let is_attempt_due = if self.unplayed.is_empty() {
+            is_late || fits_classes || self.playback.explores
+        } else {
             // An attempt is not scaled, and would take the time of the classes that are still to come.
-            false => is_late && !is_scaled && !fits_classes,
+            is_late && !is_scaled && !fits_classes
         };
         if is_attempt_due && let Some(attempt) = self.untested.next_attempt(left) {
             return Some((attempt, false));
@@ -216,11 +222,11 @@ impl<'a> Pacer<'a> {
             let is_measuring = round.name == Round::FAILOVER && self.can_measure;
             // Other sources have tested many classes, so an exploring run turns to the rest.
             let must_measure = is_measuring && self.measured.is_empty();
-            let is_needless = !is_new
-                && !must_measure
-                && !self.unplayed.is_empty()
-                && round.name != Round::FOLLOWER_CUT;
-            if self.playback.explores && is_needless {
+            let is_needed = is_new
+                || must_measure
+                || self.unplayed.is_empty()
+                || round.name == Round::FOLLOWER_CUT;
+            if self.playback.explores && !is_needed {
                 continue;
             }
             if let Some(schedule) = self.fitted(round, is_new, is_measuring, left) {
@@ -232,6 +238,10 @@ impl<'a> Pacer<'a> {
     }
 
     /// Returns the round's faults with their real times, or `None` if the round should be passed over.
+    ///
+    /// `is_new` says that the round has a class that was not played yet, and `is_measuring` that it
+    /// waits for a failover. `left` is the time that remains for all rounds. If every class must
+    /// get a turn, a new single fault is shortened to fit.
     fn fitted(
         &self,
         round: &Round,
@@ -240,7 +250,7 @@ impl<'a> Pacer<'a> {
         left: Duration,
     ) -> Option<Schedule> {
         let work = self.settings.work.max(left);
-        let room = self.room(&round.schedule.classes(), left);
+        let round_limit = self.room(&round.schedule.classes(), left);
         let mut schedule =
             if self.playback.is_scaled { self.scaled(round)? } else { round.schedule.clone() };
         if self.playback.explores
@@ -253,24 +263,25 @@ impl<'a> Pacer<'a> {
             entry.duration = entry.duration.min(enough.max(least));
         }
         let length = schedule.entries.iter().map(Entry::latest_end).max()?;
-        let is_owed = is_new && self.playback.fits_classes;
-        if round.name != Round::FAILOVER || !self.playback.is_scaled {
-            if is_owed && let [entry] = &mut schedule.entries[..] {
-                entry.shorten(room);
+        let must_be_played = is_new && self.playback.fits_classes;
+        let is_scaled_failover = round.name == Round::FAILOVER && self.playback.is_scaled;
+        if !is_scaled_failover {
+            if must_be_played && let [entry] = &mut schedule.entries[..] {
+                entry.shorten(round_limit);
                 return (!entry.duration.is_zero()).then_some(schedule);
             }
             // One long round must not take the time of many others.
             let is_short = length <= (work / 3).max(round.length());
-            return (is_short && length < room).then_some(schedule);
+            return (is_short && length < round_limit).then_some(schedule);
         }
         let entry = schedule.entries.first_mut()?;
         let wanted = if is_measuring { self.wait_for_failover(work) } else { length };
         // The first failover may take nearly the whole run. Later ones leave time for the classes that are still to come.
-        let others = self.unplayed.len() - usize::from(is_new);
-        let must_share = others > 0 && !self.measured.is_empty();
+        let other_unplayed_classes = self.unplayed.len() - usize::from(is_new);
+        let must_share = other_unplayed_classes > 0 && !self.measured.is_empty();
         let share = if must_share { left / 2 } else { left };
-        entry.duration = wanted.min(room).min(share);
-        let least = if is_owed {
+        entry.duration = wanted.min(round_limit).min(share);
+        let least = if must_be_played {
             Duration::from_millis(1)
         } else if is_new {
             SHORTEST_MARGIN
@@ -333,27 +344,32 @@ impl<'a> Pacer<'a> {
     pub(super) fn learn(&mut self, class: &str, takeover: Option<Option<Duration>>) {
         let unmissed = std::mem::take(&mut self.unmissed) + 1;
         let restarts = registry::by_name(class).is_some_and(restarts_nodes);
-        match takeover {
-            Some(Some(time)) => {
+        let Some(takeover_time) = takeover else {
+            // Measuring goes on only if it has worked before.
+            self.can_measure = !self.measured.is_empty();
+            return;
+        };
+        match takeover_time {
+            Some(time) => {
+                // Only the times of the first measured class are kept, in ascending order.
                 if self.measuring_class.get_or_insert_with(|| class.to_owned()) == class {
                     let place = self.measured.partition_point(|other| *other < time);
                     self.measured.insert(place, time);
                 }
             }
             // A search with restarts would take too long. The next such round tries the next node.
-            Some(None) if restarts => {}
-            Some(None) if unmissed < self.settings.nodes => {
-                // The same round is played again.
+            None if restarts => {}
+            None if unmissed < self.settings.nodes => {
+                // The same round is played again, for the next node.
                 self.unmissed = unmissed;
                 self.position = self.position.saturating_sub(1);
             }
-            Some(None) if self.measured.is_empty() => {
-                // The round is played once more, for its full length.
+            None if self.measured.is_empty() => {
+                // No node was missed. The round is played once more, for its full length.
                 self.can_measure = false;
                 self.position = self.position.saturating_sub(1);
             }
-            Some(None) => {}
-            None => self.can_measure = !self.measured.is_empty(),
+            None => {}
         }
     }
 }
