@@ -3,15 +3,14 @@
 //! The first action follows the last one of the previous burst, on the same node or on another. A crash may wait for a
 //! moment. Every action is drawn by its class, and is left out if the system does not claim to survive the result.
 
-use super::RoundOutcome;
 use super::choice::{Theme, is_crash};
 use super::composer::{BRIEF, Composer, LEAD_IN, POWER_LOSS, at};
 use super::convalescence::loses_files;
-use super::pairs::{Place, Timing, count_new, is_new, remember_pair};
+use super::experience::Experience;
+use super::pairs::{Place, Timing, count_new, is_new};
 use super::source::RunState;
 use crate::classes::{PowerLoss, SmallForm, registry};
 use crate::entry::{Entry, whole_milliseconds};
-use crate::environment::Receipt;
 use crate::fault::{Capability, Fault, Load};
 use crate::moments::{Moment, MomentLog};
 use crate::nemesis::Playback;
@@ -21,7 +20,6 @@ use crate::schedule::rounds::{entry_of, is_within_budget};
 use crate::target::Target;
 use history::NodeId;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// How often an action is drawn before it counts as impossible in its place.
@@ -34,49 +32,6 @@ const MOMENTS_OF_ACTION: usize = 2;
 const MOMENTS_ON_DISK: usize = 30;
 /// How long a crash waits for its moment, beyond the end of the action around it.
 const WAIT: Duration = Duration::from_millis(300);
-
-/// What earlier bursts have shown.
-#[derive(Default)]
-pub(super) struct Experience {
-    /// The faults of the theme's last burst, in the order of their ends.
-    pub(super) previous: Vec<Receipt>,
-    /// The steps that nodes have made during each class, in bursts without a restart.
-    steps: BTreeMap<String, BTreeSet<String>>,
-    /// The shortest time that a fault of each class has taken, with its heal.
-    quickest: BTreeMap<String, Duration>,
-}
-
-impl Experience {
-    /// Returns the time that a class is known to need.
-    pub(super) fn cost(&self, class: &dyn Fault) -> Duration {
-        self.quickest.get(class.name()).copied().unwrap_or_default()
-    }
-
-    /// Takes note of a burst, and adds the pairs that its faults have formed to `played`.
-    pub(super) fn add(&mut self, outcome: &RoundOutcome, played: &mut BTreeSet<String>) {
-        let mut receipts = outcome.receipts.clone();
-        receipts.retain(|receipt| !receipt.nodes.is_empty());
-        receipts.sort_by_key(|receipt| receipt.healed);
-        for first in self.previous.iter().chain(&receipts) {
-            receipts.iter().for_each(|second| remember_pair(played, first, second));
-        }
-        for receipt in receipts.iter().filter(|receipt| receipt.effective) {
-            let Some(healed) = receipt.healed else { continue };
-            let took = Duration::from_nanos(healed.0.saturating_sub(receipt.injected.0));
-            let quickest = self.quickest.entry(receipt.fault.clone()).or_insert(took);
-            *quickest = took.min(*quickest);
-        }
-        self.previous = receipts;
-        if outcome.restarted().is_empty() {
-            for receipt in &self.previous {
-                self.steps.insert(
-                    receipt.fault.clone(),
-                    outcome.steps.values().flatten().cloned().collect(),
-                );
-            }
-        }
-    }
-}
 
 pub(super) struct Burst<'a, 'run> {
     theme: &'a Theme,

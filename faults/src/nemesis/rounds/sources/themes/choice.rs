@@ -3,9 +3,9 @@
 //! A series remembers the names of its themes and pairs. A new theme is the most novel of some random candidates, so the
 //! series works through all combinations without a fixed order, which parallel runs would have to agree on.
 
-use super::burst::Experience;
 use super::composer::Composer;
 use super::convalescence::loses_files;
+use super::experience::Experience;
 use super::pairs::{count_new, remember};
 use super::source::RunState;
 use crate::classes::registry;

@@ -8,6 +8,7 @@
 
 mod burst;
 mod choice;
+mod experience;
 mod pairs;
 
 use super::maintenance::is_maintenance;
@@ -16,8 +17,9 @@ use super::source::{Proposal, RoundSource, RunState};
 use super::{composer, convalescence, source};
 use crate::classes::registry;
 use crate::moments::MomentLog;
-use burst::{Burst, Experience};
+use burst::Burst;
 use choice::Theme;
+use experience::Experience;
 
 pub(super) const NAME: &str = "theme";
 

@@ -1,0 +1,51 @@
+//! What the bursts of a run have shown about each class, for the choice of later themes and bursts.
+
+use super::RoundOutcome;
+use super::pairs::remember_pair;
+use crate::environment::Receipt;
+use crate::fault::Fault;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// What earlier bursts have shown.
+#[derive(Default)]
+pub(super) struct Experience {
+    /// The faults of the theme's last burst, in the order of their ends.
+    pub(super) previous: Vec<Receipt>,
+    /// The steps that nodes have made during each class, in bursts without a restart.
+    pub(super) steps: BTreeMap<String, BTreeSet<String>>,
+    /// The shortest time that a fault of each class has taken, with its heal.
+    quickest: BTreeMap<String, Duration>,
+}
+
+impl Experience {
+    /// Returns the time that a class is known to need.
+    pub(super) fn cost(&self, class: &dyn Fault) -> Duration {
+        self.quickest.get(class.name()).copied().unwrap_or_default()
+    }
+
+    /// Takes note of a burst, and adds the pairs that its faults have formed to `played`.
+    pub(super) fn add(&mut self, outcome: &RoundOutcome, played: &mut BTreeSet<String>) {
+        let mut receipts = outcome.receipts.clone();
+        receipts.retain(|receipt| !receipt.nodes.is_empty());
+        receipts.sort_by_key(|receipt| receipt.healed);
+        for first in self.previous.iter().chain(&receipts) {
+            receipts.iter().for_each(|second| remember_pair(played, first, second));
+        }
+        for receipt in receipts.iter().filter(|receipt| receipt.effective) {
+            let Some(healed) = receipt.healed else { continue };
+            let took = Duration::from_nanos(healed.0.saturating_sub(receipt.injected.0));
+            let quickest = self.quickest.entry(receipt.fault.clone()).or_insert(took);
+            *quickest = took.min(*quickest);
+        }
+        self.previous = receipts;
+        if outcome.restarted().is_empty() {
+            for receipt in &self.previous {
+                self.steps.insert(
+                    receipt.fault.clone(),
+                    outcome.steps.values().flatten().cloned().collect(),
+                );
+            }
+        }
+    }
+}
