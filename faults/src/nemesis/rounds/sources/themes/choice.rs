@@ -19,6 +19,8 @@ use std::time::Duration;
 /// A theme lasts so many failover times, but no more than one of so many parts of the run.
 const FAILOVERS: u32 = 20;
 const CANDIDATES: usize = 30;
+/// How often the size of a theme is drawn before a theme is repeated. The small themes are soon used up.
+const SIZE_DRAWS: usize = 5;
 
 pub(super) struct Theme {
     pub(super) actions: Vec<&'static dyn Fault>,
@@ -66,19 +68,16 @@ pub(super) fn choose(
     if composer.random.chance(15) && classes.iter().any(|class| class.is_core()) {
         classes.retain(|class| class.is_core());
     }
-    // Each pair is a weight and a number of actions.
-    let size = composer.random.weighted(&[(1, 1), (2, 2), (3, 3), (14, 4)])?;
-    let has_crash = composer.random.chance(85);
-    let candidates = (0..CANDIDATES).map(|_| draw_actions(composer, &classes, size, has_crash));
-    let actions = candidates.max_by_key(|actions| {
-        let untested = actions.iter().filter(|action| run.pacer.untested.contains(action.name()));
-        let new_pairs: usize = actions.iter().map(|first| count_new(played, *first, actions)).sum();
-        let is_new_theme = !played.contains(&name(actions));
-        let novelty = new_pairs + untested.count() * 4;
-        (is_new_theme, novelty)
-    })?;
+    let mut actions = Vec::new();
+    for _ in 0..SIZE_DRAWS {
+        actions = most_novel_actions(run, &classes, played)?;
+        if !played.contains(&name(&actions)) {
+            break;
+        }
+    }
     remember(played, name(&actions));
 
+    let composer = &mut run.composer;
     // The theme lasts several failovers if the run can afford them, but at least one failover and two restarts.
     let wanted = composer.failover * FAILOVERS;
     let affordable = composer.settings.work / FAILOVERS;
@@ -99,6 +98,26 @@ pub(super) fn choose(
         load,
         longest: longest_action,
         end: run.elapsed + length,
+    })
+}
+
+/// Draws the size of a theme and whether it has a crash, and returns the most novel of some such themes.
+fn most_novel_actions(
+    run: &mut RunState<'_>,
+    classes: &[&'static dyn Fault],
+    played: &BTreeSet<String>,
+) -> Option<Vec<&'static dyn Fault>> {
+    let composer = &mut run.composer;
+    // Each pair is a weight and a number of actions.
+    let size = composer.random.weighted(&[(1, 1), (2, 2), (3, 3), (14, 4)])?;
+    let has_crash = composer.random.chance(85);
+    let candidates = (0..CANDIDATES).map(|_| draw_actions(composer, classes, size, has_crash));
+    candidates.max_by_key(|actions| {
+        let untested = actions.iter().filter(|action| run.pacer.untested.contains(action.name()));
+        let new_pairs: usize = actions.iter().map(|first| count_new(played, *first, actions)).sum();
+        let is_new_theme = !played.contains(&name(actions));
+        let novelty = new_pairs + untested.count() * 4;
+        (is_new_theme, novelty)
     })
 }
 
