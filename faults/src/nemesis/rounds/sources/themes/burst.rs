@@ -7,6 +7,7 @@ use super::choice::{Theme, is_crash};
 use super::composer::{BRIEF, Composer, LEAD_IN, POWER_LOSS, at};
 use super::convalescence::loses_files;
 use super::experience::Experience;
+use super::is_maintenance;
 use super::pairs::{Place, Timing, count_new, is_new};
 use super::source::RunState;
 use crate::classes::{PowerLoss, SmallForm, registry};
@@ -274,25 +275,25 @@ impl<'a, 'run> Burst<'a, 'run> {
     }
 
     /// Lets `strike`, a copy of the entry at `position`, wait for a rare moment from the start of the outer action.
-    /// On the node of that action it awaits the action's steps, if they are known, and otherwise disk operations.
+    /// It awaits the steps that this action causes, if its node can make any, and otherwise disk operations.
     fn aim_at_rare_step(&mut self, strike: &mut Entry, position: usize) {
         let outer = &self.entries[0];
         let catalog = &self.log.catalog;
-        let is_on_outer_node = position > 0 && self.nodes[position] == self.nodes[0];
         let wait = outer.duration + WAIT;
-        let is_aimed = match self.experience.steps.get(&outer.fault) {
-            Some(steps) if is_on_outer_node => {
-                let fits = |moment: &Moment| steps.contains(&moment.step());
-                self.composer.aim_at_rare(strike, catalog, fits, (MOMENTS_OF_ACTION, wait))
-            }
+        // Maintenance keeps only its own node busy. Other nodes react to a fault, for example by an election.
+        let is_local = registry::by_name(&outer.fault).is_some_and(is_maintenance);
+        let is_on_outer_node = self.nodes[position] == self.nodes[0];
+        let is_affected = position > 0 && (is_on_outer_node || !is_local);
+        let mut is_aimed = false;
+        if is_affected && let Some(steps) = self.experience.steps.get(&outer.fault) {
+            let fits = |moment: &Moment| steps.contains(&moment.step());
+            is_aimed = self.composer.aim_at_rare(strike, catalog, fits, (MOMENTS_OF_ACTION, wait));
+        }
+        if !is_aimed {
             // Few of these come within one wait.
-            _ => self.composer.aim_at_rare(
-                strike,
-                catalog,
-                Moment::is_on_disk,
-                (MOMENTS_ON_DISK, wait),
-            ),
-        };
+            let limits = (MOMENTS_ON_DISK, wait);
+            is_aimed = self.composer.aim_at_rare(strike, catalog, Moment::is_on_disk, limits);
+        }
         if is_aimed {
             strike.trigger = at(outer.trigger.latest() + Duration::from_millis(1));
         }
