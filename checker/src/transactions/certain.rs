@@ -39,7 +39,8 @@ pub(super) fn with_reads(
         }
         if has_moments {
             // A *moment* is a helper vertex just before a transaction began. A transaction precedes
-            // the first moment after its end, and a moment precedes its transaction and the next one.
+            // the first moment after its end, and a moment precedes its transaction and the next
+            // moment.
             let moment_before = |place: u32| count + place;
             let end = history.next_after[*txn as usize];
             let first_after_end = transactions.partition_point(|txn| *txn < end) as u32;

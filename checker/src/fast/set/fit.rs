@@ -112,8 +112,7 @@ pub(super) fn fit(history: &SetHistory, budget: &mut Budget<'_>) -> Result<FitRe
         if disagreeing.is_empty() {
             return Ok(FitResult::Order(fitter.order_calls()));
         }
-        // Only two rounds look for a proof: an early one and round `rounds`. The rounds after that
-        // only look for an order.
+        // Only two rounds try to refute these elements: an early one and round `rounds`.
         let suspects = match round {
             PROOF_ROUND_IF_SMALL if is_small => &all_elements,
             PROOF_ROUND if !is_small => &disagreeing,

@@ -14,7 +14,8 @@ impl Driver {
     /// Sends a notice to another node, or reacts to a received one.
     ///
     /// Returns an error if this node must stop: its leader knows it by another data directory
-    /// (`Stranger`), or a newer configuration has removed it (`NotMember`).
+    /// (`Stranger`), a newer configuration has removed it (`NotMember`), or a refused call shows
+    /// that it was started by mistake.
     pub(super) fn handle_notice(&mut self, notice: Notice) -> Result<(), NodeError> {
         let raft = &self.raft;
         let id = self.raft.id();

@@ -88,7 +88,7 @@ impl Driver {
     /// Refuses a change of the members or of the map that would leave a shard without a majority of
     /// running nodes. The nodes of a group never change, so the shard would be lost.
     ///
-    /// An accepted map is remembered as `unapplied_map`, so that a change of the members is also checked
+    /// An accepted map is remembered in `proposed`, so that a change of the members is also checked
     /// against it until it is applied.
     pub(super) fn refusal_for_shards(&mut self, kind: &RequestKind) -> Option<Error> {
         if self.role != Role::Leader {

@@ -407,7 +407,7 @@ fn since_last_answer<'a>(
 }
 
 /// Returns the faults to name for replicas that began to differ between `from` and `to`: the first restarts of the
-/// suspects in that time, because later ones may have found the damage done, and then the `latest_faults` faults.
+/// suspects in that time, because later ones may have found the damage done, and then the `latest_faults`.
 ///
 /// A fault that had ended by `from` comes last. It stays, because it may have damaged what no digest covers.
 fn while_diverging<'a>(

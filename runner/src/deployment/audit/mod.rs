@@ -69,7 +69,7 @@ const USUAL_DEVICES: [&str; 11] = [
 /// The initial backoff between the checks of an audit. It doubles after each check.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Returns the number of sockets that the `running_nodes` nodes hold, or else their leaks. All nodes are
+/// Returns the number of sockets that the `running_nodes` hold, or else their leaks. All nodes are
 /// descendants of the `supervisor`, if there is one.
 ///
 /// A definite leak fails at once. A socket that cannot be attributed is looked at again after growing pauses, and

@@ -59,7 +59,7 @@ impl PacketTraffic {
     }
 
     /// Adds to a running network what a run needs: the packet capture if requested, the forwarded ports, and proxies
-    /// for clients in this process. `hosts` are the network's hosts besides the nodes and the host of the clients.
+    /// for clients in this process. `hosts` are the network's hosts besides that of the clients.
     pub(super) fn around(
         network: Arc<PacketNetwork>,
         addresses: BTreeMap<NodeId, FixedAddresses>,
