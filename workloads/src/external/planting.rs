@@ -60,7 +60,7 @@ fn prefixes<'a>(decoder: &Decoder<'a>) -> Vec<Prefix<'a>> {
 }
 
 /// A recorded answer, which can be replaced by a wrong one.
-struct Site<'a> {
+struct Location<'a> {
     prefix: &'a Prefix<'a>,
     /// The position of the call in the prefix.
     place: usize,
@@ -70,7 +70,7 @@ struct Site<'a> {
 /// Returns a warning for each function for which the model accepts three quarters of the planted answers.
 pub(super) fn warnings(decoder: &Decoder<'_>) -> Vec<String> {
     let prefixes = prefixes(decoder);
-    let mut functions: BTreeMap<&str, Vec<Site<'_>>> = BTreeMap::new();
+    let mut functions: BTreeMap<&str, Vec<Location<'_>>> = BTreeMap::new();
     for prefix in &prefixes {
         for (place, call) in prefix.calls.iter().enumerate() {
             let answer = call.answer.as_ref().filter(|answer| answer.end <= prefix.until);
@@ -79,22 +79,22 @@ pub(super) fn warnings(decoder: &Decoder<'_>) -> Vec<String> {
             if let Some(answer) = answer
                 && let Some(operation) = operation
             {
-                let site = Site { prefix, place, answer: &answer.ret };
-                functions.entry(operation.f.as_str()).or_default().push(site);
+                let location = Location { prefix, place, answer: &answer.ret };
+                functions.entry(operation.f.as_str()).or_default().push(location);
             }
         }
     }
-    functions.into_iter().filter_map(|(f, sites)| warning(f, &sites)).collect()
+    functions.into_iter().filter_map(|(f, locations)| warning(f, &locations)).collect()
 }
 
 /// Replaces answers of the function `f` by the next different one, and warns if the model accepts most.
-fn warning(f: &str, sites: &[Site<'_>]) -> Option<String> {
+fn warning(f: &str, locations: &[Location<'_>]) -> Option<String> {
     let mut planted = 0;
     let mut accepted = 0;
-    for (number, site) in sites.iter().enumerate().take(MAX_PLANTED) {
-        let mut others = sites[number..].iter().chain(sites);
-        if let Some(other) = others.find(|other| other.answer != site.answer)
-            && let Some(is_accepted) = site.prefix.accepts(site.place, other.answer)
+    for (number, location) in locations.iter().enumerate().take(MAX_PLANTED) {
+        let mut others = locations[number..].iter().chain(locations);
+        if let Some(other) = others.find(|other| other.answer != location.answer)
+            && let Some(is_accepted) = location.prefix.accepts(location.place, other.answer)
         {
             planted += 1;
             accepted += usize::from(is_accepted);

@@ -392,7 +392,7 @@ impl<'a> OrderFitter<'a> {
 
     /// Returns the calls in the order in which they take effect.
     fn order_calls(&self) -> Vec<u32> {
-        struct Placed {
+        struct PlacedCall {
             at: Time,
             /// At the same moment, a change comes before the calls that need it.
             is_after_changes: bool,
@@ -400,7 +400,7 @@ impl<'a> OrderFitter<'a> {
         }
         let mut placed = Vec::with_capacity(self.history.calls.len());
         for (read, &call) in self.reads.iter().zip(&self.history.reads) {
-            placed.push(Placed { at: read.at, is_after_changes: false, call });
+            placed.push(PlacedCall { at: read.at, is_after_changes: false, call });
         }
         for (element, initial) in self.elements.iter().zip(&self.history.initial) {
             let Element { requirements, changes, .. } = element;
@@ -408,7 +408,7 @@ impl<'a> OrderFitter<'a> {
             for (change, place) in changes.iter().zip(element.assigned.iter().flatten()) {
                 used[*place as usize] = true;
                 let call = requirements[*place as usize].call;
-                placed.push(Placed { at: change.at, is_after_changes: false, call });
+                placed.push(PlacedCall { at: change.at, is_after_changes: false, call });
             }
             for (requirement, used) in requirements.iter().zip(used) {
                 if used || !requirement.answered {
@@ -422,7 +422,7 @@ impl<'a> OrderFitter<'a> {
                     Some(change) if before != requirement.value => change.at,
                     _ => requirement.start,
                 };
-                placed.push(Placed { at, is_after_changes: true, call: requirement.call });
+                placed.push(PlacedCall { at, is_after_changes: true, call: requirement.call });
             }
         }
         placed.sort_by(|a, b| {

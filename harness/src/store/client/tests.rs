@@ -25,8 +25,7 @@ fn code(folder: &Path) -> String {
 #[test]
 fn every_advised_command_is_accepted() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let code =
-        code(&root.join("../cluster/src")) + &code(&root.join("src/commands/client/members"));
+    let code = code(&root.join("../cluster/src")) + &code(&root.join("src/store/client/members"));
     let placeholder = Regex::new(r"\{[^}]*\}|(?-u:\b[A-Z_]+\b)").unwrap();
     let mut count = 0;
     for found in Regex::new("`(harness [^`]+)`").unwrap().captures_iter(&code) {
