@@ -352,7 +352,8 @@ impl<'a> Pacer<'a> {
         match takeover_time {
             Some(time) => {
                 // Only the times of the first measured class are kept, in ascending order.
-                if self.measuring_class.get_or_insert_with(|| class.to_owned()) == class {
+                let first_class = self.measuring_class.get_or_insert_with(|| class.to_owned());
+                if first_class == class {
                     let place = self.measured.partition_point(|other| *other < time);
                     self.measured.insert(place, time);
                 }

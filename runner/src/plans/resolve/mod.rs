@@ -61,7 +61,6 @@ impl Plan {
     }
 
     /// Checks the request against a loaded system, decides every setting, and then adds the faults.
-    #[expect(clippy::too_many_lines, reason = "one line for each field of the plan")]
     fn resolve_on(
         system: &dyn System,
         request: &Request,
