@@ -42,7 +42,7 @@ pub(super) fn check(execution: &Execution<'_>) -> Option<Anomaly> {
 /// Returns two reads with different values whose sources had both ended before either read began.
 fn disagreement(execution: &Execution<'_>, reads: &[u32]) -> Option<Anomaly> {
     // The period of a read lasts from the end of its source (`None` for the initial value) to its
-    // own start. Two reads whose periods overlap must agree.
+    // own start. Two reads must agree if their periods overlap.
     let period = |read: &u32| {
         let access = execution.at(*read);
         let written = execution.accesses.get(access.source as usize).map(|source| source.end);

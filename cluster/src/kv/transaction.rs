@@ -117,7 +117,7 @@ pub enum OperationResult {
 impl OperationResult {
     /// Returns an upper bound for the encoded size in bytes.
     pub(crate) fn size(&self) -> usize {
-        /// An upper bound for the bytes of a result or an entry, besides keys and values.
+        /// The most bytes that a result or an entry needs in addition to its keys and values.
         const OVERHEAD: usize = 64;
         let size = |key: &[u8], stored: &StoredValue| OVERHEAD + key.len() + stored.value.len();
         match self {

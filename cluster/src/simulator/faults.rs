@@ -7,8 +7,8 @@ use super::{Action, Direction, MS, Target, Time, place};
 use crate::raft::{Event, NodeId, Timer};
 
 impl World {
-    /// Applies an action now, or arms it in `event_faults` if it waits for an event. An action
-    /// whose target does not exist does nothing. `down` is how long a crashed node stays down, and
+    /// Applies an action now, or arms it in `event_faults` if it waits for an event. Does nothing
+    /// if the target does not exist. `down` is how long a crashed node stays down, and
     /// `time` is how long another fault lasts.
     pub(super) fn act(&mut self, action: Action) {
         self.record_step(|| format!("{action}"));

@@ -94,7 +94,7 @@ impl Recipe {
     }
 }
 
-/// Returns a step that depends on no other step, and whose class draws its options.
+/// Returns a step that depends on no other step. The fault class draws the options.
 pub(super) const fn step(
     fault: &'static str,
     target: Target,

@@ -221,8 +221,8 @@ fn node_view(response: ListMembersResponse, reached: IpAddr) -> NodeView {
     }
 }
 
-/// Converts the status of a member. `reached` is the IP address of the node that reported it. It replaces an
-/// unspecified IP in the peer address, whose IP in turn replaces one in the client address.
+/// Converts the status of a member. `reached` is the IP address of the node that reported it.
+/// An unspecified peer IP becomes `reached`, and an unspecified client IP becomes the peer IP.
 fn member_view(member: &MemberStatus, reached: IpAddr) -> MemberView {
     // A node that listens on all interfaces does not know its own IP address.
     let parse = |text: &str, host: IpAddr| {

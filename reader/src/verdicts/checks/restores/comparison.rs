@@ -64,7 +64,7 @@ impl<'a> Comparison<'a> {
     /// between the instant and the end of the interval.
     fn check_instant(&self, interval: Interval) -> Result<(), Objection> {
         let mut instant = interval.from;
-        // The key and the operation whose window has moved the instant last.
+        // The key and the operation that last moved `instant`.
         let mut moved_by = None;
         loop {
             let mut next_instant = instant;
