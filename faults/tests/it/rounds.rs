@@ -73,8 +73,8 @@ fn rounds_keep_pace_with_the_election_timeout() {
     assert_eq!(votes.schedule.entries[0].how, json!({"latency_ms": 12, "jitter_ms": 6}));
     let clock = fast.iter().find(|round| round.name == "clock-back-in-pause").unwrap();
     assert_eq!(clock.schedule.entries[1].how, json!({"step_ms": -5000}), "a step is not scaled");
-    let disks = fast.iter().find(|round| round.name == "slow-disks-vote").unwrap();
-    assert_eq!(disks.schedule.entries[0].how, json!({"ms": 26}));
+    let disks = fast.iter().find(|round| round.name == "slow-disks-start").unwrap();
+    assert_eq!(disks.schedule.entries[0].how, json!({"ms": 10}));
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,8 +2,8 @@
 
 use crate::fake_environment::FakeEnvironment;
 use faults::{
-    Budget, Capability, Fault, MomentLog, Nemesis, OwnClass, OwnClasses, Playback, Receipt, Round,
-    RoundOptions, Settings, registry,
+    Budget, Capability, Entry, Fault, MomentLog, Nemesis, OwnClass, OwnClasses, Playback, Receipt,
+    Round, RoundOptions, Settings, Target, registry,
 };
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -56,13 +56,21 @@ fn log(environment: &mut FakeEnvironment) -> &mut MomentLog {
 
 /// Explores for three minutes.
 async fn explore(environment: &FakeEnvironment, classes: &[&str], seed: u64) -> Vec<Receipt> {
+    explore_with(Playback::default(), environment, classes, seed).await
+}
+
+async fn explore_with(
+    mut playback: Playback,
+    environment: &FakeEnvironment,
+    classes: &[&str],
+    seed: u64,
+) -> Vec<Receipt> {
     let nodes = faults::Environment::nodes(environment).len();
     let mut settings = Settings::new(classes, nodes, Duration::from_secs(180), seed);
     settings.budget = environment.seen.lock().unwrap().budget.unwrap();
     let mut options = RoundOptions::default();
     options.election = Some(Duration::from_secs(1));
     options.shuffles_opening = true;
-    let mut playback = Playback::default();
     playback.election = options.election;
     playback.strikes_moments = true;
     playback.explores = true;
@@ -177,7 +185,7 @@ async fn a_restarted_node_counts_as_lost_until_a_recovery_unless_the_system_is_d
         }
     }
     let mut durable = cluster(3, 3);
-    durable.switched_off = &["drawn", "strike", "swap", "absence", "silence"];
+    durable.switched_off = &["drawn", "strike", "swap", "absence", "succession"];
     assert_eq!(most_lost(&explore(&durable, &FEW, 1).await), 3);
 }
 
@@ -245,11 +253,13 @@ async fn a_run_begins_with_partitions_and_a_kill_and_tests_every_class() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_leader_is_silenced_in_each_way_for_longer_than_an_election() {
+async fn with_leases_the_leader_is_silenced_in_each_way_for_longer_than_an_election() {
     let mut environment = cluster(3, 3);
-    environment.switched_off = &["drawn", "strike", "swap", "absence", "theme"];
+    environment.switched_off = &["drawn", "strike", "swap", "absence", "theme", "succession"];
     let classes = ["pause", "disk-hang", "partition"];
-    let receipts = explore(&environment, &classes, 1).await;
+    let mut playback = Playback::default();
+    playback.has_leases = true;
+    let receipts = explore_with(playback, &environment, &classes, 1).await;
     for class in classes {
         let long = receipts.iter().filter(|receipt| {
             let length = Duration::from_nanos(receipt.healed.unwrap().0 - receipt.injected.0);
@@ -257,4 +267,31 @@ async fn the_leader_is_silenced_in_each_way_for_longer_than_an_election() {
         });
         assert!(long.count() >= 3, "{class}");
     }
+}
+
+/// Returns the successions of a run.
+async fn successions(mut environment: FakeEnvironment) -> Vec<Vec<Entry>> {
+    explore(&environment, &["partition", "slow"], 1).await;
+    let log = log(&mut environment);
+    let rounds = log.sources.iter().zip(&log.strikes).filter(|(source, _)| *source == "succession");
+    rounds.map(|(_, round)| round.entries.clone()).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_is_deposed_before_its_predecessor_returns_only_in_a_durable_system() {
+    for (crash, is_durable) in [(3, true), (1, false)] {
+        let mut round = successions(cluster(3, crash)).await.remove(0);
+        round.retain(|entry| entry.target == Target::Leader);
+        assert!(round.len() > 2, "{round:?}");
+        for pair in round.windows(2) {
+            assert_eq!(pair[1].trigger.latest() < pair[0].latest_end(), is_durable, "{pair:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_never_changes_gets_no_succession() {
+    let mut environment = cluster(3, 3);
+    environment.seen.get_mut().unwrap().leader_changes = 0;
+    assert_eq!(successions(environment).await.len(), 0);
 }

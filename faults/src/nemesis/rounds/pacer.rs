@@ -91,6 +91,13 @@ impl<'a> Pacer<'a> {
         self.playback.failover.max(median).map(|time| time.max(SHORTEST_FAILOVER))
     }
 
+    /// Returns whether an exploring run should measure a further failover. Timeouts are random, so a single time may
+    /// be off by half. Only a fast system can afford several.
+    fn needs_measurement(&self) -> bool {
+        let spent: Duration = self.measured.iter().sum();
+        self.playback.explores && self.measured.len() < 5 && spent < self.settings.work / 80
+    }
+
     /// Returns the failover time that other rounds should assume.
     pub(super) fn assumed_failover(&self) -> Duration {
         let elections = self.playback.election.map(|time| time * 2);
@@ -221,7 +228,7 @@ impl<'a> Pacer<'a> {
             let is_new = classes.iter().any(|class| self.unplayed.contains(class));
             let is_measuring = round.name == Round::FAILOVER && self.can_measure;
             // Other sources have tested many classes, so an exploring run turns to the rest.
-            let must_measure = is_measuring && self.measured.is_empty();
+            let must_measure = is_measuring && self.needs_measurement();
             let is_needed = is_new
                 || must_measure
                 || self.unplayed.is_empty()
@@ -356,6 +363,9 @@ impl<'a> Pacer<'a> {
                 if first_class == class {
                     let place = self.measured.partition_point(|other| *other < time);
                     self.measured.insert(place, time);
+                    if self.needs_measurement() {
+                        self.position = self.position.saturating_sub(1);
+                    }
                 }
             }
             // A search with restarts would take too long. The next such round tries the next node.

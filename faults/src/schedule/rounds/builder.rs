@@ -88,7 +88,7 @@ impl<'a> RoundBuilder<'a> {
             let delay = self.random.between(ms(soonest), ms(latest));
             // `step.healed` names an earlier step from whose heal the delay counts.
             let trigger = match step.healed.map(|earlier| &self.entries[first_step + earlier]) {
-                _ if awaits_new_leader => on_leader_change(Duration::ZERO, delay),
+                _ if awaits_new_leader => on_leader_change(delay),
                 None => Trigger::At { time: delay },
                 Some(earlier) if step.before_heal => {
                     Trigger::At { time: earlier.latest_end().saturating_sub(delay) }
@@ -166,16 +166,48 @@ impl<'a> RoundBuilder<'a> {
         self.add_background(STORM_BACKGROUND_PERCENT);
     }
 
-    /// Deposes several leaders in a row, each a few message delays after its election. The logs then end with
-    /// uncommitted entries from several terms, as in Figure 8 of the Raft paper.
-    pub(super) fn add_leaders_in_a_row(&mut self) {
-        self.unseat_leader(Trigger::At { time: ms(100) });
-        for turn in 0..4 {
-            let latest = if self.random.chance(50) { Duration::ZERO } else { ms(250) };
-            let after = self.random.between(Duration::ZERO, latest);
-            self.unseat_leader(on_leader_change(ms(100) + LEADER_CHANGE_WAIT * turn, after));
+    /// Deposes so many leaders in a row, each around the time at which its predecessor returns. The nodes then
+    /// hold unfinished work of several leaders.
+    pub(super) fn add_succession(&mut self, leaders: usize) {
+        let may_overlap = self.settings.budget.survives_outage(self.settings.nodes);
+        let delay_ms = 30 + self.random.below(71);
+        // An election takes a timeout, and some messages one after the other.
+        let election = ms(600 + 5 * delay_ms);
+        let mut trigger = Trigger::At { time: ms(200) };
+        for _ in 0..leaders {
+            let Some(fault) = self.unseating(trigger) else { break };
+            let start = trigger.latest();
+            let end = start + self.random.between(election, election + ms(500));
+            // A fault that waits for a new leader mostly begins early, and must not end early too.
+            let head_start = (start - trigger.earliest()) / 5;
+            self.add_unless_active(Entry { duration: end - start + head_start, ..fault });
+            if !may_overlap {
+                // The heal must be complete, even when the round is scaled down.
+                trigger = Trigger::At { time: end + ms(300) };
+                continue;
+            }
+            if self.random.chance(20) {
+                let time = self.random.between(start, end);
+                self.interrupt_follower(Trigger::At { time });
+            }
+            let latest = end - self.random.between(UNSCALED, ms(100));
+            trigger = if self.random.chance(50) {
+                let after = self.random.between(Duration::ZERO, ms(5 * delay_ms));
+                Trigger::OnLeaderChange { armed: start, after, latest }
+            } else {
+                Trigger::At { time: latest }
+            };
         }
-        self.add_background(100);
+        self.add_delays(delay_ms);
+    }
+
+    /// Cuts off or restarts a follower, too briefly for an election.
+    fn interrupt_follower(&mut self, trigger: Trigger) {
+        let cut = divide(PartitionShape::Isolate, Target::Follower, NOW, (100, 400));
+        let kill = step("kill", Target::Follower, NOW, (40, 40));
+        let step = if self.random.chance(50) { cut } else { kill };
+        let entry = self.step_entry(&step, trigger);
+        self.entries.extend(entry);
     }
 
     /// Adds the classes that show little by themselves, unless the round has them already. A class that works best on
@@ -237,13 +269,17 @@ impl<'a> RoundBuilder<'a> {
     /// With a probability of `percent`, delays all messages or all syncs during the whole round. Without these delays,
     /// loopback and in-memory disks are so fast that a protocol step ends before a fault can interrupt it.
     fn add_background(&mut self, percent: u64) {
+        if self.random.chance(percent) {
+            let delay_ms = 20 + self.random.below(41);
+            self.add_delays(delay_ms);
+        }
+    }
+
+    /// Delays all messages by about `delay_ms` during the whole round, or all syncs by twice as much.
+    fn add_delays(&mut self, delay_ms: u64) {
         let length = self.entries.iter().map(Entry::latest_end).max();
         let Some(duration) = length else { return };
-        if !self.random.chance(percent) {
-            return;
-        }
-        let delay_ms = 20 + self.random.below(41);
-        let mut choices = vec![(60, "slow"), (15, "disk-slow"), (25, "message")];
+        let mut choices = vec![(60, "slow"), (30, "disk-slow"), (25, "message")];
         choices.retain(|(_, class)| self.available(class).is_some());
         let Some(fault) = self.random.weighted(&choices).and_then(registry::by_name) else {
             return;
@@ -264,11 +300,16 @@ impl<'a> RoundBuilder<'a> {
     }
 
     fn unseat_leader(&mut self, trigger: Trigger) {
+        let entry = self.unseating(trigger);
+        self.entries.extend(entry);
+    }
+
+    /// Draws a fault that replaces the leader.
+    fn unseating(&mut self, trigger: Trigger) -> Option<Entry> {
         let mut choices = UNSEAT.to_vec();
         choices.retain(|(_, step)| self.available(step.fault).is_some());
-        let step = self.random.weighted(&choices);
-        let entry = step.and_then(|step| self.step_entry(&step, trigger));
-        self.entries.extend(entry);
+        let step = self.random.weighted(&choices)?;
+        self.step_entry(&step, trigger)
     }
 
     /// Adds the entry, unless it would overlap a fault of its class and the class does not allow this.
@@ -364,8 +405,8 @@ pub(crate) fn scale(schedule: &mut Schedule, factor: f64, option_factor: f64, se
     }
 }
 
-fn on_leader_change(armed: Duration, after: Duration) -> Trigger {
-    Trigger::OnLeaderChange { armed, after, latest: armed + LEADER_CHANGE_WAIT + after }
+fn on_leader_change(after: Duration) -> Trigger {
+    Trigger::OnLeaderChange { armed: Duration::ZERO, after, latest: LEADER_CHANGE_WAIT + after }
 }
 
 /// Returns when the heal is usually complete. [`Fault::heal_time`] is an upper limit.

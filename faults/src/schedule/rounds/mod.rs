@@ -38,8 +38,10 @@ const STREAM_WITH_OPENING: u64 = 106;
 const STREAM_WITHOUT_OPENING: u64 = 105;
 /// The number of rounds at which to stop drawing batches. A longer run repeats the same rounds.
 const MAX_ROUNDS: usize = 2000;
-/// The number of rounds in a batch for each kind of random sequence (`storm` and `leaders-in-a-row`).
+/// The number of rounds in a batch for each kind of random sequence (`storm` and `succession`).
 const RANDOM_ROUNDS: usize = 5;
+/// The most leaders that one round deposes.
+const MOST_LEADERS: usize = 6;
 /// How many copies of each recipe in [`races::RACES`] a batch holds.
 const RACE_ROUNDS: usize = 4;
 /// If failovers are measured, every second round is one until the list has so many rounds.
@@ -138,12 +140,29 @@ impl Round {
     }
 }
 
+/// Draws faults that depose up to so many leaders in a row, for a system with this failover time.
+pub(crate) fn succession(
+    leaders: usize,
+    failover: Duration,
+    settings: &Settings,
+    random: &mut Random,
+) -> Vec<Entry> {
+    let mut builder = RoundBuilder::new(settings, random);
+    builder.add_succession(leaders.min(MOST_LEADERS));
+    let mut schedule = builder.finish("succession", USUAL_ELECTION).schedule;
+    let factor = failover.div_duration_f64(USUAL_ELECTION * 2);
+    // Longer delays would only make every operation time out.
+    scale(&mut schedule, factor, factor.min(1.0), settings);
+    budget::trim(&mut schedule.entries, settings);
+    schedule.entries
+}
+
 #[derive(Clone, Copy)]
 enum RoundKind {
     Recipe(&'static Recipe),
     Class(&'static dyn Fault),
     Storm,
-    LeadersInARow,
+    Succession,
 }
 
 impl RoundKind {
@@ -155,7 +174,8 @@ impl RoundKind {
         match self {
             Self::Recipe(recipe) if recipes::RECIPES.contains(recipe) => 100,
             Self::Recipe(recipe) if races::RACES.contains(recipe) => 65,
-            Self::Recipe(_) | Self::Storm | Self::LeadersInARow => 40,
+            Self::Succession => 65,
+            Self::Recipe(_) | Self::Storm => 40,
             Self::Class(fault) if options.favours(fault) => 100,
             Self::Class(_) => 15,
         }
@@ -170,7 +190,7 @@ impl RoundKind {
             }
             Self::Class(_) => true,
             Self::Storm => settings.nodes > 1,
-            Self::LeadersInARow => !options.is_leaderless,
+            Self::Succession => !options.is_leaderless,
         }
     }
 
@@ -195,9 +215,9 @@ impl RoundKind {
                 builder.add_storm();
                 ("storm", 1)
             }
-            Self::LeadersInARow => {
-                builder.add_leaders_in_a_row();
-                ("leaders-in-a-row", 1)
+            Self::Succession => {
+                builder.add_succession(MOST_LEADERS);
+                ("succession", 1)
             }
         };
         if !options.skips_opening {
@@ -260,7 +280,7 @@ fn batch(
         };
         kinds.extend(std::iter::repeat_n(RoundKind::Class(*fault), copies));
     }
-    kinds.extend([RoundKind::Storm, RoundKind::LeadersInARow].repeat(RANDOM_ROUNDS));
+    kinds.extend([RoundKind::Storm, RoundKind::Succession].repeat(RANDOM_ROUNDS));
     kinds.retain(|kind| kind.fits(settings, options));
     kinds
 }

@@ -35,30 +35,12 @@ pub(super) static RECIPES: &[Recipe] = &[
         ],
     },
     Recipe {
-        name: "slow-disks-vote",
-        about: "votes and entries take long to reach the disks, and must not count before",
-        start: Start::AnyTime,
-        steps: &[
-            with(r#"{"ms":130}"#, step("disk-slow", All, NOW, (1500, 1900))),
-            step("transfer", Follower, After(100, 300), BRIEF),
-        ],
-    },
-    Recipe {
         name: "leader-disk-decides",
         about: "a majority is only reached with the slow disk of the leader",
         start: Start::AnyTime,
         steps: &[
             divide(Isolate, Followers, NOW, (800, 1200)),
             step("power-loss", Leader, After(50, 150), (400, 1200)),
-        ],
-    },
-    Recipe {
-        name: "corrected-log-restarts",
-        about: "a deposed leader restarts right after its log was corrected",
-        start: Start::AnyTime,
-        steps: &[
-            divide(Isolate, Leader, NOW, (700, 1100)),
-            step("kill", Follower, After(50, 300), BRIEF).same_as(0).once_healed(0),
         ],
     },
     Recipe {

@@ -147,6 +147,7 @@ fn spawn_nemesis(
     let mut playback = run.plan.playback();
     let settings = run.plan.schedule_settings();
     playback.election = run.plan.has_brief_rounds().then_some(run.plan.election);
+    playback.has_leases = run.workload.functions().contains(&"renew");
     let hooks = run.nemesis_hooks.clone();
     let environment = RealEnvironment::new(run.deployment.clone(), run.nemesis_hooks.clone())
         .with_quiet(run.collector.quiet.flag())

@@ -51,7 +51,7 @@ impl Plan {
     }
 
     /// Returns whether the drawn rounds leave room for strikes. The rounds of shards are long, and have their own aims.
-    fn has_room_for_strikes(&self) -> bool {
+    pub(super) fn has_room_for_strikes(&self) -> bool {
         let has = |class: &str| self.faults.iter().any(|chosen| chosen == class);
         let strikes_every_step = self.nodes == 1 && has(faults::PowerLoss.name());
         let can_strike = faults::Playback::striking_classes().any(has);

@@ -51,6 +51,11 @@ impl Plan {
         // The time varies, so that it does not always meet the same phase of a server's periodic flush.
         let mut random = Random::new(self.seed.derive("outage"), 0);
         let mut latest = LONGEST_WARM_UP.min(self.time / 8);
+        if self.has_room_for_strikes() && self.has_time_to_explore(self.pacing.has_named_classes())
+        {
+            // An exploring run draws the time of the whole round as well.
+            latest /= 4;
+        }
         if self.has_brief_rounds() {
             latest = latest.min(self.election * 4);
         }

@@ -1,7 +1,7 @@
 //! The sources of rounds. A new source is one file here, and one row in [`SOURCES`].
 //!
 //! `themes` is the main one, and knows no bug. The others do what chance would seldom do within a run: they walk through
-//! all moments, or search for the length of an absence.
+//! all moments, cause many elections, or search for the length of an absence.
 
 mod lags;
 mod maintenance;
@@ -9,6 +9,7 @@ mod planned;
 mod silences;
 mod stretches;
 pub(super) mod strikes;
+mod successions;
 mod swaps;
 mod themes;
 
@@ -22,15 +23,16 @@ pub(super) const STRIKE: &str = "strike";
 ///
 /// The columns are a plain run, a plain run of one node that can lose power, and exploring runs of a cluster, of one node,
 /// and of one node that can lose power. Such a node has little else to fear.
-pub(super) const SOURCES: [Row; 10] = [
+pub(super) const SOURCES: [Row; 11] = [
     row::<planned::Replay>("replay", [0; 5]),
     row::<planned::Outage>("outage", [0; 5]),
     row::<strikes::Strikes>(STRIKE, [20, 90, 10, 15, 45]),
     row::<planned::Drawn>("drawn", [80, 10, 2, 5, 5]),
     row::<themes::Themes>(themes::NAME, [0, 0, 58, 50, 28]),
     row::<lags::Lags>("absence", [0, 0, 10, 0, 0]),
+    row::<successions::Successions>(successions::NAME, [0, 0, 12, 0, 0]),
     row::<maintenance::Maintenance>("maintenance", [0, 0, 10, 10, 7]),
-    row::<silences::Silences>("silence", [0, 0, 5, 0, 0]),
+    row::<silences::Silences>("silence", [0, 0, 30, 0, 0]),
     row::<swaps::Swaps>("swap", [0, 0, 3, 0, 0]),
     row::<stretches::Stretches>("stretch", [0, 0, 2, 20, 15]),
 ];

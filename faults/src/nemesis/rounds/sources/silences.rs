@@ -1,7 +1,6 @@
-//! Silences the leader for several failover times.
+//! Silences the leader for several failover times, if the clients hold leases.
 //!
-//! A system has slower timers than that of its elections, such as those of leases and sessions. Themes are dense, so
-//! their actions seldom outlast these timers.
+//! A lease lasts longer than an election. The other sources are dense, so their faults seldom outlast a lease.
 
 use super::source::{Proposal, RoundSource, RunState};
 use crate::entry::whole_milliseconds;
@@ -26,7 +25,7 @@ impl RoundSource for Silences {
         let composer = &mut run.composer;
         let longest = (composer.failover * FAILOVERS).min(composer.settings.work / LONGEST_PART);
         let shortest = longest / 2;
-        if shortest <= composer.failover {
+        if !composer.playback.has_leases || shortest <= composer.failover {
             return None;
         }
         if self.waiting.is_empty() {

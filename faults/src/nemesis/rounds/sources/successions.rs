@@ -1,0 +1,61 @@
+//! Deposes one leader after the other.
+//!
+//! The actions of a theme are brief and hit any node, so they cause few elections, and seldom an election that
+//! interrupts the repair after the previous one.
+
+use super::source::{Proposal, RoundSource, RunState};
+use crate::entry::{Entry, LoadMix};
+use crate::moments::MomentLog;
+use crate::nemesis::scope::Scope;
+use crate::schedule::rounds::succession;
+use std::time::Duration;
+
+pub(super) const NAME: &str = "succession";
+/// The failovers of a succession take at most one of so many parts of the run.
+const LONGEST_PART: u32 = 12;
+/// Only few elections go wrong, so even a short run gives them this much time, in up to half of its length.
+const LEAST_TIME: Duration = Duration::from_secs(20);
+
+#[derive(Default)]
+pub(super) struct Successions {
+    /// The length of all rounds so far.
+    played: Duration,
+}
+
+impl RoundSource for Successions {
+    fn is_due(&self, run: &RunState<'_>, _log: &MomentLog) -> bool {
+        let is_off = run.composer.environment.share(NAME) == Some(0);
+        let is_behind = self.played < LEAST_TIME.min(run.elapsed / 2);
+        run.composer.playback.explores && is_behind && !is_off
+    }
+
+    fn propose(&mut self, run: &mut RunState<'_>, _log: &mut MomentLog) -> Option<Proposal> {
+        let composer = &mut run.composer;
+        let pattern = composer.pick(&composer.patterns.clone())?;
+        let scope = Scope::of(pattern, composer.environment);
+        let has_fixed_leader = scope.leader().is_some() && scope.leader_changes() == 0;
+        let longest = composer.settings.work / LONGEST_PART;
+        let leaders = longest.div_duration_f64(composer.failover) as usize;
+        if has_fixed_leader || scope.nodes.len() < 2 || leaders < 2 {
+            return None;
+        }
+        let mut settings = composer.settings_of(pattern);
+        settings.classes.retain(|class| {
+            let mut patterns = composer.patterns.iter();
+            patterns.any(|other| other.fault == *class && other.kind() == pattern.kind())
+        });
+        let mut entries = succession(leaders, composer.failover, &settings, &mut composer.random);
+        // A stale read shows on a busy key, and a lost write on a key that is not overwritten soon.
+        let mix = composer.pick(&[LoadMix::Contention, LoadMix::Growth, LoadMix::Growth])?;
+        for entry in &mut entries {
+            composer.add_load(entry, mix);
+            if let Some(kind) = pattern.kind() {
+                entry.set_kind(kind);
+            }
+        }
+        let length = entries.iter().map(Entry::latest_end).max()?;
+        let proposal = run.fit(entries)?;
+        self.played += length;
+        Some(proposal)
+    }
+}
