@@ -39,18 +39,22 @@ fn with_final_reads(history: &History) -> Option<History> {
     if history.order == Order::Time || operations.iter().any(is_marked) {
         return None;
     }
-    let succeeded = operations.iter().filter(|operation| answer_and_end(operation).is_some());
     let changes = operations.iter().filter(|operation| operation.f != "read");
     let last_change_end =
         changes.filter_map(answer_and_end).map(|(_, end)| end).max().unwrap_or_default();
-    let reads = succeeded.filter(|operation| operation.f == "read");
-    let last_read_start =
-        reads.map(|read| read.start).max().filter(|start| *start > last_change_end)?;
+    let is_answered_read =
+        |operation: &Operation| operation.f == "read" && answer_and_end(operation).is_some();
+    let reads = operations.iter().filter(|operation| is_answered_read(operation));
+    let last_read_start = reads.map(|read| read.start).max()?;
+    if last_read_start <= last_change_end {
+        return None;
+    }
     let mut history = history.clone();
     for read in history.operations.iter_mut().filter(|operation| operation.f == "read") {
-        if read.start > last_change_end
-            && answer_and_end(read).is_some_and(|(_, end)| end >= last_read_start)
-        {
+        let follows_changes = read.start > last_change_end;
+        let overlaps_last_read =
+            answer_and_end(read).is_some_and(|(_, end)| end >= last_read_start);
+        if follows_changes && overlaps_last_read {
             read.input = FINAL.into();
         }
     }

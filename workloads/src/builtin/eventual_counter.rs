@@ -224,12 +224,11 @@ fn verdict(
     let mut wrong = 0;
     let mut first_violation = None;
     // Consecutive reads usually have the same possible sums, so the last result is kept.
-    let mut cached: Option<(i128, Vec<i128>, PossibleSums)> = None;
+    let mut cached: Option<CachedSums> = None;
     for &(read, sum) in final_reads {
         let (certain, open) = visible_adds(read, adds);
-        let is_cached = cached.as_ref().is_some_and(|(known_certain, known_open, _)| {
-            *known_certain == certain && *known_open == open
-        });
+        let is_cached =
+            cached.as_ref().is_some_and(|last| last.certain == certain && last.open == open);
         if !is_cached {
             match PossibleSums::of(i128::from(initial) + certain, &open, stop) {
                 Err(why) => {
@@ -238,29 +237,36 @@ fn verdict(
                         pluralized(open.len(), "add of unknown outcome")
                     ));
                 }
-                Ok(possible) => cached = Some((certain, open, possible)),
+                Ok(possible) => cached = Some(CachedSums { certain, open, possible }),
             }
         }
-        let Some((.., possible)) = &cached else { continue };
+        let Some(CachedSums { possible, .. }) = &cached else { continue };
         if !possible.has(sum) {
             wrong += 1;
             first_violation.get_or_insert_with(|| wrong_sum(read, sum, possible, adds, failures));
         }
     }
-    match (first_violation, final_read_nodes.unanswered(), cached) {
-        (Some(finding), ..) => {
-            let message = format!("{wrong} of {reads} shows a wrong sum");
-            WorkloadVerdict::Invalid(vec![PromiseViolation { message, ..finding }])
-        }
-        (None, Some(silent), _) => WorkloadVerdict::Unknown(format!(
-            "the sum on {silent} is unknown: no final read was answered there"
-        )),
-        (None, None, Some((.., possible))) => WorkloadVerdict::Valid(format!(
-            "{} in {reads}; expected {possible}",
-            summarize_sums(final_reads)
-        )),
-        (None, None, None) => WorkloadVerdict::Unknown("no sum is known".to_owned()),
+    if let Some(finding) = first_violation {
+        let message = format!("{wrong} of {reads} shows a wrong sum");
+        return WorkloadVerdict::Invalid(vec![PromiseViolation { message, ..finding }]);
     }
+    if let Some(silent) = final_read_nodes.unanswered() {
+        return WorkloadVerdict::Unknown(format!(
+            "the sum on {silent} is unknown: no final read was answered there"
+        ));
+    }
+    let Some(CachedSums { possible, .. }) = cached else {
+        return WorkloadVerdict::Unknown("no sum is known".to_owned());
+    };
+    let sums = summarize_sums(final_reads);
+    WorkloadVerdict::Valid(format!("{sums} in {reads}; expected {possible}"))
+}
+
+/// The possible sums for one result of [`visible_adds`].
+struct CachedSums {
+    certain: i128,
+    open: Vec<i128>,
+    possible: PossibleSums,
 }
 
 /// Explains a final read whose `sum` is not `possible`. The caller fills in the message.
@@ -354,9 +360,14 @@ impl PossibleSums {
         let mut both: Vec<(i128, i128)> = self.0.into_iter().collect();
         let shifted: Vec<_> = both.iter().map(|(from, to)| (from + amount, to + amount)).collect();
         both.extend(shifted);
-        both.sort_unstable();
+        Ok(Self::from_intervals(both))
+    }
+
+    /// Joins the intervals that overlap or touch: `(1, 2)` and `(3, 5)` become `(1, 5)`.
+    fn from_intervals(mut intervals: Vec<(i128, i128)>) -> Self {
+        intervals.sort_unstable();
         let mut sums = Self(BTreeMap::new());
-        for (from, to) in both {
+        for (from, to) in intervals {
             match sums.0.last_entry() {
                 Some(mut last) if from <= *last.get() + 1 => {
                     let end = to.max(*last.get());
@@ -367,7 +378,7 @@ impl PossibleSums {
                 }
             }
         }
-        Ok(sums)
+        sums
     }
 
     /// Returns all possible sums, in ascending order.

@@ -283,20 +283,12 @@ impl SetHistory<'_> {
 
     /// Finds acknowledged elements that are missing from a later final read.
     fn lost(&self) -> LostElements {
-        // Each element, with the add that was acknowledged first and the end of that add.
-        let mut acknowledged: Vec<(&Datum, &Operation, u64)> = Vec::new();
-        for (element, adds) in &self.adds {
-            let ends = adds.iter().filter_map(|add| answer_and_end(add).map(|(_, end)| (add, end)));
-            if let Some((add, end)) = ends.min_by_key(|(_, end)| *end) {
-                acknowledged.push((element, add, end));
-            }
-        }
-        acknowledged.sort_by_key(|(_, add, _)| add.index);
+        let acknowledged = self.acknowledged_adds();
         let mut missing: HashSet<&Datum> = HashSet::new();
         let mut first = None;
         for read in self.reads.iter().filter(|read| read.last) {
             let shown: HashSet<&Datum> = read.shown.iter().collect();
-            for (element, add, end) in &acknowledged {
+            for AcknowledgedAdd { element, add, end } in &acknowledged {
                 let start = read.operation.start;
                 let was_added_before =
                     *end < start || (*end == start && self.had_added(element, read));
@@ -306,23 +298,21 @@ impl SetHistory<'_> {
                 }
             }
         }
-        let first = first.map(|(element, add, read)| {
-            let element = truncated(element.to_string());
-            let subject = match missing.len() {
-                1 => format!("{element} is"),
-                more => format!("{element} and {} more are", more - 1),
-            };
-            let sentence = format!(
-                "{} added {element} and the add was acknowledged; the final read of {} does not show it.",
-                process_and_node(add),
-                process_and_node(read)
-            );
-            PromiseViolation {
-                message: format!("{subject} lost: acknowledged, but missing at the end"),
-                ..PromiseViolation::new(Rule::ElementLost, &[add, read], sentence)
-            }
-        });
+        let first = first.map(|(element, add, read)| loss(element, add, read, missing.len()));
         LostElements { acknowledged: acknowledged.len(), first }
+    }
+
+    /// Returns the add of each element that was acknowledged first, in invocation order.
+    fn acknowledged_adds(&self) -> Vec<AcknowledgedAdd<'_>> {
+        let mut acknowledged = Vec::new();
+        for (element, adds) in &self.adds {
+            let ends = adds.iter().filter_map(|add| answer_and_end(add).map(|(_, end)| (add, end)));
+            if let Some((add, end)) = ends.min_by_key(|(_, end)| *end) {
+                acknowledged.push(AcknowledgedAdd { element, add, end });
+            }
+        }
+        acknowledged.sort_by_key(|first| first.add.index);
+        acknowledged
     }
 
     /// Finds a final read that lacks an element of the initial value.
@@ -348,43 +338,70 @@ impl SetHistory<'_> {
 
     /// Finds the first read that shows an element before the add of the element started.
     fn find_unexplained(&self) -> Option<PromiseViolation> {
-        let may_show = |element: &Datum, read: &Operation| {
-            let adds = self.adds.get(element);
-            self.initial.contains(element)
-                || adds
-                    .is_some_and(|adds| adds.iter().any(|add| !failed(add) && !precedes(read, add)))
-        };
         self.reads.iter().find_map(|read| {
-            let unexplained =
-                read.shown.iter().find(|element| !may_show(element, read.operation))?;
-            // Include the adds of every element that the read shows, this one too. Otherwise the
-            // other elements would look as if they had never been added when the counterexample is
-            // judged alone.
-            let adds = read.shown.iter().filter_map(|element| self.adds.get(element)).flatten();
-            let mut operations: Vec<u64> = adds.map(|add| add.index).collect();
-            operations.push(read.operation.index);
-            let (rule, why, advice) = match self.adds.get(unexplained) {
-                None => (Rule::NeverAdded, "which no client added", None),
-                Some(adds) => match adds.iter().find(|add| failed(add)) {
-                    Some(add) if adds.iter().all(|add| failed(add)) => {
-                        (Rule::AddFailed, "although adding it had failed", explain_failure(add))
-                    }
-                    _ => (Rule::AddedLater, "which was added only later", None),
-                },
-            };
-            let unexplained = truncated(unexplained.to_string());
-            let sentence = format!(
-                "The read of {} shows {unexplained}, {why}.",
-                process_and_node(read.operation)
-            );
-            Some(PromiseViolation {
-                rule,
-                message: format!("a read shows {unexplained}, {why}"),
-                operations,
-                sentences: std::iter::once(sentence).chain(advice).collect(),
-            })
+            let element =
+                read.shown.iter().find(|element| !self.may_show(element, read.operation))?;
+            Some(self.unexplained_violation(element, read))
         })
     }
+
+    /// Returns whether `element` can have been in the set by the end of `read`.
+    fn may_show(&self, element: &Datum, read: &Operation) -> bool {
+        let mut adds = self.adds.get(element).into_iter().flatten();
+        self.initial.contains(element) || adds.any(|add| !failed(add) && !precedes(read, add))
+    }
+
+    /// Says why `read` must not show the element `unexplained`.
+    fn unexplained_violation(&self, unexplained: &Datum, read: &SetRead<'_>) -> PromiseViolation {
+        // Include the adds of every element that the read shows, this one too. Otherwise the
+        // other elements would look as if they had never been added when the counterexample is
+        // judged alone.
+        let adds = read.shown.iter().filter_map(|element| self.adds.get(element)).flatten();
+        let mut operations: Vec<u64> = adds.map(|add| add.index).collect();
+        operations.push(read.operation.index);
+        let (rule, why, advice) = match self.adds.get(unexplained) {
+            None => (Rule::NeverAdded, "which no client added", None),
+            Some(adds) => match adds.iter().find(|add| failed(add)) {
+                Some(add) if adds.iter().all(|add| failed(add)) => {
+                    (Rule::AddFailed, "although adding it had failed", explain_failure(add))
+                }
+                _ => (Rule::AddedLater, "which was added only later", None),
+            },
+        };
+        let unexplained = truncated(unexplained.to_string());
+        let sentence =
+            format!("The read of {} shows {unexplained}, {why}.", process_and_node(read.operation));
+        PromiseViolation {
+            rule,
+            message: format!("a read shows {unexplained}, {why}"),
+            operations,
+            sentences: std::iter::once(sentence).chain(advice).collect(),
+        }
+    }
+}
+
+/// Reports that the final `read` lacks the `element` of `add`. `lost_count` includes that element.
+fn loss(element: &Datum, add: &Operation, read: &Operation, lost_count: usize) -> PromiseViolation {
+    let element = truncated(element.to_string());
+    let subject = match lost_count {
+        1 => format!("{element} is"),
+        more => format!("{element} and {} more are", more - 1),
+    };
+    let sentence = format!(
+        "{} added {element} and the add was acknowledged; the final read of {} does not show it.",
+        process_and_node(add),
+        process_and_node(read)
+    );
+    PromiseViolation {
+        message: format!("{subject} lost: acknowledged, but missing at the end"),
+        ..PromiseViolation::new(Rule::ElementLost, &[add, read], sentence)
+    }
+}
+
+struct AcknowledgedAdd<'a> {
+    element: &'a Datum,
+    add: &'a Operation,
+    end: u64,
 }
 
 struct LostElements {

@@ -81,38 +81,12 @@ impl Workload for OrderedBroadcast {
         let mut delivered = 0;
         let mut result = judge_keys(history, options, |initial, operations| {
             let set_verdict = GrowingSet::Broadcast.examine(initial, operations.iter().copied())?;
-            let reads = operations.iter().filter_map(|read| Some((*read, messages(read)?)));
-            let longest = reads.clone().max_by_key(|(_, messages)| messages.len());
-            let before_final = reads.clone().filter(|(read, _)| read.input != FINAL);
-            let before_final = before_final.max_by_key(|(_, messages)| messages.len());
-            let longest_length = longest.map_or(0, |(_, messages)| messages.len());
-            delivered += longest_length;
-            let order_violation = longest.and_then(|longest| {
-                repetition(longest, initial, &operations)
-                    .or_else(|| reads.clone().find_map(|read| disagreement(read, longest)))
-                    .or_else(|| reads.clone().find_map(|read| omission(read, before_final?)))
-            });
-            let is_acknowledged =
-                |operation: &&Operation| operation.f == "broadcast" && answer(operation).is_some();
-            let lags = |(read, messages): Listing<'_>| {
-                read.input == FINAL && messages.len() < longest_length
-            };
-            let has_final = reads.clone().any(|(read, _)| read.input == FINAL);
-            let has_lagging_final = reads.clone().any(lags);
-            let finals_show_all = longest_length == 0 || (has_final && !has_lagging_final);
-            Ok(match (order_violation, set_verdict) {
-                (Some(order_violation), _) => WorkloadVerdict::Invalid(vec![order_violation]),
-                (_, WorkloadVerdict::Valid(_)) if has_lagging_final => WorkloadVerdict::Unknown(
-                    "the final reads differ in a message that may have arrived between them"
-                        .to_owned(),
-                ),
-                // Without an acknowledged message, a topic can only lose what it has delivered.
-                (_, WorkloadVerdict::Unknown(why))
-                    if finals_show_all && !operations.iter().any(is_acknowledged) =>
-                {
-                    WorkloadVerdict::Valid(why)
-                }
-                (_, set_verdict) => set_verdict,
+            let reads: Vec<Listing<'_>> =
+                operations.iter().filter_map(|read| Some((*read, messages(read)?))).collect();
+            delivered += longest_length(&reads);
+            Ok(match order_violation(&reads, initial, &operations) {
+                Some(violation) => WorkloadVerdict::Invalid(vec![violation]),
+                None => verdict_of_ordered_topic(set_verdict, &reads, &operations),
             })
         })?;
         if result.ruling == Verdict::Valid {
@@ -147,6 +121,51 @@ fn messages(read: &Operation) -> Option<&[Value]> {
     match answer_field(answer(read)?, "messages") {
         Value::Null => Some(&[]),
         list => list.as_array().map(Vec::as_slice),
+    }
+}
+
+fn longest_length(reads: &[Listing<'_>]) -> usize {
+    reads.iter().map(|(_, messages)| messages.len()).max().unwrap_or(0)
+}
+
+/// Finds a repetition, a disagreement or an omission among the reads of one topic.
+fn order_violation(
+    reads: &[Listing<'_>],
+    initial: &Value,
+    operations: &[&Operation],
+) -> Option<PromiseViolation> {
+    let longest = *reads.iter().max_by_key(|(_, messages)| messages.len())?;
+    let before_final = reads.iter().copied().filter(|(read, _)| read.input != FINAL);
+    let longest_before_final = before_final.max_by_key(|(_, messages)| messages.len());
+    repetition(longest, initial, operations)
+        .or_else(|| reads.iter().find_map(|read| disagreement(*read, longest)))
+        .or_else(|| reads.iter().find_map(|read| omission(*read, longest_before_final?)))
+}
+
+/// Corrects the verdict on a topic as a set by what its final reads show. The reads must agree on the order.
+fn verdict_of_ordered_topic(
+    set_verdict: WorkloadVerdict,
+    reads: &[Listing<'_>],
+    operations: &[&Operation],
+) -> WorkloadVerdict {
+    let delivered = longest_length(reads);
+    let finals = || reads.iter().filter(|(read, _)| read.input == FINAL);
+    let has_final = finals().next().is_some();
+    let has_lagging_final = finals().any(|(_, messages)| messages.len() < delivered);
+    let finals_show_all = delivered == 0 || (has_final && !has_lagging_final);
+    let is_acknowledged =
+        |operation: &&Operation| operation.f == "broadcast" && answer(operation).is_some();
+    match set_verdict {
+        WorkloadVerdict::Valid(_) if has_lagging_final => WorkloadVerdict::Unknown(
+            "the final reads differ in a message that may have arrived between them".to_owned(),
+        ),
+        // Without an acknowledged message, a topic can only lose what it has delivered.
+        WorkloadVerdict::Unknown(why)
+            if finals_show_all && !operations.iter().any(is_acknowledged) =>
+        {
+            WorkloadVerdict::Valid(why)
+        }
+        unchanged => unchanged,
     }
 }
 

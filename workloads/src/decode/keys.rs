@@ -232,32 +232,29 @@ pub(super) fn parts<D: Decode>(decode: &D, history: &History) -> Vec<Part<Vec<u3
     // The index in `parts` of the group for keyless operations.
     let mut keyless_part: Option<usize> = None;
     for (place, operation) in (0_u32..).zip(&history.operations) {
-        let uses_recorded_key = decode.uses_recorded_key();
-        let interned = match &operation.key {
-            Some(key) if uses_recorded_key => Some((key.as_ptr(), key.len())),
-            _ => None,
+        let mut find_or_add_part = || {
+            let key = decode.key(operation);
+            *part_indexes.entry(key).or_insert_with_key(|key| {
+                parts.push(Part { key: key.clone(), size: 0, calls: Vec::new() });
+                parts.len() - 1
+            })
         };
-        let slot = interned.map(|(address, _)| slot(address, slots));
-        let cached = slot.and_then(|slot| cache[slot]);
-        let part_index = match (interned, cached, keyless_part) {
-            (Some(name), Some(cached), _) if name == cached.name => cached.part,
-            (None, _, Some(keyless_part)) if uses_recorded_key => keyless_part,
-            _ => {
-                let key = decode.key(operation);
-                *part_indexes.entry(key).or_insert_with_key(|key| {
-                    parts.push(Part { key: key.clone(), size: 0, calls: Vec::new() });
-                    parts.len() - 1
-                })
+        let part_index = if !decode.uses_recorded_key() {
+            find_or_add_part()
+        } else if let Some(key) = &operation.key {
+            let name = (key.as_ptr(), key.len());
+            let entry = &mut cache[slot(key.as_ptr(), slots)];
+            match *entry {
+                Some(cached) if cached.name == name => cached.part,
+                _ => {
+                    let part = find_or_add_part();
+                    *entry = Some(CachedKey { name, part });
+                    part
+                }
             }
+        } else {
+            *keyless_part.get_or_insert_with(find_or_add_part)
         };
-        if uses_recorded_key && interned.is_none() {
-            keyless_part = Some(part_index);
-        }
-        if let Some(name) = interned
-            && let Some(slot) = slot
-        {
-            cache[slot] = Some(CachedKey { name, part: part_index });
-        }
         let part = &mut parts[part_index];
         part.calls.push(place);
         part.size += match operation.outcome {

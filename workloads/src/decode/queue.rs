@@ -96,6 +96,7 @@ impl QueueDecoder {
             }
             return Ok(apart);
         }
+        // Split drains may explain the violations with an overlapping drain, so their keys are undecided.
         let (certain, doubtful) =
             judgement.violations.into_iter().partition::<Vec<_>, _>(is_certain);
         judgement.violations = certain;
@@ -144,16 +145,12 @@ fn split_drains(history: &History, drains: &HashSet<u64>) -> History {
     });
     let mut process = clients.max().unwrap_or(0);
     for operation in &history.operations {
-        let items = match &operation.outcome {
-            Outcome::Ok { value, .. } if drains.contains(&operation.index) => {
-                value.as_array().map_or(&[][..], Vec::as_slice)
-            }
-            _ => {
-                apart.operations.push(operation.clone());
-                continue;
-            }
-        };
-        for item in items.iter().chain([&Value::Null]) {
+        if !drains.contains(&operation.index) {
+            apart.operations.push(operation.clone());
+            continue;
+        }
+        let items = answer(operation).and_then(Value::as_array).into_iter().flatten();
+        for item in items.chain([&Value::Null]) {
             process += 1;
             let mut dequeue = operation.clone();
             dequeue.process = Process::Client(process);
@@ -182,8 +179,11 @@ impl UnorderedQueueDecoder {
     /// Failed operations and dequeues of an empty queue reveal nothing, so they may follow the last
     /// drain.
     pub(crate) fn of(operations: &[Operation]) -> Self {
+        #[derive(Default)]
         struct Latest {
+            /// When the last operation on the key started.
             start: u64,
+            /// The index of that operation, if it is a successful drain.
             drain: Option<u64>,
             /// When the last successful enqueue or dequeue ended.
             ended: Option<u64>,
@@ -201,11 +201,7 @@ impl UnorderedQueueDecoder {
                 Outcome::Ok { .. } => true,
                 Outcome::Info { .. } => false,
             };
-            let latest = keys.entry(operation.key.as_ref()).or_insert(Latest {
-                start: 0,
-                drain: None,
-                ended: None,
-            });
+            let latest = keys.entry(operation.key.as_ref()).or_default();
             if operation.start >= latest.start {
                 latest.start = operation.start;
                 latest.drain = (is_drain && answered).then_some(operation.index);

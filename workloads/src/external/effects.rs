@@ -45,13 +45,7 @@ impl ModelEffects {
             if call.answer.is_some() && !call.op.input.is_read && !has_effect(state, &call)? {
                 // A change is declined if another answer would have changed the state.
                 let is_declined = state.can_change(&call.op, None)?;
-                if is_declined {
-                    self.declined.insert(*index);
-                }
-                // Up to 0.5.0, a run may have asked a recovered node for nothing but such an operation.
-                if is_declined || !key.is_some_and(is_recovery_key) {
-                    self.unchanged.insert(*index);
-                }
+                self.note_unchanged(operation, is_declined);
             }
             state.states = state.after(&call.op, call.answer.as_ref().map(|answer| &answer.ret))?;
         }
@@ -66,6 +60,17 @@ impl ModelEffects {
             }
         }
         Some(())
+    }
+
+    /// Notes an answered operation that is not a read, and left the state as it was.
+    fn note_unchanged(&mut self, operation: &Operation, is_declined: bool) {
+        if is_declined {
+            self.declined.insert(operation.index);
+        }
+        // Up to 0.5.0, a run may have asked a recovered node for nothing but such an operation.
+        if is_declined || !operation.key.as_deref().is_some_and(is_recovery_key) {
+            self.unchanged.insert(operation.index);
+        }
     }
 }
 

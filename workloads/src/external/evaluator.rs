@@ -20,6 +20,8 @@ const LINGERING_REQUESTS: u32 = 32;
 const REQUEST_BYTES: usize = 16 << 10;
 /// How many steps are asked again before a valid verdict.
 const REPEATED_STEPS: usize = 2_000;
+/// How many steps are asked again at a time. With more, a slow program could miss its deadline.
+const REPEATED_STEPS_PER_REQUEST: usize = 8 * NEIGHBOURS;
 /// The approximate memory of an entry in a table, without its text.
 const ENTRY_BYTES: u64 = 120;
 /// How often the caller's `stop` is polled.
@@ -102,19 +104,9 @@ impl Tables {
 
     /// Returns a missing step, followed by those that the search will probably need in the same state.
     ///
-    /// Those are the inputs near `position`, and the lingering ones. An input lingers for `LINGERING_REQUESTS`
-    /// requests if the previous request was for the same state, and the input lies far behind the search.
+    /// Those are the inputs near `position`, and those of operations that have stayed open for long.
     fn batch(&mut self, state: TextId, input: u32, position: usize) -> Vec<Step> {
-        self.lingering.retain_mut(|(_, requests_left)| {
-            *requests_left -= 1;
-            *requests_left > 0
-        });
-        let is_second_miss = self.asked.last().is_some_and(|(last_state, _)| *last_state == state);
-        if is_second_miss && position + NEIGHBOURS < self.last_position {
-            self.lingering.push((input, LINGERING_REQUESTS));
-        } else {
-            self.last_position = position;
-        }
+        self.update_lingering(state, input, position);
         let end = self.sequence.len().min(position + NEIGHBOURS + 1);
         let neighbours = &self.sequence[position.saturating_sub(NEIGHBOURS)..end];
         let mut steps = vec![(state, input)];
@@ -125,6 +117,21 @@ impl Tables {
             }
         }
         steps
+    }
+
+    /// Counts a request against the lingering inputs. The missing `input` starts to linger if the previous request was
+    /// for the same state, and its `position` lies far behind the search. Otherwise the search has moved there.
+    fn update_lingering(&mut self, state: TextId, input: u32, position: usize) {
+        self.lingering.retain_mut(|(_, requests_left)| {
+            *requests_left -= 1;
+            *requests_left > 0
+        });
+        let is_second_miss = self.asked.last().is_some_and(|(last_state, _)| *last_state == state);
+        if is_second_miss && position + NEIGHBOURS < self.last_position {
+            self.lingering.push((input, LINGERING_REQUESTS));
+        } else {
+            self.last_position = position;
+        }
     }
 
     /// Returns a request for the first of `steps`, and how many it holds.
@@ -280,8 +287,8 @@ impl Evaluator {
         let steps = Vec::from_iter(tables.asked.iter().rev().step_by(stride).copied());
         let mut rest = &steps[..];
         while !rest.is_empty() {
-            // Larger requests could take a slow program longer than it is given for one.
-            let (request, count) = tables.request(&rest[..rest.len().min(8 * NEIGHBOURS)]);
+            let batch = &rest[..rest.len().min(REPEATED_STEPS_PER_REQUEST)];
+            let (request, count) = tables.request(batch);
             let Some(answers) = self.program.ask(&request, count) else { return };
             for (step, outcomes) in rest.iter().zip(answers) {
                 let second = tables.intern_outcomes(&outcomes);

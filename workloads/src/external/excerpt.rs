@@ -35,14 +35,18 @@ pub(super) fn shorten(decoder: &Decoder<'_>, result: &mut CheckResult, options: 
     for operation in &decoder.history.operations {
         keys.entry(operation.key.as_deref()).or_default().push(operation);
     }
-    for violation in long.into_iter().take_while(|_| !(options.stop)()) {
+    for violation in long {
+        if (options.stop)() {
+            break;
+        }
         let key = violation.key.clone();
         let operations = keys.iter().find(|(name, _)| **name == key.as_deref());
         let calls = decoder.calls(operations.map_or(&[], |(_, operations)| operations));
-        let shorter = excerpt(&decoder.start_of(key.as_deref()), &calls)
-            .and_then(|excerpt| explain(decoder, key, excerpt, options))
-            .filter(|shorter| shorter.operations.len() < violation.operations.len());
-        if let Some(shorter) = shorter {
+        let start = decoder.start_of(key.as_deref());
+        if let Some(excerpt) = excerpt(&start, &calls)
+            && let Some(shorter) = explain(decoder, key, excerpt, options)
+            && shorter.operations.len() < violation.operations.len()
+        {
             *violation = shorter;
         }
     }
@@ -81,11 +85,14 @@ fn window(
     whole: &Sweep,
     cut: &Cut,
 ) -> Option<(Vec<Call<Possible>>, u64)> {
-    if cut.open.iter().any(|(place, is_satisfied)| *is_satisfied && whole.has_effect[*place]) {
-        return None;
+    let mut places = Vec::new();
+    for &(place, is_satisfied) in &cut.open {
+        if !is_satisfied {
+            places.push(place);
+        } else if whole.has_effect[place] {
+            return None;
+        }
     }
-    let open = cut.open.iter().filter(|(_, is_satisfied)| !is_satisfied);
-    let mut places = Vec::from_iter(open.map(|(place, _)| *place));
     places.sort_unstable();
     let earlier = (cut.started - places.len()) as u64;
     places.extend(cut.started..whole.started);

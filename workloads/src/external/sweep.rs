@@ -25,6 +25,21 @@ struct Configuration {
     satisfied: Slots,
 }
 
+impl Configuration {
+    /// Returns whether both have the same state and have placed the same calls, apart from those of `unknown` outcome.
+    fn agrees_with(&self, other: &Self, unknown: Slots) -> bool {
+        let placed_differently = self.placed ^ other.placed;
+        placed_differently & !unknown == 0 && self.state == other.state
+    }
+
+    /// Returns whether `other` is superfluous, because this configuration can continue in every way that `other` can.
+    fn covers(&self, other: &Self, unknown: Slots) -> bool {
+        let places_no_more = self.placed & !other.placed == 0;
+        let satisfies_no_fewer = other.satisfied & !self.satisfied == 0;
+        places_no_more && satisfies_no_fewer && self.agrees_with(other, unknown)
+    }
+}
+
 /// A moment at which all legal orders have led to one state, with the same answered calls.
 pub(super) struct Cut {
     pub(super) state: TextId,
@@ -123,8 +138,21 @@ impl Sweeper<'_> {
     /// Returns `None` if the budget is spent or a step cannot be evaluated.
     fn complete(&mut self, place: usize) -> Option<()> {
         let slot = self.slots.iter().position(|call| *call == Some(place))?;
+        let call_bit: Slots = 1 << slot;
+        let complete = self.extend_frontier(place, call_bit)?;
+        self.slots[slot] = None;
+        for mut configuration in complete {
+            configuration.placed &= !call_bit;
+            configuration.satisfied &= !call_bit;
+            self.add(configuration)?;
+        }
+        Some(())
+    }
+
+    /// Empties the frontier, and returns its *complete* extensions: those in which the call at `place` is placed or
+    /// satisfied. `call_bit` is the slot of that call.
+    fn extend_frontier(&mut self, place: usize, call_bit: Slots) -> Option<Vec<Configuration>> {
         let open = self.open();
-        let call_bit = 1 << slot;
         // Each configuration, with whether the call was already satisfied in its predecessor.
         let mut pending =
             Vec::from_iter(self.frontier.drain(..).map(|configuration| (configuration, false)));
@@ -149,13 +177,7 @@ impl Sweeper<'_> {
                 complete.push(configuration);
             }
         }
-        self.slots[slot] = None;
-        for mut configuration in complete {
-            configuration.placed &= !call_bit;
-            configuration.satisfied &= !call_bit;
-            self.add(configuration)?;
-        }
-        Some(())
+        Some(complete)
     }
 
     /// Marks the calls that are satisfied in `from`, and returns the configurations after each call with an effect.
@@ -171,12 +193,14 @@ impl Sweeper<'_> {
             let states =
                 from.state.after(&call.op, call.answer.as_ref().map(|answer| &answer.ret))?;
             if states == from.state.states {
+                // A call of unknown outcome never returns, so it need not be satisfied.
                 from.satisfied |= bit & !self.unknown;
             } else if !states.is_empty() {
                 self.found.has_effect[*place] = true;
                 moves.push((*bit, states));
             }
         }
+        // The successors are built last, so that they inherit every satisfied call.
         let next = |(bit, states): (Slots, _)| Configuration {
             state: from.state.with_states(states),
             placed: from.placed | bit,
@@ -190,14 +214,8 @@ impl Sweeper<'_> {
         const CONFIGURATIONS_PER_STEP: usize = 8;
         self.spend(self.frontier.len() / CONFIGURATIONS_PER_STEP)?;
         let unknown = self.unknown;
-        let covers = |a: &Configuration, b: &Configuration| {
-            let places_same_known_calls = (a.placed ^ b.placed) & !unknown == 0;
-            let places_no_more = a.placed & !b.placed == 0;
-            let satisfies_no_fewer = b.satisfied & !a.satisfied == 0;
-            places_same_known_calls && places_no_more && satisfies_no_fewer && a.state == b.state
-        };
-        if !self.frontier.iter().any(|old| covers(old, &new)) {
-            self.frontier.retain(|old| !covers(&new, old));
+        if !self.frontier.iter().any(|old| old.covers(&new, unknown)) {
+            self.frontier.retain(|old| !new.covers(old, unknown));
             self.frontier.push(new);
         }
         Some(())
@@ -207,21 +225,19 @@ impl Sweeper<'_> {
     fn note_cut(&mut self) {
         let first = &self.frontier[0];
         let all = &self.frontier;
-        let agrees = |configuration: &Configuration| {
-            let placed_differently = configuration.placed ^ first.placed;
-            configuration.state == first.state && placed_differently & !self.unknown == 0
-        };
         let [state] = &first.state.states[..] else { return };
-        if !all.iter().all(agrees) {
+        if !all.iter().all(|configuration| configuration.agrees_with(first, self.unknown)) {
             return;
         }
-        let is_unplaced_in_some =
-            |bit: Slots| all.iter().any(|configuration| configuration.placed & bit == 0);
-        let is_satisfied_in_some =
-            |bit: Slots| all.iter().any(|configuration| configuration.satisfied & bit != 0);
-        let open = self.open().into_iter().filter(|(bit, _)| is_unplaced_in_some(*bit));
-        let open = open.map(|(bit, place)| (place, is_satisfied_in_some(bit)));
-        let cut = Cut { state: *state, started: self.found.started, open: open.collect() };
+        let mut open = Vec::new();
+        for (bit, place) in self.open() {
+            let is_unplaced_in_some = all.iter().any(|order| order.placed & bit == 0);
+            if is_unplaced_in_some {
+                let is_satisfied_in_some = all.iter().any(|order| order.satisfied & bit != 0);
+                open.push((place, is_satisfied_in_some));
+            }
+        }
+        let cut = Cut { state: *state, started: self.found.started, open };
         if self.found.cuts.len() == MAX_CUTS {
             self.found.cuts.pop_front();
         }

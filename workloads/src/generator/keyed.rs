@@ -126,21 +126,11 @@ impl SharedState {
 
     /// Draws a worker's next operation. A compare-and-set becomes a read if the worker has no value to expect.
     fn invocation(&mut self, reads_only: bool, worker: &mut Worker) -> Invocation {
-        // Positions in `weights`.
+        // Positions in `current_weights`.
         const WRITE: usize = 1;
         const CAS: usize = 2;
         const DELETE: usize = 3;
-        let FunctionWeights { read, write, cas, delete } = self.weights;
-        let grows = self.keys.emphasis == Emphasis::Growth;
-        let write = if grows { write * GROWTH_WRITES } else { write };
-        let factors = self.factors;
-        let weights = [
-            read * factors.read,
-            write * factors.write,
-            cas * factors.cas,
-            delete * factors.delete,
-        ];
-        let drawn = worker.draw.weighted(weights.into_iter());
+        let drawn = worker.draw.weighted(self.current_weights().into_iter());
         let key = self.keys.draw(&mut worker.draw);
         let is_active = |(key, _): &(String, i64)| self.keys.is_active(key);
         let known_value = worker.known_value.clone().filter(is_active);
@@ -162,6 +152,15 @@ impl SharedState {
             (DELETE, _) => Invocation { f: "delete", key: Some(key), value: Value::Null },
             _ => read_of(key),
         }
+    }
+
+    /// Returns the weights of read, write, compare-and-set and delete, under the current emphasis and factors.
+    fn current_weights(&self) -> [u64; 4] {
+        let FunctionWeights { read, write, cas, delete } = self.weights;
+        let grows = self.keys.emphasis == Emphasis::Growth;
+        let write = if grows { write * GROWTH_WRITES } else { write };
+        let factors = self.factors;
+        [read * factors.read, write * factors.write, cas * factors.cas, delete * factors.delete]
     }
 
     /// Sometimes steers a worker that only reads to a recent key, or to the key that changed last.

@@ -112,22 +112,26 @@ impl<G: Generator> Generator for Opening<G> {
         }
         let is_change = matches!(completion, Completion::Ok(_))
             && !Properties::DEFAULT.reads.contains(&invocation.f);
+        let is_error = match completion {
+            Completion::Ok(_) => false,
+            Completion::Fail { error } | Completion::Info { error } => error != MISMATCH,
+        };
         if is_change {
             self.failing.remove(&caller.worker);
-        } else if matches!(completion, Completion::Fail { error } | Completion::Info { error } if error != MISMATCH)
-        {
+        } else if is_error {
             self.failing.insert(caller.worker);
         }
         match &mut self.state {
             OpeningState::Playing { worker, answers } if *worker == caller.worker => {
                 self.is_step_open = false;
-                return match completion {
+                match completion {
                     Completion::Ok(answer) => answers.push(answer.clone()),
                     Completion::Fail { error } if error == MISMATCH => answers.push(Value::Null),
                     // `next` skips the step, because its function is now excluded.
                     _ if lacks_function => {}
                     _ => self.state = OpeningState::Waiting(2_u64.saturating_pow(self.attempts)),
-                };
+                }
+                return;
             }
             OpeningState::Waiting(1) if is_change => {
                 self.attempts += 1;

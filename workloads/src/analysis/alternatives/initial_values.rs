@@ -46,13 +46,18 @@ pub(super) fn find(case: &InvalidHistory<'_>, judgement: &CheckResult) -> Option
     if models::has_models(case.workload) && models::weaker_promise(&case.history.header).is_some() {
         return of_all_keys(case, models::early_values(&case.history.operations));
     }
+    of_separate_keys(case, judgement)
+}
+
+/// Like [`find`], for a workload in which each key is judged on its own.
+fn of_separate_keys(case: &InvalidHistory<'_>, judgement: &CheckResult) -> Option<InitialValues> {
     let stated = &case.history.header.initial_values;
+    // For each invalid key, its operations and the values that explain them.
     let mut explained: BTreeMap<Option<&Name>, (History, ExplainingValues)> = BTreeMap::new();
     let mut judged = judgement.clone();
-    let mut decided = true;
     // A check stops early after the first violation, so keys that it left undecided may be invalid too.
     // Explain the invalid keys and judge the rest again, until the rest has no violation.
-    let rest = loop {
+    loop {
         for violation in &judged.violations {
             let key = case.operation(*violation.operations.first()?)?.key.as_ref();
             if explained.contains_key(&key) {
@@ -71,19 +76,15 @@ pub(super) fn find(case: &InvalidHistory<'_>, judgement: &CheckResult) -> Option
         let rest =
             select(case.history, |operation| !explained.contains_key(&operation.key.as_ref()));
         if rest.operations.is_empty() || judged.unknown.is_empty() {
-            break rest;
+            let is_rest_valid = true;
+            return choose_values(case, &explained, &rest, is_rest_valid);
         }
         judged = case.judge(&rest)?;
-        match judged.ruling {
-            Verdict::Valid => break rest,
-            Verdict::Unknown => {
-                decided = false;
-                break rest;
-            }
-            Verdict::Invalid => {}
+        if judged.ruling != Verdict::Invalid {
+            let is_rest_valid = judged.ruling == Verdict::Valid;
+            return choose_values(case, &explained, &rest, is_rest_valid);
         }
-    };
-    choose_values(case, &explained, &rest, decided)
+    }
 }
 
 /// Chooses one initial value for all keys if possible, and otherwise the first candidate of each `explained` key.
@@ -258,12 +259,7 @@ fn judge_from(
 /// Returns the candidate initial values of a register: the value required by each operation that
 /// may have come first.
 fn of_register(operations: &[Operation]) -> Vec<Value> {
-    let null_read = |operation: &&Operation| {
-        operation.f == "read" && answer_and_end(operation).is_none_or(|(value, _)| value.is_null())
-    };
-    let certain = operations.iter().filter(|operation| !null_read(operation));
-    let first_end = certain.filter_map(answer_and_end).map(|(_, end)| end).min();
-    let first_end = first_end.unwrap_or(u64::MAX);
+    let first_end = first_certain_end(operations).unwrap_or(u64::MAX);
     let mut values: Vec<Value> = Vec::new();
     let mut propose = |value: &Value| {
         if !value.is_null() && !values.contains(value) {
@@ -287,6 +283,16 @@ fn of_register(operations: &[Operation]) -> Vec<Value> {
     values
 }
 
+/// Returns when the first successful operation ended. Skips reads of null, which may stand for a missing answer.
+fn first_certain_end(operations: &[Operation]) -> Option<u64> {
+    let certain_end = |operation: &Operation| {
+        let (answer, end) = answer_and_end(operation)?;
+        let is_null_read = operation.f == "read" && answer.is_null();
+        if is_null_read { None } else { Some(end) }
+    };
+    operations.iter().filter_map(certain_end).min()
+}
+
 fn is_mismatch(operation: &Operation) -> bool {
     matches!(&operation.outcome, Outcome::Fail { error, .. } if error.as_deref() == Some(MISMATCH))
 }
@@ -302,26 +308,19 @@ fn numbers(operation: &Operation) -> Vec<i64> {
 /// Returns up to two candidates for the initial elements of a set: those that a read shows before their first add
 /// began, and, if nothing is ever removed, those that every read shows.
 fn of_set(operations: &[Operation]) -> Vec<Value> {
-    let begun = first_starts(operations, "add");
-    let removes = operations.iter().any(|operation| operation.f == "remove");
+    let add_starts = first_starts(operations, "add");
+    let has_removes = operations.iter().any(|operation| operation.f == "remove");
     let mut shown_before_add: BTreeMap<Datum, Value> = BTreeMap::new();
     let mut in_every_read: Option<BTreeMap<Datum, Value>> = None;
     for operation in operations {
         let Some((answer, end)) = answer_and_end(operation) else { continue };
-        let mut shown: BTreeMap<Datum, Value> = BTreeMap::new();
-        let mut show =
-            |value: &Value| shown.extend(Datum::from_json(value).map(|e| (e, value.clone())));
-        match (operation.f.as_str(), answer) {
-            ("read", Value::Array(elements)) => elements.iter().for_each(show),
-            ("contains", Value::Bool(true)) => show(&operation.input),
-            _ => continue,
-        }
+        let Some(shown) = shown_elements(operation, answer) else { continue };
         for (element, value) in &shown {
-            if begun.get(element).is_none_or(|begun| *begun > end) {
+            if add_starts.get(element).is_none_or(|start| *start > end) {
                 shown_before_add.insert(element.clone(), value.clone());
             }
         }
-        if operation.f == "read" && !removes {
+        if operation.f == "read" && !has_removes {
             match &mut in_every_read {
                 Some(in_every_read) => {
                     in_every_read.retain(|element, _| shown.contains_key(element))
@@ -335,12 +334,30 @@ fn of_set(operations: &[Operation]) -> Vec<Value> {
     for element in timed_out.filter_map(|add| Datum::from_json(&add.input)) {
         in_every_read.remove(&element);
     }
-    let lists =
-        [shown_before_add, in_every_read].map(|held| held.into_values().collect::<Vec<Value>>());
-    let mut candidates: Vec<Value> =
-        lists.into_iter().filter(|held| !held.is_empty()).map(Value::Array).collect();
+    let mut candidates = Vec::new();
+    for held in [shown_before_add, in_every_read] {
+        if !held.is_empty() {
+            candidates.push(Value::Array(held.into_values().collect()));
+        }
+    }
     candidates.dedup();
     candidates
+}
+
+/// Returns the elements that a read or a `contains` found in a set, each with its recorded form.
+fn shown_elements(operation: &Operation, answer: &Value) -> Option<BTreeMap<Datum, Value>> {
+    let values = match (operation.f.as_str(), answer) {
+        ("read", Value::Array(values)) => values.as_slice(),
+        ("contains", Value::Bool(true)) => std::slice::from_ref(&operation.input),
+        _ => return None,
+    };
+    let mut shown = BTreeMap::new();
+    for value in values {
+        if let Some(element) = Datum::from_json(value) {
+            shown.insert(element, value.clone());
+        }
+    }
+    Some(shown)
 }
 
 /// Returns the candidate initial items of a queue: those dequeued before their first enqueue began.
@@ -388,10 +405,7 @@ fn first_starts(operations: &[Operation], f: &str) -> HashMap<Datum, u64> {
 /// read. A negative value is only possible if a read showed it before the first add ended. After that, a sum that is
 /// too small means that an add was lost.
 fn of_counter(operations: &[Operation], stop: &dyn Fn() -> bool) -> Vec<Value> {
-    let amount = |value| number(value, "").map(i128::from);
-    let adds = operations.iter().filter(|operation| operation.f == "add" && !failed(operation));
-    let adds: Vec<(&Operation, i128)> =
-        adds.filter_map(|add| Some((add, amount(&add.input).ok()?))).collect();
+    let adds = possible_adds(operations);
     let first_add_end =
         adds.iter().filter_map(|(add, _)| answer_and_end(add)).map(|(_, end)| end).min();
     let first_add_end = first_add_end.unwrap_or(u64::MAX);
@@ -416,8 +430,23 @@ fn of_counter(operations: &[Operation], stop: &dyn Fn() -> bool) -> Vec<Value> {
             }
         }
     }
-    let mut candidates: Vec<i128> = candidates.unwrap_or_default().into_iter().collect();
-    // Prefer the values nearest to 0. The default, 0 itself, has already been judged.
+    nearest_to_zero(candidates.unwrap_or_default())
+}
+
+/// Returns the adds to a counter that may have happened, each with its amount.
+fn possible_adds(operations: &[Operation]) -> Vec<(&Operation, i128)> {
+    let mut adds = Vec::new();
+    for add in operations.iter().filter(|operation| operation.f == "add" && !failed(operation)) {
+        if let Ok(amount) = number(&add.input, "") {
+            adds.push((add, i128::from(amount)));
+        }
+    }
+    adds
+}
+
+/// Returns up to [`MAX_SUMS`] candidates, nearest to 0 first. Skips 0, the default, which has already been judged.
+fn nearest_to_zero(candidates: BTreeSet<i128>) -> Vec<Value> {
+    let mut candidates: Vec<i128> = candidates.into_iter().collect();
     candidates.sort_by_key(|initial| initial.abs());
     let candidates = candidates.into_iter().filter(|initial| *initial != 0).take(MAX_SUMS);
     candidates

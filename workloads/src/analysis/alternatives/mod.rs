@@ -92,20 +92,30 @@ pub fn alternatives(
         excuses.push(both);
         defaults.push(default);
     }
+    Some(describe_assumptions(&case, judgement, &excuses, &defaults))
+}
+
+/// Says that the history is legal under any of the `excuses`, and illegal under all `defaults` together.
+fn describe_assumptions(
+    case: &InvalidHistory<'_>,
+    judgement: &CheckResult,
+    excuses: &[Assumption],
+    defaults: &[DefaultAssumption],
+) -> Alternatives {
     let legal_if: Vec<&str> = excuses.iter().map(|excuse| excuse.condition.as_str()).collect();
     let illegal_if: Vec<&str> = defaults.iter().map(|default| default.condition).collect();
     let illegal_if = illegal_if.join(" and ");
     let flags: Vec<&str> = defaults.iter().map(|default| default.flag.as_str()).collect();
     let hints = excuses.iter().filter_map(|excuse| excuse.hint.clone());
     let hint_for_defaults = format!("`{}` if {illegal_if} (then it is invalid)", flags.join(" "));
-    Some(Alternatives {
+    Alternatives {
         message: format!(
             "legal if {}, illegal if {illegal_if}; the file does not say which",
             legal_if.join(", or if ")
         ),
         hints: hints.chain([hint_for_defaults]).collect(),
-        conflict: conflict(&case, judgement, &illegal_if),
-    })
+        conflict: conflict(case, judgement, &illegal_if),
+    }
 }
 
 /// Checks whether an invalid history may still satisfy the weaker consistency model named in its
@@ -201,6 +211,10 @@ impl<'a> InvalidHistory<'a> {
         judge(self.workload, history, &self.options).ok()
     }
 
+    fn has_keys(&self) -> bool {
+        self.keys.keys().any(Option::is_some)
+    }
+
     fn operation(&self, index: u64) -> Option<&'a Operation> {
         find(self.history, index)
     }
@@ -215,44 +229,17 @@ fn other_initial_values(
     if case.object == Object::List {
         return None;
     }
-    let keyed = case.keys.keys().any(Option::is_some);
     let InitialValues { values, decided } = initial_values::find(case, judgement)?;
-    if case.history.has_equal_times && keyed && !is_legal_from(case, &values) {
+    if case.history.has_equal_times && case.has_keys() && !is_legal_from(case, &values) {
         return None;
     }
-    let then = match decided {
+    let consequence = match decided {
         true => "then it is valid",
         false => "then it may be valid; there was no time to decide that",
     };
     let legal = match values {
-        KeyValues::Same(value) => {
-            let which = match (keyed, case.object) {
-                _ if case.workload.check() == "isolation" => "every key",
-                (true, _) => "every key",
-                (false, Object::Register) => "the register",
-                (false, Object::UnorderedQueue) => "the queue",
-                (false, _) => &format!("the {}", case.workload.name()),
-            };
-            let condition = format!("{which} held {} at first", truncated(value.to_string()));
-            let word = shell_word(&value.to_string());
-            let hint = format!("`--initial {word}` if {condition} ({then})");
-            Assumption { condition, hint: Some(hint) }
-        }
-        KeyValues::ByKey(values) => {
-            let describe_key = |(key, value): (&String, &Value)| format!("key {key} held {value}");
-            let mut named: Vec<String> = values.iter().take(MAX_NAMED).map(describe_key).collect();
-            if values.len() > MAX_NAMED {
-                named.push(format!("{} more keys something else", values.len() - MAX_NAMED));
-            }
-            let condition = format!("{} at first", named.join(" and "));
-            let mut field = case.history.header.initial_values.clone();
-            field.extend(values);
-            let field = truncated(json!(field).to_string());
-            let hint = format!(
-                "`\"initial_values\":{field}` in the header of a JSON Lines history if {condition} ({then})"
-            );
-            Assumption { condition, hint: Some(hint) }
-        }
+        KeyValues::Same(value) => assume_same_value(case, &value, consequence),
+        KeyValues::ByKey(values) => assume_values_by_key(case, values, consequence),
     };
     let strict = match case.object {
         Object::Counter => {
@@ -264,6 +251,41 @@ fn other_initial_values(
         },
     };
     Some((legal, strict))
+}
+
+/// Returns the assumption that every key held `value` at first. The hint ends with `consequence`.
+fn assume_same_value(case: &InvalidHistory<'_>, value: &Value, consequence: &str) -> Assumption {
+    let holder = match case.object {
+        _ if case.has_keys() || case.workload.check() == "isolation" => "every key",
+        Object::Register => "the register",
+        Object::UnorderedQueue => "the queue",
+        _ => &format!("the {}", case.workload.name()),
+    };
+    let condition = format!("{holder} held {} at first", truncated(value.to_string()));
+    let word = shell_word(&value.to_string());
+    let hint = format!("`--initial {word}` if {condition} ({consequence})");
+    Assumption { condition, hint: Some(hint) }
+}
+
+/// Returns the assumption that these keys held these values at first. The hint ends with `consequence`.
+fn assume_values_by_key(
+    case: &InvalidHistory<'_>,
+    values: BTreeMap<String, Value>,
+    consequence: &str,
+) -> Assumption {
+    let describe_key = |(key, value): (&String, &Value)| format!("key {key} held {value}");
+    let mut named: Vec<String> = values.iter().take(MAX_NAMED).map(describe_key).collect();
+    if values.len() > MAX_NAMED {
+        named.push(format!("{} more keys something else", values.len() - MAX_NAMED));
+    }
+    let condition = format!("{} at first", named.join(" and "));
+    let mut field = case.history.header.initial_values.clone();
+    field.extend(values);
+    let field = truncated(json!(field).to_string());
+    let hint = format!(
+        "`\"initial_values\":{field}` in the header of a JSON Lines history if {condition} ({consequence})"
+    );
+    Assumption { condition, hint: Some(hint) }
 }
 
 /// Checks whether the whole history can be valid with these initial values. Each key is valid on
@@ -355,21 +377,22 @@ fn likely_mistake(case: &InvalidHistory<'_>, index: u64) -> Option<String> {
     let read = case.operation(index)?;
     let (answer, _) = answer_and_end(read)?;
     let shown = answer.as_array().map_or(std::slice::from_ref(answer), Vec::as_slice);
-    let peers = case.keys.get(&read.key.as_ref())?.iter();
-    let peers = peers.map(|place| &case.history.operations[*place]);
-    let is_write = |peer: &&Operation| matches!(peer.f.as_str(), "write" | "add" | "enqueue");
-    peers.filter(is_write).filter(|write| !precedes(read, write)).find_map(|write| {
+    for place in case.keys.get(&read.key.as_ref())? {
+        let write = &case.history.operations[*place];
+        let is_write = matches!(write.f.as_str(), "write" | "add" | "enqueue");
+        if !is_write || precedes(read, write) {
+            continue;
+        }
         let name = || format!("{} (operation {})", case.workload.describe(write), write.index);
         if failed(write) && shown.contains(&write.input) {
-            return Some(format!(
-                ". The value may come from {}. {}",
-                name(),
-                explain_failure(write)?
-            ));
+            if let Some(advice) = explain_failure(write) {
+                return Some(format!(". The value may come from {}. {advice}", name()));
+            }
+        } else if are_alike(answer, &write.input) {
+            return Some(format!(". {} has this value in another spelling", name()));
         }
-        are_alike(answer, &write.input)
-            .then(|| format!(". {} has this value in another spelling", name()))
-    })
+    }
+    None
 }
 
 #[cfg(test)]

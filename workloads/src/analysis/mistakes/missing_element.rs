@@ -8,36 +8,14 @@ use crate::decode::elements;
 use crate::promise::{answer_and_end, failed, precedes, process_and_node, shortened};
 use checker::{Earlier, Violation};
 use history::{History, Operation, value_text};
+use serde_json::Value;
 use std::collections::HashSet;
 
 /// Reduces a violation if one of its reads lacks an acknowledged element that was never removed.
 ///
 /// Returns `None`, and leaves the violation unchanged, if there is no such read.
 pub(super) fn reduce(history: &History, violation: &mut Violation) -> Option<()> {
-    let on_key = history
-        .operations
-        .iter()
-        .filter(|operation| operation.key.as_deref() == violation.key.as_deref());
-    let removes = on_key.clone().filter(|operation| operation.f == "remove" && !failed(operation));
-    let removed: HashSet<Datum> =
-        removes.filter_map(|remove| Datum::from_json(&remove.input)).collect();
-    let proof: HashSet<u64> = violation.operations.iter().copied().collect();
-    let mut reads = on_key
-        .clone()
-        .filter(|operation| operation.f == "read" && proof.contains(&operation.index));
-    let (add, read, answer, shown_count) = reads.find_map(|read| {
-        let (answer, _) = answer_and_end(read)?;
-        let shown: HashSet<Datum> = elements(answer).ok()?.into_iter().collect();
-        let is_missing = |add: &&Operation| {
-            let element = Datum::from_json(&add.input);
-            element.is_some_and(|element| !shown.contains(&element) && !removed.contains(&element))
-        };
-        let adds = on_key
-            .clone()
-            .filter(|operation| operation.f == "add" && answer_and_end(operation).is_some());
-        let add = adds.filter(|add| precedes(add, read)).find(is_missing)?;
-        Some((add, read, answer, shown.len()))
-    })?;
+    let MissingElement { add, read, answer, shown_count } = find_missing(history, violation)?;
     let element = shortened(&add.input);
     violation.operations = vec![add.index, read.index];
     violation.earlier = Some(Earlier { operations: shown_count as u64, state: value_text(answer) });
@@ -55,6 +33,40 @@ pub(super) fn reduce(history: &History, violation: &mut Violation) -> Option<()>
         format!("The adds of the {shown_count} elements that the read shows are left out."),
     ];
     Some(())
+}
+
+/// An acknowledged add, and a later read that lacks its element.
+struct MissingElement<'a> {
+    add: &'a Operation,
+    read: &'a Operation,
+    answer: &'a Value,
+    /// How many different elements the answer shows.
+    shown_count: usize,
+}
+
+/// Finds the first read of the violation that lacks an element which was added before it and never removed.
+fn find_missing<'a>(history: &'a History, violation: &Violation) -> Option<MissingElement<'a>> {
+    let key = violation.key.as_deref();
+    let calls_of = |f: &'static str| {
+        let operations = history.operations.iter();
+        operations.filter(move |operation| operation.f == f && operation.key.as_deref() == key)
+    };
+    let removes = calls_of("remove").filter(|remove| !failed(remove));
+    let removed: HashSet<Datum> =
+        removes.filter_map(|remove| Datum::from_json(&remove.input)).collect();
+    let proof: HashSet<u64> = violation.operations.iter().copied().collect();
+    for read in calls_of("read").filter(|read| proof.contains(&read.index)) {
+        let Some((answer, _)) = answer_and_end(read) else { continue };
+        let Ok(shown) = elements(answer) else { continue };
+        let shown: HashSet<Datum> = shown.into_iter().collect();
+        for add in calls_of("add").filter(|add| precedes(add, read)) {
+            let Some(element) = Datum::from_json(&add.input) else { continue };
+            if !shown.contains(&element) && !removed.contains(&element) {
+                return Some(MissingElement { add, read, answer, shown_count: shown.len() });
+            }
+        }
+    }
+    None
 }
 
 #[cfg(test)]

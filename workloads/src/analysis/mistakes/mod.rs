@@ -211,11 +211,8 @@ impl Explainer<'_> {
             context.extend(self.missing_writers(&case, &explanation.operations));
         }
         context.extend(&named_in_advice);
-        let suspects = blocked
-            .iter()
-            .map(|operation| operation.index)
-            .chain(named_in_advice.iter().copied())
-            .collect();
+        let mut suspects: BTreeSet<u64> = named_in_advice.clone();
+        suspects.extend(blocked.iter().map(|operation| operation.index));
         // Add the named operations with their context. If that is unsound, try the named ones alone.
         for additions in [context, named_in_advice] {
             let extended: BTreeSet<u64> =
@@ -322,36 +319,13 @@ impl Explainer<'_> {
         case: &BlockedOperation<'a>,
         violation: &Violation,
     ) -> Vec<&'a Operation> {
-        let required_values = self.required_values(case.operation);
-        let is_needed = |failure: &Operation| {
-            self.written_values(failure).iter().any(|item| required_values.contains(item))
-        };
-        let may_change = |peer: &Operation| !self.properties.reads.contains(&peer.f.as_str());
-        let mut failures: Vec<&Operation> = case
-            .peers
-            .iter()
-            .copied()
-            .filter(|peer| failed(peer) && may_change(peer) && !precedes(case.operation, peer))
-            .collect();
-        // Try the most likely causes last, because the minimisation below keeps the last ones.
-        failures.sort_by_key(|failure| (is_needed(failure), failure.index));
-        failures.drain(..failures.len().saturating_sub(MAX_FAILURES));
-        let explains = |failures: &[&Operation]| {
-            let mut operations: BTreeSet<u64> = violation.operations.iter().copied().collect();
-            operations
-                .extend(failures.iter().flat_map(|failure| self.cas_dependencies(case, failure)));
-            let mut part = part(case.history, &operations);
-            part.operations
-                .retain(|kept| failures.iter().all(|failure| failure.index != kept.index));
-            part.operations.extend(failures.iter().copied().cloned());
-            part.operations.sort_by_key(|operation| operation.index);
-            make_outcomes_unknown(&mut part.operations, failures);
-            self.verdict(&part) == Some(Verdict::Valid)
-        };
+        let mut failures = self.candidate_failures(case);
+        let explains =
+            |failures: &[&Operation]| self.is_valid_if_unknown(case, violation, failures);
         if failures.is_empty() || !explains(&failures) {
             return Vec::new();
         }
-        // Drop each failure without which the others still explain the violation.
+        // Drop each failure without which the others still explain the violation, least likely first.
         let mut place = 0;
         while place < failures.len() {
             let failure = failures.remove(place);
@@ -364,6 +338,41 @@ impl Explainer<'_> {
             failures.clear();
         }
         failures
+    }
+
+    /// Returns the failed changes that the blocked operation may have observed, with the most likely last.
+    fn candidate_failures<'a>(&self, case: &BlockedOperation<'a>) -> Vec<&'a Operation> {
+        let required_values = self.required_values(case.operation);
+        let is_needed = |failure: &Operation| {
+            self.written_values(failure).iter().any(|item| required_values.contains(item))
+        };
+        let may_change = |peer: &Operation| !self.properties.reads.contains(&peer.f.as_str());
+        let mut failures: Vec<&Operation> = case
+            .peers
+            .iter()
+            .copied()
+            .filter(|peer| failed(peer) && may_change(peer) && !precedes(case.operation, peer))
+            .collect();
+        failures.sort_by_key(|failure| (is_needed(failure), failure.index));
+        failures.drain(..failures.len().saturating_sub(MAX_FAILURES));
+        failures
+    }
+
+    /// Returns whether the counterexample becomes valid if the `failures` join it with unknown outcomes.
+    fn is_valid_if_unknown(
+        &self,
+        case: &BlockedOperation<'_>,
+        violation: &Violation,
+        failures: &[&Operation],
+    ) -> bool {
+        let mut operations: BTreeSet<u64> = violation.operations.iter().copied().collect();
+        operations.extend(failures.iter().flat_map(|failure| self.cas_dependencies(case, failure)));
+        let mut part = part(case.history, &operations);
+        part.operations.retain(|kept| failures.iter().all(|failure| failure.index != kept.index));
+        part.operations.extend(failures.iter().copied().cloned());
+        part.operations.sort_by_key(|operation| operation.index);
+        make_outcomes_unknown(&mut part.operations, failures);
+        self.verdict(&part) == Some(Verdict::Valid)
     }
 
     /// Returns the values that an operation requires but no operation wrote in time.
@@ -453,28 +462,32 @@ impl Explainer<'_> {
 
     /// Returns the values that must have been written before an operation could get its answer.
     fn required_values<'a>(&self, operation: &'a Operation) -> Vec<WrittenValue<'a>> {
-        let answer = answer_and_end(operation).map_or(&Value::Null, |(answer, _)| answer);
-        let mut required_values: Vec<WrittenValue<'a>> = match (operation.f.as_str(), answer) {
-            _ if !self.properties.shows_written_values => Vec::new(),
-            ("cas", _) if answer_and_end(operation).is_some() => {
-                operation.input.get(0).map(|from| (None, from)).into_iter().collect()
+        if !self.properties.shows_written_values {
+            return Vec::new();
+        }
+        let Some((answer, _)) = answer_and_end(operation) else { return Vec::new() };
+        let items = |list: &'a Value| list.as_array().into_iter().flatten();
+        let without_list = |value: &'a Value| -> WrittenValue<'a> { (None, value) };
+        let is_set = self.properties.object == Object::Set;
+        let mut required_values: Vec<WrittenValue<'a>> = Vec::new();
+        match operation.f.as_str() {
+            "cas" => required_values.push(without_list(&operation.input[0])),
+            "read" if is_set && answer.is_array() => {
+                required_values.extend(items(answer).map(without_list))
             }
-            ("read", Value::Array(items)) if self.properties.object == Object::Set => {
-                items.iter().map(|item| (None, item)).collect()
+            "drain" => required_values.extend(items(answer).map(without_list)),
+            "read" | "dequeue" => required_values.push(without_list(answer)),
+            "contains" if answer.as_bool() == Some(true) => {
+                required_values.push(without_list(&operation.input))
             }
-            ("drain", _) => {
-                answer.as_array().into_iter().flatten().map(|item| (None, item)).collect()
+            "txn" => {
+                // A read is `["r", list, items]`.
+                for read in micros(answer, "r") {
+                    required_values.extend(items(&read[2]).map(|item| (read.get(1), item)));
+                }
             }
-            ("read" | "dequeue", _) => vec![(None, answer)],
-            ("contains", Value::Bool(true)) => vec![(None, &operation.input)],
-            ("txn", _) => micros(answer, "r")
-                .flat_map(|micro| {
-                    let items = micro[2].as_array().into_iter().flatten();
-                    items.map(|item| (micro.get(1), item))
-                })
-                .collect(),
-            _ => Vec::new(),
-        };
+            _ => {}
+        }
         required_values.retain(|(_, value)| !value.is_null());
         required_values
     }

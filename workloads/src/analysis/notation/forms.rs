@@ -203,10 +203,11 @@ impl ExpectedForms {
             _ => return Some(false),
         };
         let results = steps.iter().filter(|step| step[0] == "r").map(|read| &read[2]);
-        match self.workload {
-            "append" | "predicate" => results.filter_map(|result| self.lists_written(result)).max(),
-            _ => results.filter_map(|result| self.is_written(result)).max(),
-        }
+        let fits = |result: &Value| match self.workload {
+            "append" | "predicate" => self.lists_written(result),
+            _ => self.is_written(result),
+        };
+        results.filter_map(fits).reduce(|any_fits, next_fits| any_fits || next_fits)
     }
 }
 

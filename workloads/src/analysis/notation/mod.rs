@@ -107,22 +107,11 @@ fn in_arguments<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Fi
     if expected.has_transactions() {
         return None;
     }
-    let names_key = |operation: &Operation| {
-        let input = &operation.input;
-        let answer = answer(operation).unwrap_or(&Value::Null);
-        match operation.f.as_str() {
-            // This looks like `[key, [from, to]]`.
-            "cas" => input[1].is_array() && expected.is_written(&input[0]) == Some(false),
-            // A compound argument may name keys, unless it merely repeats the answer.
-            _ if input.is_array() || input.is_object() => input != answer,
-            // A plain argument looks like a key if the answer is null or `[key, value]`.
-            _ => !input.is_null() && (answer.is_null() || answer[0] == *input),
-        }
-    };
-    ["read", "dequeue", "cas"].into_iter().find_map(|f| {
+    for f in ["read", "dequeue", "cas"] {
         let invocations = || history.operations.iter().filter(|operation| operation.f == f);
-        let example = invocations()
-            .find(|operation| answer(operation).is_some_and(|value| !value.is_null()))?;
+        let has_value =
+            |operation: &Operation| answer(operation).is_some_and(|value| !value.is_null());
+        let Some(example) = invocations().find(|operation| has_value(operation)) else { continue };
         // One argument names one object, unless it is a map with a place for each key.
         let is_map_of_keys = example
             .input
@@ -130,25 +119,38 @@ fn in_arguments<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Fi
             .is_some_and(|keys| keys.values().all(Value::is_null) && keys.len() > 1);
         let names_several_keys =
             is_map_of_keys || invocations().any(|operation| operation.input != example.input);
-        let is_keyed = invocations().all(names_key) && names_several_keys;
-        let what = format!("the argument of every {f} seems to name a key");
-        is_keyed.then_some(Finding { what, example, remainder: None })
-    })
+        if names_several_keys && invocations().all(|operation| names_key(operation, expected)) {
+            let what = format!("the argument of every {f} seems to name a key");
+            return Some(Finding { what, example, remainder: None });
+        }
+    }
+    None
+}
+
+/// Returns whether the argument of a read, dequeue or compare-and-set seems to name a key.
+fn names_key(operation: &Operation, expected: &ExpectedForms) -> bool {
+    let input = &operation.input;
+    let answer = answer(operation).unwrap_or(&Value::Null);
+    match operation.f.as_str() {
+        // This looks like `[key, [from, to]]`.
+        "cas" => input[1].is_array() && expected.is_written(&input[0]) == Some(false),
+        // A compound argument may name keys, unless it merely repeats the answer.
+        _ if input.is_array() || input.is_object() => input != answer,
+        // A plain argument looks like a key if the answer is null or `[key, value]`.
+        _ => !input.is_null() && (answer.is_null() || answer[0] == *input),
+    }
 }
 
 /// Finds a word such as `:empty` that stands for null. No answer is then null, and no client wrote the word.
 fn for_nothing(history: &History) -> Option<Finding<'_>> {
     let is_read_or_dequeue =
         |operation: &Operation| matches!(operation.f.as_str(), "read" | "dequeue");
-    let is_word = |value: &Value| {
-        let word = value.as_str().unwrap_or_default();
-        WORDS_FOR_NOTHING.iter().any(|known| known.eq_ignore_ascii_case(word))
-    };
     let all = || history.operations.iter();
     let example = all().find(|operation| {
-        is_read_or_dequeue(operation) && answer(operation).is_some_and(is_word)
+        is_read_or_dequeue(operation) && answer(operation).is_some_and(is_word_for_nothing)
     })?;
     let word = answer(example)?;
+    // A compare-and-set writes the second item of its argument.
     let is_written =
         |operation: &Operation| operation.input == *word || operation.input[1] == *word;
     let returns = |operation: &Operation, value: &Value| {
@@ -162,6 +164,11 @@ fn for_nothing(history: &History) -> Option<Finding<'_>> {
     Some(Finding { what, example, remainder: Some(remainder) })
 }
 
+fn is_word_for_nothing(value: &Value) -> bool {
+    let word = value.as_str().unwrap_or_default();
+    WORDS_FOR_NOTHING.iter().any(|known| known.eq_ignore_ascii_case(word))
+}
+
 /// Finds transactions whose completions hold something else in place of every value that they wrote.
 fn in_write_steps<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Finding<'a>> {
     if !expected.has_transactions() {
@@ -173,9 +180,13 @@ fn in_write_steps<'a>(history: &'a History, expected: &ExpectedForms) -> Option<
     };
     let all = || history.operations.iter();
     let example = all().find(|txn| writes(txn).next().is_some())?;
-    let is_odd = all().flat_map(writes).all(|step| expected.is_written(&step[2]) != Some(true));
+    // A write is `[function, key, value]`.
+    let shows_written_value = |step: &Value| expected.is_written(&step[2]) == Some(true);
+    if all().flat_map(writes).any(shows_written_value) {
+        return None;
+    }
     let what = "no completion repeats the values that its transaction wrote".to_owned();
-    is_odd.then_some(Finding { what, example, remainder: None })
+    Some(Finding { what, example, remainder: None })
 }
 
 /// Finds a counter whose reads return a row such as `[3]`, so that it was taken for a set.
@@ -234,20 +245,30 @@ fn in_answers<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Find
         let is_doubtful = |operation: &Operation| {
             expected.function(operation) == *f && is_in_other_notation(operation)
         };
-        remainder = remainder.and_then(|mut rest| match *f {
-            // These change nothing, so they can be left out.
-            "read" | "contains" | "poll" => {
-                rest.operations.retain(|operation| !is_doubtful(operation));
-                Some(rest)
-            }
-            "txn" if expected.has_transactions() => Some(without_answers(&rest, is_doubtful)),
-            "write" if reads_arguments(&rest) => Some(without_answers(&rest, is_doubtful)),
-            _ => None,
-        });
+        remainder = remainder.and_then(|rest| without_doubtful(rest, f, expected, &is_doubtful));
     }
     let f = expected.function(example);
     let what = format!("no answer of `{f}` has the expected form, {}", expected.describe(f));
     Some(Finding { what, example, remainder })
+}
+
+/// Removes the doubtful answers of the function `f`. Returns `None` if the history cannot be judged without them.
+fn without_doubtful(
+    mut history: History,
+    f: &str,
+    expected: &ExpectedForms,
+    is_doubtful: &dyn Fn(&Operation) -> bool,
+) -> Option<History> {
+    match f {
+        // These change nothing, so they can be left out.
+        "read" | "contains" | "poll" => {
+            history.operations.retain(|operation| !is_doubtful(operation));
+            Some(history)
+        }
+        "txn" if expected.has_transactions() => Some(without_answers(&history, is_doubtful)),
+        "write" if reads_arguments(&history) => Some(without_answers(&history, is_doubtful)),
+        _ => None,
+    }
 }
 
 /// Returns whether the reads show only arguments of writes. If they do not, the answer of a write may be the value that

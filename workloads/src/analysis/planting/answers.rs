@@ -36,31 +36,24 @@ pub(super) fn by_object(history: &History, source: AnswerSource) -> Vec<Vec<Answ
             AnswerSource::FinalReads => {
                 operation.input == FINAL || Some(operation.index) == last_read
             }
-            AnswerSource::Fields(f) => {
-                if operation.f == f
-                    && let Some(fields) = answer.as_object()
-                {
-                    for (name, value) in fields {
-                        // A JSON pointer escapes `~` and `/`.
-                        let pointer = format!("/{}", name.replace('~', "~0").replace('/', "~1"));
-                        add(name.clone(), pointer, value);
-                    }
-                }
-                false
-            }
-            AnswerSource::Transactions => {
-                // A read is `["r", key, result]`.
-                let steps = answer.as_array().into_iter().flatten().enumerate();
-                for (number, step) in steps.filter(|(_, step)| step[0] == "r") {
-                    add(step[1].to_string(), format!("/{number}/2"), &step[2]);
-                }
-                false
-            }
+            AnswerSource::Fields(_) | AnswerSource::Transactions => false,
         };
         if is_whole {
             let no_name = String::new();
             let root_pointer = String::new();
             add(no_name, root_pointer, answer);
+        } else if matches!(source, AnswerSource::Fields(f) if operation.f == f) {
+            for (name, value) in answer.as_object().into_iter().flatten() {
+                // A JSON pointer escapes `~` and `/`.
+                let pointer = format!("/{}", name.replace('~', "~0").replace('/', "~1"));
+                add(name.clone(), pointer, value);
+            }
+        } else if matches!(source, AnswerSource::Transactions) {
+            // A read is `["r", key, result]`.
+            let steps = answer.as_array().into_iter().flatten().enumerate();
+            for (number, step) in steps.filter(|(_, step)| step[0] == "r") {
+                add(step[1].to_string(), format!("/{number}/2"), &step[2]);
+            }
         }
     }
     objects.into_values().collect()

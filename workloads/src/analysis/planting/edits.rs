@@ -95,20 +95,22 @@ impl<'a> EditLocation<'a> {
     /// Returns the acknowledged operation that stored the value of this answer.
     fn writer(self) -> Option<&'a Operation> {
         let value = self.value();
-        // In a transaction, the answer is the last item of `["r", key, value]`, and the key stands before it.
-        let key_pointer =
-            self.answers[self.at].pointer.strip_suffix("/2").map(|step| format!("{step}/1"));
-        let key = key_pointer.and_then(|at| {
-            let (answer, _) = answer_and_end(self.operation())?;
-            answer.pointer(&at)
-        });
+        let key = self.key_in_transaction();
+        let writes_value =
+            |step: &Value| step[0] == "w" && Some(&step[1]) == key && step[2] == *value;
         self.acknowledged().find(|earlier| match earlier.f.as_str() {
             "write" | "enqueue" => earlier.input == *value,
             "cas" => earlier.input[1] == *value,
-            "txn" => (earlier.input.as_array().into_iter().flatten())
-                .any(|step| step[0] == "w" && Some(&step[1]) == key && step[2] == *value),
+            "txn" => earlier.input.as_array().is_some_and(|steps| steps.iter().any(writes_value)),
             _ => false,
         })
+    }
+
+    /// Returns the key that was read, if this answer is the last item of a step `["r", key, value]`.
+    fn key_in_transaction(self) -> Option<&'a Value> {
+        let step_pointer = self.answers[self.at].pointer.strip_suffix("/2")?;
+        let (steps, _) = answer_and_end(self.operation())?;
+        steps.pointer(&format!("{step_pointer}/1"))
     }
 }
 

@@ -55,10 +55,10 @@ pub fn plant_violations(
     };
     let kinds: Vec<_> = violations.iter().copied().map(edits::kind).collect();
     let objects = answers::by_object(history, properties.answers);
-    let locations = objects
-        .iter()
-        .flat_map(|answers| (0..answers.len()).map(|at| EditLocation { history, answers, at }));
-    let locations: Vec<EditLocation<'_>> = locations.collect();
+    let mut locations: Vec<EditLocation<'_>> = Vec::new();
+    for answers in &objects {
+        locations.extend((0..answers.len()).map(|at| EditLocation { history, answers, at }));
+    }
     let mut counts: Vec<PlantedCounts> =
         kinds.iter().map(|(kind, _)| PlantedCounts { kind, planted: 0, caught: 0 }).collect();
     // The kinds take turns. A kind drops out when no new violation is found for it.
@@ -100,18 +100,22 @@ fn is_caught(
     copy.initial_assumed = history.initial_assumed;
     copy.workload_assumed = history.workload_assumed;
     for edit in edits {
-        if let Ok(place) =
-            copy.operations.binary_search_by_key(&edit.operation.index, |operation| operation.index)
-            && let Outcome::Ok { value, .. } = &mut copy.operations[place].outcome
-            && let Some(part) = value.pointer_mut(edit.pointer)
-        {
-            *part = edit.value;
-        }
+        apply(edit, &mut copy);
     }
-    judge(workload, &copy, options).is_ok_and(|judged| {
-        judged.ruling == Verdict::Invalid
-            && alternatives(workload, &copy, &judged, options).is_none()
-    })
+    let Ok(judged) = judge(workload, &copy, options) else { return false };
+    judged.ruling == Verdict::Invalid && alternatives(workload, &copy, &judged, options).is_none()
+}
+
+/// Replaces the part of an answer that `edit` names, if the history has that part.
+fn apply(edit: Edit<'_>, history: &mut History) {
+    let operations = &mut history.operations;
+    let found = operations.binary_search_by_key(&edit.operation.index, |operation| operation.index);
+    if let Ok(place) = found
+        && let Outcome::Ok { value, .. } = &mut operations[place].outcome
+        && let Some(part) = value.pointer_mut(edit.pointer)
+    {
+        *part = edit.value;
+    }
 }
 
 #[cfg(test)]

@@ -144,32 +144,14 @@ impl Workload for Bank {
     }
 
     fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
-        let initial = match &opening_balances(history) {
-            Value::Null => None,
-            value => Some(balances(value, value.is_array()).map_err(|why| {
-                let problem = format!("it {why}; expected balances such as {{\"a\":10,\"b\":10}}");
-                DecodeError::of_initial(value, problem)
-            })?),
-        };
+        let initial = initial_balances(history)?;
         let mut impossible = ImpossibleAnswers::default();
         let are_lists = reads::are_lists(&history.operations);
         let mut reads = Vec::new();
         let mut turnover = Turnovers::new();
         for operation in &history.operations {
             match operation.f.as_str() {
-                "transfer" => {
-                    let (from, to, amount) =
-                        transfer(operation).map_err(|why| DecodeError::new(operation, why))?;
-                    // An amount that is not an `i64` counts as large enough to empty any account.
-                    let amount = amount.parse::<i64>().map_or(u64::MAX.into(), i128::from);
-                    let amount = if failed(operation) { 0 } else { amount };
-                    for (account, change) in [(from, -amount), (to, amount)] {
-                        let account = turnover.entry(account).or_default();
-                        account.received += change.max(0);
-                        account.sent -= change.min(0);
-                        account.is_acknowledged |= answer_and_end(operation).is_some();
-                    }
-                }
+                "transfer" => add_transfer(&mut turnover, operation)?,
                 "read" => {
                     let Some((answer, _)) = answer_and_end(operation) else { continue };
                     match balances(answer, are_lists) {
@@ -206,17 +188,45 @@ impl Workload for Bank {
 fn opening_balances(history: &History) -> Value {
     let header = &history.header;
     let reads = history.operations.iter().filter(|operation| operation.f == "read");
-    let mut shown =
-        reads.filter_map(answer_and_end).filter_map(|(answer, _)| answer.as_object()).flatten();
+    let answers = reads.filter_map(answer_and_end).filter_map(|(answer, _)| answer.as_object());
+    let mut shown_accounts = answers.flat_map(|balances| balances.keys());
     let mut opening = header.initial.clone();
     let states_all_accounts = opening.is_object()
-        || (opening.is_null() && shown.all(|(name, _)| header.initial_values.contains_key(name)));
+        || (opening.is_null()
+            && shown_accounts.all(|name| header.initial_values.contains_key(name)));
     if states_all_accounts {
         for (account, balance) in &header.initial_values {
             opening[account] = balance.clone();
         }
     }
     opening
+}
+
+/// Parses the opening balances. Returns `None` if the header does not state them.
+fn initial_balances(history: &History) -> Result<Option<Balances>, DecodeError> {
+    let value = &opening_balances(history);
+    if value.is_null() {
+        return Ok(None);
+    }
+    balances(value, value.is_array()).map(Some).map_err(|why| {
+        let problem = format!("it {why}; expected balances such as {{\"a\":10,\"b\":10}}");
+        DecodeError::of_initial(value, problem)
+    })
+}
+
+/// Adds a transfer to the turnover of both its accounts.
+fn add_transfer(turnover: &mut Turnovers, operation: &Operation) -> Result<(), DecodeError> {
+    let (from, to, amount) = transfer(operation).map_err(|why| DecodeError::new(operation, why))?;
+    // An amount that is not an `i64` counts as large enough to empty any account.
+    let amount = amount.parse::<i64>().map_or(u64::MAX.into(), i128::from);
+    let amount = if failed(operation) { 0 } else { amount };
+    for (account, change) in [(from, -amount), (to, amount)] {
+        let account = turnover.entry(account).or_default();
+        account.received += change.max(0);
+        account.sent -= change.min(0);
+        account.is_acknowledged |= answer_and_end(operation).is_some();
+    }
+    Ok(())
 }
 
 impl Bank {
@@ -233,19 +243,20 @@ impl Bank {
         let required_accounts = |balances: &Balances| {
             balances.keys().filter(|name| !optional.contains(name)).cloned().collect::<Vec<_>>()
         };
-        let (wrong, with_right_accounts) = different(
+        let by_accounts = compare_reads(
             &all,
             &|read| required_accounts(&read.balances),
             initial.map(required_accounts),
         );
-        if let Some((count, read, other)) = wrong {
-            findings.push(wrong_accounts(count, read, other, initial));
+        if let Some(read) = by_accounts.wrong.first() {
+            let count = by_accounts.wrong.len();
+            findings.push(wrong_accounts(count, read, by_accounts.reference, initial));
         }
         // A read that lacks an account also has a different total, so leave those reads out here.
         let total = initial.map(|initial| initial.values().sum::<i128>());
-        let (wrong, _) = different(&with_right_accounts, &|read| read.total(), total);
-        if let Some((count, read, other)) = wrong {
-            findings.push(wrong_total(count, read, other, total));
+        let by_total = compare_reads(&by_accounts.right, &|read| read.total(), total);
+        if let Some(read) = by_total.wrong.first() {
+            findings.push(wrong_total(by_total.wrong.len(), read, by_total.reference, total));
         }
         if self == Self::Covered {
             findings.extend(find_negative_balance(reads));
@@ -302,7 +313,7 @@ fn optional_accounts<'a>(
     turnover: &Turnovers,
 ) -> BTreeSet<&'a String> {
     let total = initial.map(|initial| initial.values().sum());
-    let (_, with_right_total) = different(reads, &|read| read.total(), total);
+    let with_right_total = compare_reads(reads, &|read| read.total(), total).right;
     let states = || with_right_total.iter().map(|read| &read.balances).chain(initial);
     let first = states().next();
     let have_same_accounts =
@@ -317,26 +328,34 @@ fn optional_accounts<'a>(
         return BTreeSet::new();
     }
     // An account can reach 0 if its transfers move at least as much as a balance that it had.
-    let can_be_empty = |(name, balance): &(&String, &i128)| match turnover.get(*name) {
-        Some(turnover) => balance.abs() <= turnover.range(),
-        None => **balance == 0 && is_initial(name),
-    };
-    states().flatten().filter(can_be_empty).map(|(name, _)| name).collect()
+    let mut optional = BTreeSet::new();
+    for (name, balance) in states().flatten() {
+        let can_be_empty = match turnover.get(name) {
+            Some(turnover) => balance.abs() <= turnover.range(),
+            None => *balance == 0 && is_initial(name),
+        };
+        if can_be_empty {
+            optional.insert(name);
+        }
+    }
+    optional
 }
 
-/// How many reads are wrong, the first of them, and a read to compare it with.
-type MismatchedReads<'a> = (usize, &'a Read<'a>, Option<&'a Read<'a>>);
+/// The reads, split by whether some property has the expected value.
+#[derive(Default)]
+struct ReadComparison<'a> {
+    right: Vec<&'a Read<'a>>,
+    wrong: Vec<&'a Read<'a>>,
+    /// A right read to show beside a wrong read. `None` if the header gave the expected value.
+    reference: Option<&'a Read<'a>>,
+}
 
-/// Finds the reads whose `property` differs from `expected`, or from the most common value if
-/// `expected` is `None`. Also returns the remaining reads.
-///
-/// The first result has the number of differing reads, the first of them and, without `expected`, a read of the
-/// most common value to compare it with.
-fn different<'a, T: Clone + Eq + std::hash::Hash>(
+/// Compares the `property` of each read with `expected`, or with the most common value if `expected` is `None`.
+fn compare_reads<'a, T: Clone + Eq + std::hash::Hash>(
     reads: &[&'a Read<'a>],
     property: &dyn Fn(&Read<'_>) -> T,
     expected: Option<T>,
-) -> (Option<MismatchedReads<'a>>, Vec<&'a Read<'a>>) {
+) -> ReadComparison<'a> {
     let mut counts: HashMap<T, (usize, usize)> = HashMap::new();
     for (place, read) in reads.iter().enumerate() {
         // Of two equally common values, the one that was read first ranks higher.
@@ -346,11 +365,11 @@ fn different<'a, T: Clone + Eq + std::hash::Hash>(
     }
     let most_common = || counts.into_iter().max_by_key(|(_, rank)| *rank).map(|(value, _)| value);
     let is_known = expected.is_some();
-    let Some(expected) = expected.or_else(most_common) else { return (None, Vec::new()) };
+    let Some(expected) = expected.or_else(most_common) else { return ReadComparison::default() };
     let (right, wrong): (Vec<_>, Vec<_>) =
         reads.iter().copied().partition(|read| property(read) == expected);
-    let reference_read = if is_known { None } else { right.first().copied() };
-    (wrong.first().map(|first| (wrong.len(), *first, reference_read)), right)
+    let reference = if is_known { None } else { right.first().copied() };
+    ReadComparison { right, wrong, reference }
 }
 
 fn finding(rule: Rule, message: String, reads: &[&Read<'_>], sentence: String) -> PromiseViolation {

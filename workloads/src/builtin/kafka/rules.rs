@@ -29,10 +29,12 @@ type Contents<'a> = BTreeMap<i64, &'a Placement<'a>>;
 /// Judges a history by the rules of this module. The rules of transactions apply only if consumers are `isolated`.
 pub(super) fn judge(mut history: LogHistory<'_>, isolated: bool) -> WorkloadVerdict {
     history.has_transactions &= isolated;
-    let (cycle, commits) = match history.has_transactions {
-        true => (find_cycle(&history), infer_commits(&mut history)),
-        false => Default::default(),
-    };
+    let mut cycle = None;
+    let mut commits = BTreeMap::new();
+    if history.has_transactions {
+        cycle = find_cycle(&history);
+        commits = infer_commits(&mut history);
+    }
     let LogHistory { logs, has_transactions, impossible } = history;
     let check_each_log = |check: &dyn Fn(&LogOperations<'_>) -> Checked| {
         logs.iter().find_map(|(name, log)| {
@@ -47,29 +49,34 @@ pub(super) fn judge(mut history: LogHistory<'_>, isolated: bool) -> WorkloadVerd
             check_each_log(&|log| check_offsets(log).map_err(|found| with_commits(found, &commits)))
         })
         .or_else(|| check_each_log(&|log| check_sources(log, isolated)));
-    let (seen, unseen) = count_seen_and_unseen(logs.values());
     impossible.and(match found {
         Some(found) => WorkloadVerdict::Invalid(vec![found]),
-        None if seen == 0 => {
-            WorkloadVerdict::Unknown("no poll returned a message, so nothing was shown".to_owned())
-        }
-        None if unseen > 0 => WorkloadVerdict::Unknown(format!(
+        None => verdict_without_violation(&logs, has_transactions),
+    })
+}
+
+/// Returns valid, or unknown if the polls show too little.
+fn verdict_without_violation(
+    logs: &BTreeMap<String, LogOperations<'_>>,
+    has_transactions: bool,
+) -> WorkloadVerdict {
+    let (seen, unseen) = count_seen_and_unseen(logs.values());
+    if seen == 0 {
+        WorkloadVerdict::Unknown("no poll returned a message, so nothing was shown".to_owned())
+    } else if unseen > 0 {
+        WorkloadVerdict::Unknown(format!(
             "no poll returned {}, which may be lost or only late",
             pluralized(unseen, "acknowledged message")
-        )),
-        None if logs.values().any(|log| log.ends_empty && polled(log).next().is_some()) => {
-            WorkloadVerdict::Unknown("a log that had messages was empty in the end".to_owned())
+        ))
+    } else if logs.values().any(|log| log.ends_empty && polled(log).next().is_some()) {
+        WorkloadVerdict::Unknown("a log that had messages was empty in the end".to_owned())
+    } else {
+        let mut message = format!("{} polled in order, none skipped", pluralized(seen, "message"));
+        if has_transactions {
+            message += "; transactions were visible only when committed, and in whole";
         }
-        None => WorkloadVerdict::Valid(format!(
-            "{} polled in order, none skipped{}",
-            pluralized(seen, "message"),
-            if has_transactions {
-                "; transactions were visible only when committed, and in whole"
-            } else {
-                ""
-            }
-        )),
-    })
+        WorkloadVerdict::Valid(message)
+    }
 }
 
 /// Counts the polled offsets, and the acknowledged messages that no poll returned. Skips logs without polls.
@@ -201,19 +208,22 @@ fn check_sources(log: &LogOperations<'_>, isolated: bool) -> Checked {
         for placement in messages {
             let send = log.sends.get(&placement.message).copied();
             proof.extend(send);
-            if send.is_none_or(|send| must_stay_hidden(send) || precedes(placement.by, send)) {
-                let why = send.filter(|send| must_stay_hidden(send)).and_then(explain_failure);
-                let why = why.as_deref().unwrap_or("No client had sent that.");
-                proof.push(placement.by);
-                let found = PromiseViolation::new(
-                    Rule::UnsentMessage,
-                    &proof,
-                    format!("{}. {why}", placement.text()),
-                );
-                // `judge` completes the message with the name of the log.
-                let message = "a message that was not sent is".to_owned();
-                return Err(PromiseViolation { message, ..found });
-            }
+            let advice = match send {
+                Some(send) if must_stay_hidden(send) => explain_failure(send),
+                // The send began in time, so it explains the message.
+                Some(send) if !precedes(placement.by, send) => continue,
+                _ => None,
+            };
+            let why = advice.as_deref().unwrap_or("No client had sent that.");
+            proof.push(placement.by);
+            let found = PromiseViolation::new(
+                Rule::UnsentMessage,
+                &proof,
+                format!("{}. {why}", placement.text()),
+            );
+            // `judge` completes the message with the name of the log.
+            let message = "a message that was not sent is".to_owned();
+            return Err(PromiseViolation { message, ..found });
         }
     }
     Ok(())

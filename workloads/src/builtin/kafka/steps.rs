@@ -80,25 +80,29 @@ impl<'a> StepReader<'a> {
     /// Records the steps of an operation, or its effect on the consumer's position. Fails if it is malformed.
     fn add(&mut self, operation: &'a Operation) -> Result<(), String> {
         match operation.f.as_str() {
-            "send" | "poll" | "txn" => {}
-            f @ ("assign" | "subscribe") => {
-                let seeks_to_start =
-                    operation.input.get("from-beginning").is_some() && answer(operation).is_some();
-                let may_stay_subscribed = answer(operation).is_none()
-                    && self.consumers.get(&operation.process).is_some_and(|old| old.is_subscribed);
-                let rewind = seeks_to_start.then_some(operation);
-                let is_subscribed = f == "subscribe" || may_stay_subscribed;
-                let consumer = Consumer { rewind, is_subscribed, ..Consumer::default() };
-                self.consumers.insert(operation.process, consumer);
-                return Ok(());
-            }
-            "crash" => {
-                self.forget_position(operation);
-                return Ok(());
-            }
-            "debug-topic-partitions" => return Ok(()),
+            "send" | "poll" | "txn" => self.add_steps(operation)?,
+            "assign" | "subscribe" => self.reset_consumer(operation),
+            "crash" => self.forget_position(operation),
+            "debug-topic-partitions" => {}
             _ => return Err(unknown_function(operation, FUNCTIONS)),
         }
+        Ok(())
+    }
+
+    /// Records an `assign` or a `subscribe`, after which the consumer's earlier positions no longer apply.
+    fn reset_consumer(&mut self, operation: &'a Operation) {
+        let seeks_to_start =
+            operation.input.get("from-beginning").is_some() && answer(operation).is_some();
+        let may_stay_subscribed = answer(operation).is_none()
+            && self.consumers.get(&operation.process).is_some_and(|old| old.is_subscribed);
+        let rewind = seeks_to_start.then_some(operation);
+        let is_subscribed = operation.f == "subscribe" || may_stay_subscribed;
+        let consumer = Consumer { rewind, is_subscribed, ..Consumer::default() };
+        self.consumers.insert(operation.process, consumer);
+    }
+
+    /// Records the sends and polls of an operation. Fails if a step is malformed.
+    fn add_steps(&mut self, operation: &'a Operation) -> Result<(), String> {
         let malformed = || {
             let found = shortened(&operation.input);
             format!(

@@ -53,23 +53,28 @@ pub(super) fn infer_commits<'a>(history: &mut LogHistory<'a>) -> BTreeMap<u64, D
             }
         }
     }
-    for by in commits.values().map(|read| read.writer) {
-        let steps = by.input.as_array().into_iter().flatten().enumerate();
-        for (at, step) in steps.filter(|(_, step)| step[0] == "send") {
-            let log = history.log(&log_name(&step[1]));
-            let message = value_text(&step[2]);
-            // `[:send log message]` completes as `[:send log [offset message]]`.
-            let pair = &results(by)[at][2];
-            let offset = if pair[1] == step[2] { pair[0].as_i64() } else { None };
-            match offset {
-                Some(offset) => {
-                    log.acknowledged.push(Placement { offset, message, by, is_sent: true });
-                }
-                None => log.without_offset.push(message),
-            }
-        }
+    for poll in commits.values() {
+        acknowledge_sends(history, poll.writer);
     }
     commits
+}
+
+/// Records the sends of the transaction `by` as acknowledged, with their offsets where its completion has them.
+fn acknowledge_sends<'a>(history: &mut LogHistory<'a>, by: &'a Operation) {
+    let steps = by.input.as_array().into_iter().flatten().enumerate();
+    for (at, step) in steps.filter(|(_, step)| step[0] == "send") {
+        let log = history.log(&log_name(&step[1]));
+        let message = value_text(&step[2]);
+        // `[:send log message]` completes as `[:send log [offset message]]`.
+        let pair = &results(by)[at][2];
+        let offset = if pair[1] == step[2] { pair[0].as_i64() } else { None };
+        match offset {
+            Some(offset) => {
+                log.acknowledged.push(Placement { offset, message, by, is_sent: true });
+            }
+            None => log.without_offset.push(message),
+        }
+    }
 }
 
 /// Adds the polls to a violation which prove that its transactions committed.
@@ -116,26 +121,36 @@ pub(super) fn find_cycle(history: &LogHistory<'_>) -> Option<PromiseViolation> {
         .map(|writer| (writer.index, writer))
         .collect();
     while let Some((index, root)) = unvisited.pop_first() {
-        // The last dependency of each entry leads to the next entry.
-        let mut path = vec![(index, dependencies(history, root))];
+        let mut path = vec![PathEntry { index, unexplored: dependencies(history, root) }];
+        // The position in `path` of each transaction on it.
         let mut depths = HashMap::from([(index, 0)]);
-        while let Some((index, reads)) = path.last_mut() {
-            let Some(writer) = reads.last().map(|read| read.writer) else {
-                depths.remove(index);
+        while let Some(current) = path.last_mut() {
+            let Some(writer) = current.unexplored.last().map(|read| read.writer) else {
+                depths.remove(&current.index);
                 path.pop();
                 continue;
             };
             if let Some(depth) = depths.get(&writer.index) {
-                return Some(cycle(path[*depth..].iter().filter_map(|(_, reads)| reads.last())));
+                let edges = path[*depth..].iter().filter_map(|entry| entry.unexplored.last());
+                return Some(cycle(edges));
             } else if unvisited.remove(&writer.index).is_some() {
                 depths.insert(writer.index, path.len());
-                path.push((writer.index, dependencies(history, writer)));
+                let unexplored = dependencies(history, writer);
+                path.push(PathEntry { index: writer.index, unexplored });
             } else {
-                reads.pop();
+                // The writer is not a transaction, or an earlier visit found no cycle through it.
+                current.unexplored.pop();
             }
         }
     }
     None
+}
+
+/// A transaction on the path of the depth-first search.
+struct PathEntry<'a> {
+    index: u64,
+    /// The dependencies that may still lead to a cycle. The last leads to the next entry of the path.
+    unexplored: Vec<Dependency<'a>>,
 }
 
 /// Returns a dependency for each message that `reader` polled and whose send is known.

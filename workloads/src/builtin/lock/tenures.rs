@@ -220,9 +220,7 @@ pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
     }
     for (id, lease) in &lifetimes.leases {
         let name = format!("lease {id}");
-        // Both checks take a lifetime and the lease that bounds it. Here, those are the same.
-        violations
-            .extend(revived(&name, lease, lease).or_else(|| ended_early(&name, lease, lease)));
+        violations.extend(check_lifetime(&name, lease, lease));
     }
     let mut handovers = 0;
     let mut expired = 0;
@@ -232,16 +230,15 @@ pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
         handovers += acquired.saturating_sub(1);
         for (token, tenure, lease) in lock.resolve(&lifetimes.leases) {
             let name = format!("token {token} of {}", lock_name(key));
-            violations.extend(
-                revived(&name, &tenure, &lease).or_else(|| ended_early(&name, &tenure, &lease)),
-            );
+            violations.extend(check_lifetime(&name, &tenure, &lease));
             expired += usize::from(expiry(&tenure, &lease).is_some());
             if is_overdue(&tenure, &lease) {
                 overdue.get_or_insert(name);
             }
         }
     }
-    let first = violations.into_iter().min_by_key(|found| found.operations.iter().max().copied());
+    let last_operation = |found: &PromiseViolation| found.operations.iter().max().copied();
+    let first = violations.into_iter().min_by_key(last_operation);
     impossible.and(match (first, overdue) {
         (Some(first), _) => WorkloadVerdict::Invalid(vec![first]),
         (None, Some(name)) if expired == 0 => WorkloadVerdict::Unknown(format!(
@@ -255,6 +252,15 @@ pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
             pluralized(handovers, "time")
         )),
     })
+}
+
+/// Checks rules 2 and 3 for a tenure and its lease. To check a lease, pass it as both arguments.
+fn check_lifetime(
+    name: &str,
+    lifetime: &Lifetime<'_>,
+    lease: &Lifetime<'_>,
+) -> Option<PromiseViolation> {
+    revived(name, lifetime, lease).or_else(|| ended_early(name, lifetime, lease))
 }
 
 /// Checks rule 2: nothing is in force after it was over. To check a lease, pass it as both arguments.

@@ -62,16 +62,8 @@ impl<'a> Explainer<'a> {
             _ => (Rule::ForbiddenRead, &[][..]),
         };
         let headline = match self.phantom() {
-            Some((txn, key)) => {
-                let (row, writers) = self.table.rows[key];
-                let inserter =
-                    writers.inserter.map_or("no transaction".to_owned(), |txn| self.txn(txn));
-                let was_found = false;
-                format!(
-                    "A phantom: {}, which {inserter} inserted",
-                    self.access(txn, row, was_found)
-                )
-            }
+            Some((txn, key)) => self.phantom_headline(txn, key),
+            // The first sentence of the first proof names the forbidden read.
             None if cycle.is_empty() => proofs[0][0].trim_end_matches('.').to_owned(),
             None => format!(
                 "No order of these {} transactions explains the rows that they found",
@@ -88,20 +80,24 @@ impl<'a> Explainer<'a> {
         };
         let operations = self.shown.iter().map(|txn| self.table.operation(*txn).index).collect();
         let violation = direct_violation(rule.code(), operations, sentences.clone());
-        let objection = String::new();
-        (
-            violation,
-            proof,
-            AnomalySummary {
-                headline,
-                culprit: None,
-                contradicted: None,
-                reasons: Vec::new(),
-                keys: Vec::new(),
-                objection,
-                sentences,
-            },
-        )
+        let summary = AnomalySummary {
+            headline,
+            culprit: None,
+            contradicted: None,
+            reasons: Vec::new(),
+            keys: Vec::new(),
+            objection: String::new(),
+            sentences,
+        };
+        (violation, proof, summary)
+    }
+
+    /// Says that `txn` did not find the row with this key, and which transaction inserted the row.
+    fn phantom_headline(&self, txn: usize, key: usize) -> String {
+        let (row, writers) = self.table.rows[key];
+        let inserter = writers.inserter.map_or("no transaction".to_owned(), |txn| self.txn(txn));
+        let was_found = false;
+        format!("A phantom: {}, which {inserter} inserted", self.access(txn, row, was_found))
     }
 
     /// Joins the proofs, one for each case, and names the anomaly. A proof that all cases share is given once.
@@ -169,17 +165,24 @@ impl<'a> Explainer<'a> {
 
     /// Explains one case: a sentence for each edge of its cycle, or else why its read is forbidden.
     fn sentences(&self, Case { anomaly, .. }: &Case) -> Vec<String> {
-        if let Proof::Cycle(steps) = &anomaly.proof {
-            let mut sentences: Vec<String> = steps
-                .iter()
-                .map(|step| self.dependency(step))
-                .map(|(_, sentence)| sentence)
-                .collect();
-            let earliest = (0..steps.len()).min_by_key(|at| steps[*at].from).unwrap_or(0);
-            sentences.rotate_left(earliest);
-            sentences.push("No order of these transactions fits all of this.".to_owned());
-            return sentences;
+        match &anomaly.proof {
+            Proof::Cycle(steps) => self.cycle_sentences(steps),
+            _ => self.forbidden_read_sentences(anomaly),
         }
+    }
+
+    /// Gives the reason for each edge of a cycle, starting at the earliest transaction.
+    fn cycle_sentences(&self, steps: &[transactions::Step]) -> Vec<String> {
+        let mut sentences: Vec<String> =
+            steps.iter().map(|step| self.dependency(step)).map(|(_, sentence)| sentence).collect();
+        let earliest = (0..steps.len()).min_by_key(|at| steps[*at].from).unwrap_or(0);
+        sentences.rotate_left(earliest);
+        sentences.push("No order of these transactions fits all of this.".to_owned());
+        sentences
+    }
+
+    /// Says what the reader did with the row of an anomaly, and why that is forbidden.
+    fn forbidden_read_sentences(&self, anomaly: &transactions::Anomaly) -> Vec<String> {
         let (txn, key) = reads(anomaly)[0];
         let (row, writers) = self.table.rows[key];
         let steps = self.table.transactions[txn]

@@ -5,7 +5,7 @@
 //! itself.
 
 use super::step::{Row, Step};
-use crate::generator::random::WorkerStreams;
+use crate::generator::random::{Random, WorkerStreams};
 use crate::{Caller, Completion, Generator, Invocation, Settings};
 use history::NodeId;
 
@@ -24,6 +24,19 @@ impl Block {
     fn take(end: &mut Row) -> Self {
         let first = std::mem::replace(end, *end + BLOCK_ROWS);
         Self { first, unused: (first..*end).collect(), deletable: Vec::new() }
+    }
+
+    /// Returns a read of the whole block, its lower half or its upper half.
+    fn draw_read(&self, random: &mut Random) -> Step {
+        let half = BLOCK_ROWS / 2;
+        let ranges = [(0, BLOCK_ROWS), (0, half), (half, BLOCK_ROWS)];
+        let (from, to) = ranges[random.below(ranges.len() as u64) as usize];
+        Step::Read(self.first + from..=self.first + to - 1, None)
+    }
+
+    fn take_unused_row(&mut self, random: &mut Random) -> Row {
+        let place = random.below(self.unused.len() as u64) as usize;
+        self.unused.swap_remove(place)
     }
 }
 
@@ -73,20 +86,16 @@ impl Generator for PredicateGenerator {
             }
             let block = &mut self.blocks[block_index];
             let kind = if caller.reads_only || steps.is_empty() { READ } else { random.below(4) };
-            steps.push(if kind == READ {
-                let half = BLOCK_ROWS / 2;
-                let (from, to) =
-                    [(0, BLOCK_ROWS), (0, half), (half, BLOCK_ROWS)][random.below(3) as usize];
-                Step::Read(block.first + from..=block.first + to - 1, None)
+            let step = if kind == READ {
+                block.draw_read(random)
             } else if kind == DELETE
                 && let Some(row) = block.deletable.pop()
             {
                 Step::Delete(row)
             } else {
-                Step::Insert(
-                    block.unused.swap_remove(random.below(block.unused.len() as u64) as usize),
-                )
-            });
+                Step::Insert(block.take_unused_row(random))
+            };
+            steps.push(step);
             if block.unused.is_empty() {
                 *block = Block::take(&mut self.end);
             }

@@ -75,30 +75,40 @@ fn judge_levels(
         let (mut found, _) =
             judge_and_shrink(&table.with_transactions(|txn| !is_on_replica(txn)), promise);
         if found.isolation.judgement.ruling == Verdict::Valid {
-            match judge_and_shrink(table, &Level::ReadAtomic.into()) {
-                (_, None) => {
-                    found.isolation.judgement.message += ", and reads on replicas are read-atomic"
-                }
-                (on_replicas, _) => found = on_replicas,
+            let (with_replicas, objection) = judge_and_shrink(table, &Level::ReadAtomic.into());
+            if objection.is_some() {
+                return with_replicas;
             }
+            found.isolation.judgement.message += ", and reads on replicas are read-atomic";
         }
         return found;
     }
     let (mut found, reason) = judge_and_shrink(table, promise);
-    if !lists_levels || to_check.is_stated {
-        return found;
+    if lists_levels && !to_check.is_stated {
+        add_levels(&mut found, reason.as_deref(), decoded, promise, options);
     }
+    found
+}
+
+/// Adds a verdict on every level to `found`, the verdict on `promise`. `reason` says why the promise does not hold.
+fn add_levels(
+    found: &mut TransactionVerdict,
+    reason: Option<&str>,
+    decoded: &Decoded<'_>,
+    promise: &Promise,
+    options: &JudgeOptions<'_>,
+) {
     let mut satisfied_levels: Vec<Level> = Vec::new();
     for level in STRONGEST_FIRST {
         let (outcome, reason) = if level.name() == promise.name {
-            (found.isolation.judgement.ruling, reason.clone())
+            (found.isolation.judgement.ruling, reason.map(str::to_owned))
         } else if satisfied_levels.iter().any(|stronger| stronger.implies(level)) {
             (Verdict::Valid, None)
         } else {
             let other = level.into();
-            let (found, reason) =
-                conclude(Counterexample::find(table, &other, options), decoded, &other);
-            (found.isolation.judgement.ruling, reason)
+            let searched = Counterexample::find(&decoded.table, &other, options);
+            let (of_level, reason) = conclude(searched, decoded, &other);
+            (of_level.isolation.judgement.ruling, reason)
         };
         // Repeatable read allows phantoms that even read atomic forbids.
         if outcome == Verdict::Valid && level != Level::RepeatableRead {
@@ -106,7 +116,6 @@ fn judge_levels(
         }
         found.isolation.levels.push(LevelVerdict { level: level.name(), ruling: outcome, reason });
     }
-    found
 }
 
 fn verdict(promise: &Promise, judgement: impl Into<CheckResult>) -> TransactionVerdict {

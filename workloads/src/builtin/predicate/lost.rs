@@ -24,23 +24,9 @@ pub(super) fn mark_final_reads(history: &mut History, from: Nanos, nodes: u16) {
 /// Returns a violation for each row whose last change no final read shows. Also describes a change that only seems
 /// lost, because the last read of its row lacks it and is not final.
 pub(super) fn changes(table: &Table<'_>) -> (Vec<PromiseViolation>, Option<String>) {
-    let is_final = |operation: &Operation| Marks::of(operation).is_final;
-    // For each row, the last read that covers it, and all final reads that do.
-    let mut last_reads: Vec<Vec<(&Operation, &Step)>> = vec![Vec::new(); table.rows.len()];
-    for read in table.transactions.iter().rev().filter(|txn| marks::is_answered_read(txn.operation))
-    {
-        let is_final = is_final(read.operation);
-        for step in read.steps.iter().rev() {
-            for reads in &mut last_reads[table.keys(step)] {
-                if is_final || reads.is_empty() {
-                    reads.push((read.operation, step));
-                }
-            }
-        }
-    }
     let mut lost = Vec::new();
     let mut doubt = None;
-    for (&(row, writers), reads) in table.rows.iter().zip(last_reads) {
+    for (&(row, writers), reads) in table.rows.iter().zip(last_reads(table)) {
         let Some(inserter) = writers.inserter.map(|txn| table.operation(txn)) else { continue };
         let (writer, verb, finds) = match writers.deleter {
             Some(deleter) => (table.operation(deleter), "deleted", "found"),
@@ -54,7 +40,7 @@ pub(super) fn changes(table: &Table<'_>) -> (Vec<PromiseViolation>, Option<Strin
             continue;
         }
         let fact = format!("{} {verb} row {row} and committed", process_and_node(writer));
-        if reads.iter().any(|(read, _)| is_final(read)) {
+        if reads.iter().any(|(read, _)| Marks::of(read).is_final) {
             let proof: Vec<_> =
                 reads.iter().map(|(read, _)| *read).chain([inserter, writer]).collect();
             let sentence = format!("{fact}, but the final reads {finds} that row.");
@@ -65,4 +51,21 @@ pub(super) fn changes(table: &Table<'_>) -> (Vec<PromiseViolation>, Option<Strin
         }
     }
     (lost, doubt)
+}
+
+/// Returns for each row the last read that covers it, and all final reads that do, latest first.
+fn last_reads<'a>(table: &'a Table<'_>) -> Vec<Vec<(&'a Operation, &'a Step)>> {
+    let mut last_reads: Vec<Vec<(&Operation, &Step)>> = vec![Vec::new(); table.rows.len()];
+    for read in table.transactions.iter().rev().filter(|txn| marks::is_answered_read(txn.operation))
+    {
+        let is_final = Marks::of(read.operation).is_final;
+        for step in read.steps.iter().rev() {
+            for reads in &mut last_reads[table.keys(step)] {
+                if is_final || reads.is_empty() {
+                    reads.push((read.operation, step));
+                }
+            }
+        }
+    }
+    last_reads
 }

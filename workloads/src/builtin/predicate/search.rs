@@ -98,18 +98,8 @@ impl Search<'_> {
         if report.levels[0].ruling == Verdict::Valid {
             return Ok(None);
         }
-        let is_certain = |anomaly: &Anomaly| match self.promise.criterion {
-            Criterion::Model(model) if depends_on_order_of_rows(model) => {
-                anomaly.kind.is_impossible_read()
-                    || matches!(anomaly.kind, AnomalyKind::G1a | AnomalyKind::G1b)
-            }
-            _ => true,
-        };
-        let Some(anomaly) = report
-            .anomalies
-            .into_iter()
-            .find(|anomaly| self.promise.forbids(anomaly) && is_certain(anomaly))
-        else {
+        let mut anomalies = report.anomalies.into_iter();
+        let Some(anomaly) = anomalies.find(|anomaly| self.proves_violation(anomaly)) else {
             return Err(match report.levels.iter().find_map(|level| level.undecided) {
                 Some(Undecided::Halted(halt)) => halt,
                 _ => Halt::Steps,
@@ -121,6 +111,20 @@ impl Search<'_> {
         };
         let transactions = anomaly.transactions.iter().flat_map(with_witnesses).collect();
         Ok(Some(Case { choices: Vec::new(), anomaly, transactions }))
+    }
+
+    /// Returns whether the promise forbids an anomaly, in whichever order each read found its rows.
+    fn proves_violation(&self, anomaly: &Anomaly) -> bool {
+        if !self.promise.forbids(anomaly) {
+            return false;
+        }
+        match self.promise.criterion {
+            Criterion::Model(model) if depends_on_order_of_rows(model) => {
+                anomaly.kind.is_impossible_read()
+                    || matches!(anomaly.kind, AnomalyKind::G1a | AnomalyKind::G1b)
+            }
+            _ => true,
+        }
     }
 
     /// Returns the guess that most likely caused an anomaly.

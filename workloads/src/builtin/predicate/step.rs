@@ -106,12 +106,14 @@ pub(super) fn decode(operation: &Operation) -> Result<(Vec<Step>, Option<String>
 
 /// Stores in each read the rows that `answer` gives for it. The error says why the answer is impossible.
 fn fill_in(steps: &mut [Step], answer: &Value) -> Result<(), String> {
-    let repeats =
-        |all: &&Vec<Value>| all.iter().map(Step::parse).eq(steps.iter().cloned().map(Some));
-    let answers =
-        answer.as_array().filter(repeats).ok_or("does not repeat the steps of its request")?;
+    let requested = steps.iter().cloned().map(Some);
+    let answers = match answer.as_array() {
+        Some(answers) if answers.iter().map(Step::parse).eq(requested) => answers,
+        _ => return Err("does not repeat the steps of its request".to_owned()),
+    };
     for (step, answer) in steps.iter_mut().zip(answers) {
         let Step::Read(range, found) = step else { continue };
+        // A read is `["r", condition, rows]`, where null stands for no rows.
         let rows = Option::<Vec<Row>>::deserialize(&answer[2]);
         let rows = rows.map_err(|_| "has a read that is not a list of rows")?;
         let rows = found.insert(rows.unwrap_or_default());

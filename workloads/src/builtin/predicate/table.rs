@@ -46,27 +46,37 @@ pub(super) struct Decoded<'a> {
 pub(super) fn decode(history: &History) -> Result<Decoded<'_>, DecodeError> {
     let mut transactions = Vec::new();
     let mut impossible = None;
-    let mut changes = BTreeSet::new();
-    let mut repeated = BTreeSet::new();
     for operation in &history.operations {
         let (steps, why) =
             step::decode(operation).map_err(|problem| DecodeError::new(operation, problem))?;
-        impossible = impossible.or(why.map(|why| (operation, why)));
-        for step in &steps {
-            let (Step::Insert(row) | Step::Delete(row)) = step else { continue };
-            if failed(operation) {
-                continue;
-            }
-            let is_insert = matches!(step, Step::Insert(_));
-            let is_repeated = !changes.insert((*row, is_insert));
-            if is_repeated {
-                repeated.insert(*row);
-            }
+        if impossible.is_none() {
+            impossible = why.map(|why| (operation, why));
         }
         transactions.push(Transaction { operation, steps });
     }
+    let repeated = repeated_rows(&transactions);
     let table = Table::new(transactions, |row| !repeated.contains(&row));
     Ok(Decoded { table, repeated, impossible })
+}
+
+/// Returns the rows that were inserted twice or deleted twice. Failed transactions do not count.
+fn repeated_rows(transactions: &[Transaction<'_>]) -> BTreeSet<Row> {
+    let mut inserted = BTreeSet::new();
+    let mut deleted = BTreeSet::new();
+    let mut repeated = BTreeSet::new();
+    for transaction in transactions.iter().filter(|txn| !failed(txn.operation)) {
+        for step in &transaction.steps {
+            let (row, earlier_rows) = match step {
+                Step::Insert(row) => (*row, &mut inserted),
+                Step::Delete(row) => (*row, &mut deleted),
+                Step::Read(..) => continue,
+            };
+            if !earlier_rows.insert(row) {
+                repeated.insert(row);
+            }
+        }
+    }
+    repeated
 }
 
 impl<'a> Table<'a> {
@@ -76,22 +86,23 @@ impl<'a> Table<'a> {
         for (txn, Transaction { operation, steps }) in transactions.iter_mut().enumerate() {
             steps.retain_mut(|step| match step {
                 Step::Insert(row) | Step::Delete(row) => keeps(*row),
-                Step::Read(_, found) => {
-                    found.iter_mut().for_each(|found| found.retain(|row| keeps(*row)));
+                Step::Read(_, None) => true,
+                Step::Read(_, Some(found)) => {
+                    found.retain(|row| keeps(*row));
                     true
                 }
             });
-            for (step, row) in
-                steps.iter().flat_map(|step| step.rows().iter().map(move |row| (step, row)))
-            {
-                let Writers { inserter, deleter } = rows.entry(*row).or_default();
-                match step {
-                    // A failed insert counts only while the row has no other inserter.
-                    Step::Insert(_) if inserter.is_none() || !failed(operation) => {
-                        *inserter = Some(txn)
+            for step in steps.iter() {
+                for row in step.rows() {
+                    let Writers { inserter, deleter } = rows.entry(*row).or_default();
+                    match step {
+                        // A failed insert counts only while the row has no other inserter.
+                        Step::Insert(_) if inserter.is_none() || !failed(operation) => {
+                            *inserter = Some(txn)
+                        }
+                        Step::Delete(_) if !failed(operation) => *deleter = Some(txn),
+                        _ => {}
                     }
-                    Step::Delete(_) if !failed(operation) => *deleter = Some(txn),
-                    _ => {}
                 }
             }
         }

@@ -12,6 +12,7 @@ use crate::promise::{failed, precedes};
 use checker::Halt;
 use checker::transactions::{DataType, History, KeyId, Outcome, TxnId, ValueId};
 use history::Process;
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap};
 
 pub(super) const INSERTED: ValueId = 0;
@@ -88,45 +89,20 @@ impl<'a> Versions<'a> {
         choose: impl Fn(Absence, Access) -> Option<Access>,
     ) -> (History, HashMap<usize, usize>) {
         let table = self.table;
-        let choose = &choose;
-        let accesses_of = |txn: usize| {
-            self.accesses[txn].iter().filter_map(move |row_access| {
-                let access = if row_access.is_guess {
-                    choose(row_access.absence(txn), row_access.access)?
-                } else {
-                    row_access.access
-                };
-                Some((row_access.key, access))
-            })
-        };
-        let is_ok = |txn: &usize| answer(table.operation(*txn)).is_some();
-        // A writer has committed if a committed transaction saw its change. Follow that transitively.
-        let mut witnesses = HashMap::new();
-        let mut committed: Vec<usize> = (0..self.accesses.len()).filter(is_ok).collect();
-        while let Some(txn) = committed.pop() {
-            let seen_writers = accesses_of(txn).filter_map(|(key, access)| {
-                let (_, writers) = table.rows[key as usize];
-                match access {
-                    Access::Found | Access::Delete => writers.inserter,
-                    Access::AlreadyDeleted => writers.deleter,
-                    Access::Insert | Access::NotYetInserted => None,
-                }
-            });
-            for writer in seen_writers.filter(|txn| !is_ok(txn) && !failed(table.operation(*txn))) {
-                witnesses.entry(writer).or_insert_with(|| {
-                    committed.push(writer);
-                    txn
-                });
-            }
-        }
+        let witnesses = self.witnesses(&choose);
         let history = in_order(table, |history, txn| {
-            let outcome = match failed(table.operation(txn)) {
-                true => Outcome::Fail,
-                false if is_ok(&txn) || witnesses.contains_key(&txn) => Outcome::Ok,
-                false => Outcome::Info,
+            let operation = table.operation(txn);
+            let outcome = if failed(operation) {
+                Outcome::Fail
+            } else if answer(operation).is_some() || witnesses.contains_key(&txn) {
+                Outcome::Ok
+            } else {
+                Outcome::Info
             };
             let mut lists = history.complete(txn as TxnId, outcome);
-            for (key, access) in accesses_of(txn) {
+            for row_access in &self.accesses[txn] {
+                let Some(access) = row_access.resolve(txn, &choose) else { continue };
+                let key = row_access.key;
                 match access {
                     Access::Insert => lists.write(key, INSERTED),
                     Access::Delete => lists.read_list(key, &[INSERTED]).write(key, DELETED),
@@ -138,9 +114,43 @@ impl<'a> Versions<'a> {
         });
         (history, witnesses)
     }
+
+    /// Maps each transaction of unknown outcome that must have committed to a committed transaction that saw its
+    /// change. That witness may have a witness itself.
+    fn witnesses(&self, choose: &ChooseVersion<'_>) -> HashMap<usize, usize> {
+        let table = self.table;
+        let is_ok = |txn: &usize| answer(table.operation(*txn)).is_some();
+        let mut witnesses = HashMap::new();
+        let mut committed: Vec<usize> = (0..self.accesses.len()).filter(is_ok).collect();
+        while let Some(txn) = committed.pop() {
+            for row_access in &self.accesses[txn] {
+                let (_, writers) = table.rows[row_access.key as usize];
+                let seen_writer = match row_access.resolve(txn, choose) {
+                    Some(Access::Found | Access::Delete) => writers.inserter,
+                    Some(Access::AlreadyDeleted) => writers.deleter,
+                    Some(Access::Insert | Access::NotYetInserted) | None => None,
+                };
+                let Some(writer) = seen_writer else { continue };
+                let is_unknown = !is_ok(&writer) && !failed(table.operation(writer));
+                if is_unknown && let Entry::Vacant(witness) = witnesses.entry(writer) {
+                    witness.insert(txn);
+                    committed.push(writer);
+                }
+            }
+        }
+        witnesses
+    }
 }
 
+/// Takes an absence and its guessed version. Returns the version to assume, or `None` to leave the absence out.
+type ChooseVersion<'a> = dyn Fn(Absence, Access) -> Option<Access> + 'a;
+
 impl KeyAccess {
+    /// Returns the access if it is certain, and otherwise lets `choose` decide.
+    fn resolve(&self, txn: usize, choose: &ChooseVersion<'_>) -> Option<Access> {
+        if self.is_guess { choose(self.absence(txn), self.access) } else { Some(self.access) }
+    }
+
     fn absence(&self, txn: usize) -> Absence {
         Absence { txn, step: self.step as usize, key: self.key as usize }
     }
@@ -149,8 +159,9 @@ impl KeyAccess {
 /// Invokes the transactions, and calls `complete` where each ended. Those of unknown outcome end last.
 fn in_order(table: &Table<'_>, complete: impl Fn(&mut History, usize)) -> History {
     let mut history = History::new(DataType::List);
+    // The running transactions as `(end, txn)`, so that the next to end comes first.
     let mut open = BTreeSet::<(u64, usize)>::new();
-    let mut latest = HashMap::new();
+    let mut latest_of_process = HashMap::new();
     for (txn, Transaction { operation, .. }) in table.transactions.iter().enumerate() {
         while let Some(&(end, ended)) = open.first()
             && end < operation.start
@@ -161,7 +172,7 @@ fn in_order(table: &Table<'_>, complete: impl Fn(&mut History, usize)) -> Histor
         let process =
             if let Process::Client(number) = operation.process { number } else { u64::MAX };
         // Equal times are concurrent, but a process keeps its order. The later completion replaces this one.
-        if let Some(previous) = latest.insert(process, txn)
+        if let Some(previous) = latest_of_process.insert(process, txn)
             && open.contains(&(operation.start, previous))
             && answer(table.operation(previous)).is_some()
         {
@@ -202,6 +213,7 @@ fn accesses(table: &Table<'_>, txn: usize, allows_phantoms: bool) -> Vec<KeyAcce
 
 /// Guesses which absent rows were deleted, supposing that the reader saw one snapshot. A wrong guess only costs time.
 fn guess(table: &Table<'_>, txn: usize, accesses: &mut [KeyAccess]) {
+    // The writers that the certain accesses show to be inside and outside the snapshot.
     let mut seen = BTreeSet::new();
     let mut missed = BTreeSet::new();
     for row_access in accesses.iter().filter(|row_access| !row_access.is_guess) {
@@ -222,7 +234,8 @@ fn guess(table: &Table<'_>, txn: usize, accesses: &mut [KeyAccess]) {
     for row_access in accesses.iter_mut().filter(|row_access| row_access.is_guess) {
         let (_, writers) = table.rows[row_access.key as usize];
         let Some((inserter, deleter)) = writers.inserter.zip(writers.deleter) else { continue };
-        let may_see_delete = Some(table.operation(deleter).start) <= latest_snapshot
+        let delete_start = table.operation(deleter).start;
+        let may_see_delete = latest_snapshot.is_some_and(|snapshot| delete_start <= snapshot)
             && !missed.contains(&inserter)
             && !missed.contains(&deleter);
         let is_older = precedes(table.operation(inserter), table.operation(txn));

@@ -59,33 +59,11 @@ impl Broker {
         history: &History,
         options: &JudgeOptions<'_>,
     ) -> Result<(CheckResult, MessageCounts), DecodeError> {
-        let may_lose = self.guarantee == Guarantee::AtMost;
         let mut counts = MessageCounts::default();
         let mut result = judge_keys(history, options, |initial, operations| {
             let mut impossible = ImpossibleAnswers::default();
             let queue = QueueHistory::decode(initial, operations, &mut impossible)?;
-            let undecided_messages = |counted: &MessageCounts| {
-                counted.ambiguous + if may_lose { 0 } else { counted.undrained }
-            };
-            // `counts` covers all queues so far, so this queue is undecided if it raises the number.
-            let undecided_before = undecided_messages(&counts);
-            let [lost, repeated, unexpected] = counts.add(&queue);
-            // A counterexample omits most enqueues, so unexpected messages come last.
-            let mut found = if may_lose { None } else { lost };
-            if found.is_none() && self.guarantee != Guarantee::AtLeast {
-                found = repeated;
-            }
-            if found.is_none() && self.queues == Queues::Ordered {
-                found = overtaking(&queue, may_lose);
-            }
-            let found = found.or(unexpected);
-            Ok(impossible.and(match found {
-                Some(found) => WorkloadVerdict::Invalid(vec![found]),
-                None if undecided_messages(&counts) > undecided_before => {
-                    WorkloadVerdict::Unknown(format!("{} is not shown", self.model()))
-                }
-                None => WorkloadVerdict::Valid(String::new()),
-            }))
+            Ok(impossible.and(self.judge_queue(&queue, &mut counts)))
         })?;
         if result.ruling == Verdict::Valid {
             (result.ruling, result.message) = match counts.delivered {
@@ -95,6 +73,32 @@ impl Broker {
         }
         result.message += &format!(": {}", counts.summary());
         Ok((result, counts))
+    }
+
+    /// Judges one queue by the guarantee, and adds its messages to `counts`.
+    fn judge_queue(&self, queue: &QueueHistory<'_>, counts: &mut MessageCounts) -> WorkloadVerdict {
+        let may_lose = self.guarantee == Guarantee::AtMost;
+        let undecided_messages = |counted: &MessageCounts| {
+            counted.ambiguous + if may_lose { 0 } else { counted.undrained }
+        };
+        // `counts` covers all queues so far, so this queue is undecided if it raises the number.
+        let undecided_before = undecided_messages(counts);
+        let [lost, repeated, unexpected] = counts.add(queue);
+        // A counterexample omits most enqueues, so unexpected messages come last.
+        let mut found = if may_lose { None } else { lost };
+        if found.is_none() && self.guarantee != Guarantee::AtLeast {
+            found = repeated;
+        }
+        if found.is_none() && self.queues == Queues::Ordered {
+            found = overtaking(queue, may_lose);
+        }
+        match found.or(unexpected) {
+            Some(found) => WorkloadVerdict::Invalid(vec![found]),
+            None if undecided_messages(counts) > undecided_before => {
+                WorkloadVerdict::Unknown(format!("{} is not shown", self.model()))
+            }
+            None => WorkloadVerdict::Valid(String::new()),
+        }
     }
 }
 

@@ -33,14 +33,7 @@ impl Convergence {
     /// divergence, or `Untested` if no key has two comparable reads.
     pub(super) fn of(history: &History, finals: &[TxnId]) -> Self {
         let reads = final_reads(history, finals);
-        let mut writers = HashMap::<_, Vec<TxnId>>::new();
-        for txn in 0..history.len() as TxnId {
-            for (key, access) in history.accesses(txn).filter(|(key, _)| reads.contains_key(key)) {
-                if let StoredAccess::Write(value) = access {
-                    writers.entry((key, value)).or_default().push(txn);
-                }
-            }
-        }
+        let writers = writers_by_value(history, &|key| reads.contains_key(&key));
         let mut result = Self::Untested;
         for (key, mut reads) in reads {
             reads.sort_by_key(|(reader, _)| *reader);
@@ -59,12 +52,8 @@ impl Convergence {
                 reads.iter().zip(reads.iter().skip(1))
             {
                 if values_a != values_b {
-                    let common_length =
-                        values_a.iter().zip(values_b).take_while(|(a, b)| a == b).count();
-                    let reads = [
-                        (*reader_a, values_a.get(common_length).copied()),
-                        (*reader_b, values_b.get(common_length).copied()),
-                    ];
+                    let [value_a, value_b] = first_difference(values_a, values_b);
+                    let reads = [(*reader_a, value_a), (*reader_b, value_b)];
                     let mut involved = BTreeSet::from([*reader_a, *reader_b]);
                     involved.extend(reads.iter().filter_map(|(_, value)| *value).flat_map(writers));
                     let transactions = Vec::from_iter(involved);
@@ -75,6 +64,28 @@ impl Convergence {
         }
         result
     }
+}
+
+/// Returns the writers of each value, for the keys that are wanted.
+fn writers_by_value(
+    history: &History,
+    is_wanted: &dyn Fn(KeyId) -> bool,
+) -> HashMap<(KeyId, ValueId), Vec<TxnId>> {
+    let mut writers = HashMap::<_, Vec<TxnId>>::new();
+    for txn in 0..history.len() as TxnId {
+        for (key, access) in history.accesses(txn).filter(|(key, _)| is_wanted(*key)) {
+            if let StoredAccess::Write(value) = access {
+                writers.entry((key, value)).or_default().push(txn);
+            }
+        }
+    }
+    writers
+}
+
+/// Returns the element of each list that follows their common prefix, or `None` for a list that ends there.
+fn first_difference(a: &[ValueId], b: &[ValueId]) -> [Option<ValueId>; 2] {
+    let common_length = a.iter().zip(b).take_while(|(a, b)| a == b).count();
+    [a.get(common_length).copied(), b.get(common_length).copied()]
 }
 
 /// Returns the final readers of each key, with the values that they found.

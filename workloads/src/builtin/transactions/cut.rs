@@ -10,7 +10,7 @@ use super::marks::micros;
 use crate::Datum;
 use checker::transactions::DataType;
 use history::{History, Operation, Outcome, Process};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::HashSet;
 
 /// Returns the history with a writer for each value that lacks one. Returns `None` if the history cannot be an excerpt,
@@ -33,33 +33,17 @@ pub(super) fn with_writers(
 
 /// Returns a transaction for each value that was read, but is neither written nor the initial value.
 fn missing_writers(data_type: DataType, history: &History) -> Option<Vec<Operation>> {
-    let mut known = HashSet::new();
-    let mut reads = Vec::new();
+    let reads = unwritten_reads(data_type, history)?;
     let mut last_process = 0;
     for operation in &history.operations {
         if let Process::Client(number) = operation.process {
             last_process = last_process.max(number);
         }
-        let accesses = decode::transaction(data_type, operation).ok()?.accesses;
-        for ((key, access), micro) in accesses.into_iter().zip(micros(&operation.input)) {
-            let initial = Datum::from_json(history.header.initial_of(Some(&*key)));
-            let key = (operation.key.as_deref(), key);
-            match access {
-                Access::Write(value) => _ = known.insert((key, value)),
-                Access::Read(values) => {
-                    let values = values.into_iter().flatten();
-                    let values = values.filter(|value| initial.as_ref() != Some(value));
-                    reads.extend(values.map(|value| (key.clone(), value, operation, &micro[1])));
-                }
-            }
-        }
     }
-    // Keep the first read of each value that has no writer.
-    reads.retain(|(key, value, ..)| known.insert((key.clone(), value.clone())));
     // Each operation is an invocation and a completion with consecutive indexes.
     let last_index = history.operations.last()?.index + 1;
     let mut writers = Vec::new();
-    for (number, (_, value, reader, key)) in (1..).zip(reads) {
+    for (number, ValueRead { reader, key, value }) in (1..).zip(reads) {
         let value = to_json(&value)?;
         writers.push(Operation {
             index: last_index + number,
@@ -76,4 +60,44 @@ fn missing_writers(data_type: DataType, history: &History) -> Option<Vec<Operati
         });
     }
     Some(writers)
+}
+
+/// A value that a transaction read.
+struct ValueRead<'a> {
+    reader: &'a Operation,
+    /// The key, as the request spells it.
+    key: &'a Value,
+    value: Datum,
+}
+
+/// Returns the first read of each value that is neither written nor initial. Returns `None` if an operation is not a
+/// transaction.
+fn unwritten_reads(data_type: DataType, history: &History) -> Option<Vec<ValueRead<'_>>> {
+    let mut known = HashSet::new();
+    let mut reads = Vec::new();
+    for operation in &history.operations {
+        let accesses = decode::transaction(data_type, operation).ok()?.accesses;
+        for ((key, access), micro) in accesses.into_iter().zip(micros(&operation.input)) {
+            let initial = Datum::from_json(history.header.initial_of(Some(&*key)));
+            let full_key = (operation.key.as_deref(), key);
+            match access {
+                Access::Write(value) => _ = known.insert((full_key, value)),
+                Access::Read(values) => {
+                    let values = values.into_iter().flatten();
+                    for value in values.filter(|value| initial.as_ref() != Some(value)) {
+                        let read = ValueRead { reader: operation, key: &micro[1], value };
+                        reads.push((full_key.clone(), read));
+                    }
+                }
+            }
+        }
+    }
+    let mut unwritten = Vec::new();
+    for (full_key, read) in reads {
+        let is_new = known.insert((full_key, read.value.clone()));
+        if is_new {
+            unwritten.push(read);
+        }
+    }
+    Some(unwritten)
 }

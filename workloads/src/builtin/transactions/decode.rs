@@ -191,7 +191,10 @@ fn answers(
     }
     let mut reads = Vec::new();
     for (number, (answered, asked)) in (1..).zip(answers.iter().zip(asked)) {
-        if micro(data_type, answered).ok().as_ref() != Some(asked) || answered.get(2).is_none() {
+        // An answered micro-operation is `[function, key, value]`.
+        let repeats_request = micro(data_type, answered).is_ok_and(|parsed| parsed == *asked);
+        let has_value = answered.get(2).is_some();
+        if !repeats_request || !has_value {
             let answered = shortened(answered);
             return Err(format!("answers {answered}, which is not its micro-operation {number}"));
         }

@@ -34,7 +34,7 @@ pub(super) fn excerpt(
         }
     }
     removed.retain(|value| !written_in_part.contains(value));
-    part.operations.retain_mut(|operation| keep(data_type, operation, &removed));
+    part.operations.retain_mut(|operation| strip_reads(data_type, operation, &removed));
     Some(part)
 }
 
@@ -61,7 +61,11 @@ fn values(data_type: DataType, operations: &[Operation], written: bool) -> HashS
 
 /// Strips the `removed` values from an operation's reads. Returns false if the operation was a
 /// single read and must be dropped.
-fn keep(data_type: DataType, operation: &mut Operation, removed: &HashSet<KeyValue>) -> bool {
+fn strip_reads(
+    data_type: DataType,
+    operation: &mut Operation,
+    removed: &HashSet<KeyValue>,
+) -> bool {
     let is_removed = |key: &str, value: &Value| {
         let key = full_key(operation.key.as_deref(), key).into_owned();
         Datum::from_json(value).is_some_and(|value| removed.contains(&(key, value)))
@@ -75,16 +79,7 @@ fn keep(data_type: DataType, operation: &mut Operation, removed: &HashSet<KeyVal
     };
     let mut kept = Vec::with_capacity(answered.len());
     for micro in answered.iter_mut() {
-        let is_read = micro.get(0).is_some_and(|f| f == "r");
-        let key = micro.get(1).map(key_text).unwrap_or_default();
-        kept.push(match micro.get_mut(2) {
-            Some(Value::Array(items)) if is_read && data_type == DataType::List => {
-                items.retain(|item| !is_removed(&key, item));
-                true
-            }
-            Some(value) if is_read => !is_removed(&key, value),
-            _ => true,
-        });
+        kept.push(strip_micro(data_type, micro, &is_removed));
     }
     // A dropped read leaves the request too, because the answer must repeat the request.
     for micros in [asked, answered] {
@@ -92,4 +87,23 @@ fn keep(data_type: DataType, operation: &mut Operation, removed: &HashSet<KeyVal
         micros.retain(|_| kept.next().copied().unwrap_or(true));
     }
     true
+}
+
+/// Strips the removed elements from a read of a list, `["r", key, elements]`. Returns false for a read of a register
+/// that returned a removed value, and must be dropped.
+fn strip_micro(
+    data_type: DataType,
+    micro: &mut Value,
+    is_removed: &dyn Fn(&str, &Value) -> bool,
+) -> bool {
+    let is_read = micro.get(0).is_some_and(|f| f == "r");
+    let key = micro.get(1).map(key_text).unwrap_or_default();
+    match micro.get_mut(2) {
+        Some(Value::Array(items)) if is_read && data_type == DataType::List => {
+            items.retain(|item| !is_removed(&key, item));
+            true
+        }
+        Some(value) if is_read => !is_removed(&key, value),
+        _ => true,
+    }
 }

@@ -83,6 +83,48 @@ impl MixedTransactions {
             factors: WeightFactors::default(),
         }
     }
+
+    /// Returns a transaction that reads a new key, and writes it [`BULK_STEPS`] times.
+    fn fill_new_key(&mut self) -> Invocation {
+        let key = self.next_key;
+        let first = self.last_value + 1;
+        self.next_key += 1;
+        self.last_value += BULK_STEPS;
+        let writes = (first..=self.last_value).map(|value| json!([self.write, key, value]));
+        transaction(std::iter::once(read(key)).chain(writes).collect())
+    }
+
+    /// Returns a few random reads and writes of the active keys.
+    fn draw_transaction(&mut self, caller: &Caller, may_write: bool) -> Invocation {
+        let random = self.streams.of(caller.worker);
+        let factors = self.factors;
+        let mut steps: Vec<Value> = Vec::new();
+        for _ in 0..=random.below(MOST_STEPS) {
+            let place = skewed(random, self.emphasis.keys(self.active.len()));
+            let (key, writes_left) = self.active[place];
+            let writes = may_write && random.below(factors.write + factors.read) < factors.write;
+            if !writes {
+                steps.push(read(key));
+                continue;
+            }
+            // The version order of a register can only be inferred if each writer first reads the version that it
+            // overwrites.
+            let is_register = self.write == "w";
+            if is_register && !steps.iter().any(|step| step[1] == key) {
+                steps.push(read(key));
+            }
+            self.last_value += 1;
+            steps.push(json!([self.write, key, self.last_value]));
+            self.active[place] = (key, writes_left - 1);
+            // That was the last write of this key, so a new key replaces it.
+            if writes_left == 1 {
+                let allowed_writes = 1 << random.below(MOST_WRITES_LOG2 + 1);
+                self.active[place] = (self.next_key, allowed_writes);
+                self.next_key += 1;
+            }
+        }
+        transaction(steps)
+    }
 }
 
 /// Returns an index below `count`. Low indexes are more likely, so that transactions contend for them.
@@ -102,42 +144,11 @@ impl Generator for MixedTransactions {
         {
             return transaction(vec![read(keys[random.below(keys.len() as u64) as usize])]);
         }
-        let factors = self.factors;
-        let may_write = !caller.reads_only && factors.write > 0;
+        let may_write = !caller.reads_only && self.factors.write > 0;
         if self.emphasis == Emphasis::Growth && may_write && random.below(BULK_STEPS) == 0 {
-            let key = self.next_key;
-            let first = self.last_value + 1;
-            self.next_key += 1;
-            self.last_value += BULK_STEPS;
-            let writes = (first..=self.last_value).map(|value| json!([self.write, key, value]));
-            return transaction(std::iter::once(read(key)).chain(writes).collect());
+            return self.fill_new_key();
         }
-        let mut steps: Vec<Value> = Vec::new();
-        for _ in 0..=random.below(MOST_STEPS) {
-            let place = skewed(random, self.emphasis.keys(self.active.len()));
-            let (key, writes_left) = self.active[place];
-            let writes = may_write && random.below(factors.write + factors.read) < factors.write;
-            // The version order of a register can only be inferred if each writer first reads the version that it
-            // overwrites.
-            let reads_first =
-                writes && self.write == "w" && !steps.iter().any(|step| step[1] == key);
-            if !writes || reads_first {
-                steps.push(read(key));
-            }
-            if !writes {
-                continue;
-            }
-            self.last_value += 1;
-            steps.push(json!([self.write, key, self.last_value]));
-            self.active[place] = (key, writes_left - 1);
-            // That was the last write of this key, so a new key replaces it.
-            if writes_left == 1 {
-                let allowed_writes = 1 << random.below(MOST_WRITES_LOG2 + 1);
-                self.active[place] = (self.next_key, allowed_writes);
-                self.next_key += 1;
-            }
-        }
-        transaction(steps)
+        self.draw_transaction(caller, may_write)
     }
 
     fn complete(&mut self, _: &Caller, invocation: &Invocation, completion: &Completion) {

@@ -8,6 +8,7 @@ use crate::promise::{precedes, shortened};
 use checker::transactions::{self, AnomalyKind, DataType, KeyId, Report, StoredAccess, TxnId};
 use history::{History, Operation, Outcome};
 use serde_json::{Value, json};
+use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -32,17 +33,23 @@ pub(super) fn start(data_type: DataType, history: &History) -> Option<Start> {
 
 /// Returns whether [`start`] may find something that explains an anomaly. This needs only the checker's arrays.
 pub(super) fn may_start_otherwise(history: &transactions::History, report: &Report) -> bool {
-    let is_unwritten =
+    if report.anomalies.is_empty() {
+        return false;
+    }
+    let reads_unwritten =
         report.anomalies.iter().any(|anomaly| anomaly.kind == AnomalyKind::UnwrittenValue);
     match history.data_type() {
-        _ if report.anomalies.is_empty() => false,
-        DataType::Register => is_unwritten || reads_zero_early(history),
-        DataType::List => {
-            let keys = 0..history.key_count() as KeyId;
-            let mut firsts = keys.filter_map(|key| history.longest_list(key).first());
-            is_unwritten && firsts.next().is_some_and(|first| firsts.all(|other| other == first))
-        }
+        DataType::Register => reads_unwritten || reads_zero_early(history),
+        DataType::List => reads_unwritten && lists_begin_alike(history),
     }
+}
+
+/// Returns whether some list has an element, and all such lists begin with the same element.
+fn lists_begin_alike(history: &transactions::History) -> bool {
+    let keys = 0..history.key_count() as KeyId;
+    let mut firsts = keys.filter_map(|key| history.longest_list(key).first());
+    let Some(first) = firsts.next() else { return false };
+    firsts.all(|other| other == first)
 }
 
 /// Returns whether a register was read as 0 before the first write of 0 to it began.
@@ -82,45 +89,15 @@ struct Unwritten {
 /// Also returns the keys that were read as `empty`, and the `early` values, which were read by a transaction that
 /// did not follow the first committed write of the key.
 fn unwritten(operations: &[Operation]) -> Option<Unwritten> {
-    let mut first_writes = HashMap::new();
-    let mut reads = Vec::new();
-    let mut empty = HashSet::new();
-    let mut first_commits: HashMap<_, &Operation> = HashMap::new();
-    for operation in operations {
-        let transaction = decode::transaction(DataType::Register, operation).ok()?;
-        for (key, access) in transaction.accesses {
-            let key = (operation.key.as_deref(), key);
-            match access {
-                Access::Write(value) => {
-                    if answer(operation).is_some() {
-                        first_commits.entry(key.clone()).or_insert(operation);
-                    }
-                    first_writes.entry((key, value)).or_insert(operation);
-                }
-                Access::Read(None) => {}
-                Access::Read(Some(mut value)) => match value.pop() {
-                    Some(value) => {
-                        let follows_commit = first_commits.get(&key).is_some_and(|writer| {
-                            writer.index == operation.index || precedes(writer, operation)
-                        });
-                        reads.push(((key, value), operation, follows_commit));
-                    }
-                    None => {
-                        let (_, name) = key;
-                        empty.insert(name.into_owned());
-                    }
-                },
-            }
-        }
-    }
+    let RegisterAccesses { first_writes, reads, empty } = register_accesses(operations)?;
     let mut values = BTreeMap::<String, Vec<Datum>>::new();
     let mut seen = HashSet::new();
     let mut early = HashSet::new();
     let starts_filled =
-        empty.is_empty() && reads.iter().any(|(read, ..)| !first_writes.contains_key(read));
-    for (read, reader, follows_commit) in reads {
-        let writer = first_writes.get(&read);
-        let ((_, key), value) = read;
+        empty.is_empty() && reads.iter().any(|read| !first_writes.contains_key(&read.found));
+    for RegisterRead { found, reader, follows_commit } in reads {
+        let writer = first_writes.get(&found);
+        let RegisterValue { key, value, .. } = found;
         let may_be_initial = writer
             .is_none_or(|writer| (value == ZERO || starts_filled) && precedes(reader, writer));
         if !may_be_initial {
@@ -134,6 +111,67 @@ fn unwritten(operations: &[Operation]) -> Option<Unwritten> {
         }
     }
     Some(Unwritten { values, empty, early })
+}
+
+/// A value in a register.
+#[derive(PartialEq, Eq, Hash)]
+struct RegisterValue<'a> {
+    /// The key of the whole operation, as with `--independent`.
+    outer_key: Option<&'a str>,
+    key: Cow<'a, str>,
+    value: Datum,
+}
+
+struct RegisterRead<'a> {
+    found: RegisterValue<'a>,
+    reader: &'a Operation,
+    /// Whether the read came after the first committed write of the register.
+    follows_commit: bool,
+}
+
+struct RegisterAccesses<'a> {
+    first_writes: HashMap<RegisterValue<'a>, &'a Operation>,
+    /// The reads that found a value.
+    reads: Vec<RegisterRead<'a>>,
+    /// The keys that were read as null.
+    empty: HashSet<String>,
+}
+
+/// Collects the reads and the first write of each value. Returns `None` if an operation is not a transaction.
+fn register_accesses(operations: &[Operation]) -> Option<RegisterAccesses<'_>> {
+    let mut first_writes = HashMap::new();
+    let mut reads = Vec::new();
+    let mut empty = HashSet::new();
+    let mut first_commits: HashMap<_, &Operation> = HashMap::new();
+    for operation in operations {
+        let transaction = decode::transaction(DataType::Register, operation).ok()?;
+        let outer_key = operation.key.as_deref();
+        for (key, access) in transaction.accesses {
+            match access {
+                Access::Write(value) => {
+                    if answer(operation).is_some() {
+                        first_commits.entry((outer_key, key.clone())).or_insert(operation);
+                    }
+                    let written = RegisterValue { outer_key, key, value };
+                    first_writes.entry(written).or_insert(operation);
+                }
+                Access::Read(None) => {}
+                Access::Read(Some(mut values)) => {
+                    let Some(value) = values.pop() else {
+                        empty.insert(key.into_owned());
+                        continue;
+                    };
+                    let first_commit = first_commits.get(&(outer_key, key.clone()));
+                    let follows_commit = first_commit.is_some_and(|writer| {
+                        writer.index == operation.index || precedes(writer, operation)
+                    });
+                    let found = RegisterValue { outer_key, key, value };
+                    reads.push(RegisterRead { found, reader: operation, follows_commit });
+                }
+            }
+        }
+    }
+    Some(RegisterAccesses { first_writes, reads, empty })
 }
 
 /// Returns, for each key, the value that was read but never written. Returns `None` if a key has several such values.
@@ -153,9 +191,12 @@ pub(super) fn to_json(value: &Datum) -> Option<Value> {
 fn of_registers(history: &History) -> Option<Start> {
     let Unwritten { values, empty, early } = unwritten(&history.operations)?;
     let mut keys_with: HashMap<&Datum, usize> = HashMap::new();
-    values.values().flatten().for_each(|value| *keys_with.entry(value).or_default() += 1);
+    for value in values.values().flatten() {
+        *keys_with.entry(value).or_default() += 1;
+    }
     let mut chosen = BTreeMap::new();
     for (key, values) in &values {
+        // Among equally common values, 0 wins.
         let value =
             values.iter().min_by_key(|value| (Reverse(keys_with[value]), **value != ZERO))?;
         // A value is plausible if it is 0 or several keys show it. Any other must have been read early, in a
@@ -167,19 +208,32 @@ fn of_registers(history: &History) -> Option<Start> {
             chosen.insert(key.clone(), to_json(value)?);
         }
     }
+    let has_empty_keys = !empty.is_empty();
+    start_with(history, chosen, has_empty_keys)
+}
+
+/// Returns the history with the `chosen` initial values, or `None` if no value was chosen. If the values are equal and
+/// no key was read as empty, every key gets that value.
+fn start_with(
+    history: &History,
+    chosen: BTreeMap<String, Value>,
+    has_empty_keys: bool,
+) -> Option<Start> {
     let (key, first) = chosen.first_key_value()?;
-    let mut assumption = format!("key {key} held {}", shortened(first));
-    if !chosen.values().all(|value| value == first) {
-        assumption += " and other keys held values of their own";
-    } else if empty.is_empty() {
-        let mut history = history.clone();
-        history.header.initial.clone_from(first);
-        let assumption = format!("every key held {}", shortened(first));
-        return Some(Start { history, assumption });
-    } else if chosen.len() > 1 {
-        assumption = format!("{} keys held {}", chosen.len(), shortened(first));
-    }
+    let shown = shortened(first);
+    let are_equal = chosen.values().all(|value| value == first);
     let mut history = history.clone();
+    if are_equal && !has_empty_keys {
+        history.header.initial.clone_from(first);
+        return Some(Start { history, assumption: format!("every key held {shown}") });
+    }
+    let assumption = if !are_equal {
+        format!("key {key} held {shown} and other keys held values of their own")
+    } else if chosen.len() > 1 {
+        format!("{} keys held {shown}", chosen.len())
+    } else {
+        format!("key {key} held {shown}")
+    };
     history.header.initial_values.extend(chosen);
     Some(Start { history, assumption })
 }
@@ -190,17 +244,14 @@ fn of_lists(history: &History) -> Option<Start> {
     let mut prefix = None::<&[Value]>;
     let mut keys = BTreeSet::new();
     let answers = history.operations.iter().filter_map(answer).flat_map(micros);
+    // A read is `["r", key, list]`.
     for read in answers.filter(|micro| is_read(micro)) {
         let list = micros(&read[2]);
         let same = prefix.unwrap_or(list).iter().zip(list).take_while(|(a, b)| a == b);
         prefix = Some(&list[..same.count()]);
         keys.insert(read[1].to_string());
     }
-    let requests = history.operations.iter().flat_map(|operation| micros(&operation.input));
-    let appended: HashSet<Datum> = requests
-        .filter(|step| !is_read(step))
-        .filter_map(|append| Datum::from_json(&append[2]))
-        .collect();
+    let appended = appended_elements(history);
     let is_unwritten = |element: &&Value| {
         Datum::from_json(element).is_some_and(|datum| !appended.contains(&datum))
     };
@@ -209,6 +260,19 @@ fn of_lists(history: &History) -> Option<Start> {
     if prefix.is_empty() || is_likely_invented {
         return None;
     }
+    let assumption = format!("every list began with {}", shortened(&json!(prefix)));
+    Some(Start { history: without_prefix(history, prefix.len()), assumption })
+}
+
+/// Returns the elements that any transaction tried to append.
+fn appended_elements(history: &History) -> HashSet<Datum> {
+    let requests = history.operations.iter().flat_map(|operation| micros(&operation.input));
+    let appends = requests.filter(|step| !is_read(step));
+    appends.filter_map(|append| Datum::from_json(&append[2])).collect()
+}
+
+/// Returns a copy of the history in which each list that was read lacks its first `length` elements.
+fn without_prefix(history: &History, length: usize) -> History {
     let mut stripped = history.clone();
     for operation in &mut stripped.operations {
         let Outcome::Ok { value: Value::Array(answer), .. } = &mut operation.outcome else {
@@ -216,9 +280,8 @@ fn of_lists(history: &History) -> Option<Start> {
         };
         let reads = answer.iter_mut().filter(|micro| is_read(micro));
         for list in reads.filter_map(|read| read.get_mut(2)?.as_array_mut()) {
-            list.drain(..prefix.len());
+            list.drain(..length);
         }
     }
-    let assumption = format!("every list began with {}", shortened(&json!(prefix)));
-    Some(Start { history: stripped, assumption })
+    stripped
 }

@@ -78,13 +78,7 @@ pub(super) fn judge_collected(
     if is_primary_judged && judged.judgement.ruling == Verdict::Valid {
         judged.judgement.message += ", and reads on replicas are read-atomic";
     }
-    let is_ambiguous = is_ambiguous(&report, promised);
-    let needs_search = data_type == DataType::List
-        && promised == Level::StrictSerializable
-        && (options.certify || is_ambiguous);
-    // The search for a legal order can certify a history, and can decide one with repeated appends.
-    let searched = if needs_search { Some(search(history, options)?) } else { None };
-    match searched.filter(|found| is_ambiguous || found.ruling != Verdict::Unknown) {
+    match searched_verdict(data_type, promised, &report, history, options)? {
         Some(judgement) => judged.decide_strict(judgement),
         None => judged.add_impossible(&collected.impossible),
     }
@@ -94,6 +88,27 @@ pub(super) fn judge_collected(
     LossReport { findings: &findings, losses: &losses }.add_to(&mut verdict);
     verdict.is_durability_in_doubt &= promise.is_durable();
     Ok((verdict, may_start_otherwise(transactions, &report)))
+}
+
+/// Searches for a strictly serializable order of lists, to certify the history or to decide it despite repeated
+/// appends. Returns `None` if the verdict of `report` stands.
+fn searched_verdict(
+    data_type: DataType,
+    promised: Level,
+    report: &Report,
+    history: &History,
+    options: &JudgeOptions<'_>,
+) -> Result<Option<CheckResult>, DecodeError> {
+    let is_ambiguous = is_ambiguous(report, promised);
+    let needs_search = data_type == DataType::List
+        && promised == Level::StrictSerializable
+        && (options.certify || is_ambiguous);
+    if !needs_search {
+        return Ok(None);
+    }
+    let found = search(history, options)?;
+    let replaces_report = is_ambiguous || found.ruling != Verdict::Unknown;
+    Ok(replaces_report.then_some(found))
 }
 
 fn refuse_filled_lists(data_type: DataType, header: &Header) -> Result<(), DecodeError> {
@@ -181,14 +196,12 @@ fn check_rewritten(
     for guess in
         [Attribution::WrittenOnceBegun, Attribution::WrittenOnceEnded, Attribution::Initial]
     {
-        if !unconfirmed.is_empty() {
-            let (guessed, _) = check_with(guess, &unconfirmed)?;
-            let found = guessed.levels.into_iter();
-            unconfirmed = found
-                .filter(|result| result.ruling != Verdict::Valid)
-                .map(|result| result.level)
-                .collect();
+        if unconfirmed.is_empty() {
+            break;
         }
+        let (guessed, _) = check_with(guess, &unconfirmed)?;
+        let not_valid = guessed.levels.iter().filter(|found| found.ruling != Verdict::Valid);
+        unconfirmed = not_valid.map(|found| found.level).collect();
     }
     for found in report.levels.iter_mut().filter(|found| unconfirmed.contains(&found.level)) {
         found.ruling = Verdict::Unknown;

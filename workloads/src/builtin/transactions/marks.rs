@@ -53,19 +53,21 @@ pub(super) fn mark_final_reads(history: &mut History, from: Nanos, nodes: u16) {
 /// Marks the read-only transactions from `from` on as final, if all `nodes` nodes answered them.
 pub(crate) fn mark_reads_of_all_nodes(history: &mut History, from: Nanos, nodes: u16) {
     let start = history.operations.partition_point(|operation| operation.invoked < from);
-    let mut reads: HashMap<String, Vec<&mut Operation>> = HashMap::new();
-    for read in
-        history.operations[start..].iter_mut().filter(|operation| is_answered_read(operation))
-    {
-        reads.entry(read.input.to_string()).or_default().push(read);
+    let mut reads_by_request: HashMap<String, Vec<&mut Operation>> = HashMap::new();
+    for operation in &mut history.operations[start..] {
+        if is_answered_read(operation) {
+            reads_by_request.entry(operation.input.to_string()).or_default().push(operation);
+        }
     }
-    for same in reads.into_values() {
-        let asked = |read: &&mut Operation| {
+    for reads in reads_by_request.into_values() {
+        let asked_node = |read: &&mut Operation| {
             read.unusual.as_ref().map_or(read.node, |unusual| unusual.asked)
         };
-        let answered: BTreeSet<NodeId> = same.iter().filter_map(asked).collect();
-        if answered.len() >= usize::from(nodes) {
-            same.into_iter().for_each(|read| add(read, FINAL));
+        let answering_nodes: BTreeSet<NodeId> = reads.iter().filter_map(asked_node).collect();
+        if answering_nodes.len() >= usize::from(nodes) {
+            for read in reads {
+                add(read, FINAL);
+            }
         }
     }
 }

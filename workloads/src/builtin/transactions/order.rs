@@ -79,7 +79,8 @@ impl Habit {
             Self::ReadsFirst => places.sort_by_key(|place| !is_read(&asked[*place])),
             Self::OnlyReads => places.retain(|place| is_read(&asked[*place])),
             Self::Shuffled => {
-                return places_by(asked, answered, |micro| format!("{} {}", micro[0], micro[1]));
+                let function_and_key = |micro: &Value| format!("{} {}", micro[0], micro[1]);
+                return places_by(asked, answered, function_and_key);
             }
         }
         fits(asked, answered, &places).then_some(places)

@@ -52,15 +52,19 @@ fn store_step((f, key, value): &RecordedStep) -> StoreStep {
 /// Returns whether to run the transaction directly rather than optimistically. If the store allows
 /// both, the choice depends on the first written value, so it is reproducible from the seed.
 fn is_direct(steps: &[RecordedStep], has_append: bool) -> bool {
-    let writes = || steps.iter().filter(|(f, ..)| f != "r");
-    let mut written = BTreeSet::new();
-    let mut writes_distinct_registers =
-        || writes().all(|(f, key, _)| f == "w" && written.insert(key));
-    if !has_append && !writes_distinct_registers() {
+    if !has_append && !writes_distinct_registers(steps) {
         return false;
     }
-    let first_value = writes().next().and_then(|(.., value)| value.as_u64());
+    let first_write = steps.iter().find(|(f, ..)| f != "r");
+    let first_value = first_write.and_then(|(.., value)| value.as_u64());
     first_value.is_none_or(|value| value % 2 == 1)
+}
+
+/// Returns whether the steps append nothing, and write no key twice.
+fn writes_distinct_registers(steps: &[RecordedStep]) -> bool {
+    let mut written = BTreeSet::new();
+    let mut writes = steps.iter().filter(|(f, ..)| f != "r");
+    writes.all(|(f, key, _)| f == "w" && written.insert(key))
 }
 
 /// Runs a transaction optimistically, and returns the text that each read saw.

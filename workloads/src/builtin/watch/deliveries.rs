@@ -61,13 +61,17 @@ struct Delivery<'a> {
 impl<'a> Delivery<'a> {
     /// Parses the answer to a watch from revision `asked`. Returns `None` if it is malformed or ends before `until`.
     fn decode(watch: &'a Operation, asked: u64, answer: &'a Value) -> Option<Self> {
-        let change = |change: &'a Value| {
-            let write = (change[1].as_str()?, value_text(change.get(2)?));
-            Some(Sighting { revision: change[0].as_u64()?, write, by: watch })
-        };
-        let changes = answer["changes"].as_array()?.iter().map(change).collect::<Option<_>>()?;
+        let mut changes = Vec::new();
+        for change in answer["changes"].as_array()? {
+            let [revision, key, value, ..] = change.as_array()?.as_slice() else { return None };
+            let write = (key.as_str()?, value_text(value));
+            changes.push(Sighting { revision: revision.as_u64()?, write, by: watch });
+        }
         let until = watch.input["until"].as_u64();
-        let through = answer["through"].as_u64().filter(|through| Some(*through) >= until)?;
+        let through = answer["through"].as_u64()?;
+        if until.is_some_and(|until| through < until) {
+            return None;
+        }
         let from = match answer.get("from") {
             Some(oldest) if until.is_some() => oldest.as_u64()?.max(asked),
             _ => asked,
@@ -170,8 +174,7 @@ impl<'a> WatchHistory<'a> {
     /// Returns the verdict of a history that breaks no rule. It is unknown if nothing was delivered, if a node
     /// did not deliver the last changes, or if most writes were compacted before a watch saw them.
     fn verdict(&self) -> WorkloadVerdict {
-        let changes = || self.deliveries.iter().flat_map(|delivery| &delivery.changes);
-        let delivered = changes().count();
+        let delivered: usize = self.deliveries.iter().map(|delivery| delivery.changes.len()).sum();
         if delivered == 0 {
             let why = "no watch delivered a change, so nothing was shown";
             return WorkloadVerdict::Unknown(why.to_owned());
@@ -187,9 +190,7 @@ impl<'a> WatchHistory<'a> {
         let Some(oldest) = cut_by_compaction().map(|delivery| delivery.from).min() else {
             return WorkloadVerdict::Valid(valid);
         };
-        let seen: HashSet<u64> = changes().map(|change| change.revision).collect();
-        let is_unseen = |revision: &u64| *revision < oldest && !seen.contains(revision);
-        let unseen = self.acknowledged.iter().map(|write| write.revision).filter(is_unseen).count();
+        let unseen = self.count_unseen_before(oldest);
         let write_count = self.acknowledged.len();
         let compacted =
             format!("{unseen} of {write_count} writes were compacted before a watch saw them");
@@ -198,6 +199,14 @@ impl<'a> WatchHistory<'a> {
             _ if unseen * 2 > write_count => WorkloadVerdict::Unknown(compacted),
             _ => WorkloadVerdict::Valid(format!("{valid}; {compacted}")),
         }
+    }
+
+    /// Counts the acknowledged writes before the revision `oldest` that no watch delivered.
+    fn count_unseen_before(&self, oldest: u64) -> usize {
+        let changes = self.deliveries.iter().flat_map(|delivery| &delivery.changes);
+        let seen: HashSet<u64> = changes.map(|change| change.revision).collect();
+        let is_unseen = |revision: &u64| *revision < oldest && !seen.contains(revision);
+        self.acknowledged.iter().map(|write| write.revision).filter(is_unseen).count()
     }
 
     /// Checks rule 2, and returns the change of each revision.

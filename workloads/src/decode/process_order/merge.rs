@@ -51,14 +51,24 @@ pub(super) fn can_merge(orders: &[Order], operations: &[Operation]) -> bool {
             nodes[place].waits_for += 1;
         }
     }
-    let is_ready = |place: &&usize| nodes[**place].waits_for == 0;
-    let ready = places.iter().filter(is_ready).map(|place| Reverse((nodes[*place].start, *place)));
-    let mut ready: BinaryHeap<_> = ready.collect();
+    can_take_all(nodes, &places, ends)
+}
+
+/// Takes the operations at `places`, always the earliest that waits for no other. Returns whether all could be taken
+/// without contradicting real time. `ends` has `(end, place)` for each completed operation, in ascending order.
+fn can_take_all(mut nodes: Vec<MergeNode>, places: &[usize], ends: Vec<(u64, usize)>) -> bool {
+    let mut ready = BinaryHeap::new();
+    for &place in places {
+        if nodes[place].waits_for == 0 {
+            ready.push(Reverse((nodes[place].start, place)));
+        }
+    }
     let mut ends = ends.into_iter().peekable();
     let mut taken = 0;
     while let Some(Reverse((start, place))) = ready.pop() {
-        // This is the earliest ready operation. If one that is not taken ended before it began, none can come next.
+        // Skip to the earliest end of an operation that is not taken.
         while ends.next_if(|(_, place)| nodes[*place].is_taken).is_some() {}
+        // If that operation ended before the earliest ready operation began, no operation can come next.
         if ends.peek().is_some_and(|(end, _)| *end < start) {
             return false;
         }

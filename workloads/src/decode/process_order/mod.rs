@@ -59,6 +59,9 @@ fn span(operation: &Operation) -> Span {
 }
 
 /// Returns the indexes of the keys that a process used at the same timestamp as another key.
+///
+/// For each operation, `successors` has the position of the operation that its process began at the timestamp of its
+/// end, or `u32::MAX` if there is no such operation.
 fn keys_used_together(parts: &[KeyPositions], successors: &[u32]) -> HashSet<u32> {
     let mut keys = vec![0; successors.len()];
     for (key, part) in (0_u32..).zip(parts) {

@@ -68,16 +68,10 @@ impl<'a> Collected<'a> {
                 }
             };
             let (end, answer) = call.answer.map(|answer| (answer.end, answer.ret)).unzip();
-            let is_refused = matches!(answer, Some(Ret::Mismatch));
-            // `None` is no access, and `Some(None)` reads or writes the absence of a value.
-            let (read, write) = match (call.op, answer) {
-                (_, Some(Ret::Value(None))) if history.null_reads_are_unknown => continue,
-                (_, Some(Ret::Value(value))) => (Some(value), None),
-                (Op::Read, _) => continue,
-                (Op::Write(value), _) => (None, Some(Some(value))),
-                (Op::Delete, _) => (None, Some(None)),
-                (Op::Cas(from, to), _) => (Some(from), (!is_refused).then_some(Some(to))),
-            };
+            if history.null_reads_are_unknown && matches!(answer, Some(Ret::Value(None))) {
+                continue;
+            }
+            let Some(access) = RegisterAccess::new(call.op, answer) else { continue };
             let name = operation.key.as_deref();
             let key = number(&mut keys, name);
             initials.resize_with(keys.len(), || Datum::from_json(history.header.initial_of(name)));
@@ -88,10 +82,9 @@ impl<'a> Collected<'a> {
             let node = if scope == Sessions::AtOneNode { operation.node } else { None };
             let mut numbered =
                 Numbered::new(number(&mut sessions, (call.process, node)), key, call.start, end);
-            numbered.read = read.map(&mut value_id);
-            numbered.write = write.map(&mut value_id);
-            // A refused compare-and-set shows only that the key did not hold the expected value.
-            numbered.refused = if is_refused { numbered.read.take() } else { None };
+            numbered.read = access.read.map(&mut value_id);
+            numbered.refused = access.refused.map(&mut value_id);
+            numbered.write = access.write.map(&mut value_id);
             numbered.is_final = is_marked(operation) && !keys_without_final_answer.contains(&name);
             operations.push(numbered);
             recorded.push(operation);
@@ -114,13 +107,15 @@ impl<'a> Collected<'a> {
     /// node, if no write began later. Without nodes, each session counts as one.
     pub(super) fn with_last_reads_final(&self) -> Vec<Numbered> {
         let mut operations = self.operations.clone();
-        let mut is_written = vec![false; self.keys];
-        let mut readers = HashSet::new();
+        let mut is_written_later = vec![false; self.keys];
+        let mut later_readers = HashSet::new();
         for (numbered, recorded) in operations.iter_mut().zip(&self.recorded).rev() {
-            is_written[numbered.key as usize] |= numbered.write.is_some();
-            numbered.is_final = !is_written[numbered.key as usize]
-                && numbered.read.is_some()
-                && readers.insert((numbered.key, recorded.node.ok_or(numbered.session)));
+            let key = numbered.key as usize;
+            is_written_later[key] |= numbered.write.is_some();
+            let follows_writes = numbered.read.is_some() && !is_written_later[key];
+            let node_or_session = recorded.node.ok_or(numbered.session);
+            numbered.is_final =
+                follows_writes && later_readers.insert((numbered.key, node_or_session));
         }
         operations
     }
@@ -144,15 +139,52 @@ fn is_marked(operation: &Operation) -> bool {
 
 /// Returns the keys whose final read one of the last nodes did not answer. A write may have survived there.
 fn unanswered_keys(history: &History) -> HashSet<Option<&str>> {
-    let asked = |read: &Operation| read.unusual.as_ref().map_or(read.node, |unusual| unusual.asked);
+    let asked_node =
+        |read: &Operation| read.unusual.as_ref().map_or(read.node, |unusual| unusual.asked);
     let marked = Vec::from_iter(history.operations.iter().filter(|operation| is_marked(operation)));
     let last_reads = history.operations.iter().rev().take_while(|operation| operation.f == "read");
-    let nodes: HashSet<_> = last_reads.chain(marked.iter().copied()).map(asked).collect();
-    let mut answered = HashMap::<_, HashSet<_>>::new();
+    let all_nodes: HashSet<_> = last_reads.chain(marked.iter().copied()).map(asked_node).collect();
+    let mut answering_nodes = HashMap::<_, HashSet<_>>::new();
     for read in marked {
-        answered.entry(read.key.as_deref()).or_default().extend(answer(read).map(|_| asked(read)));
+        let nodes = answering_nodes.entry(read.key.as_deref()).or_default();
+        if answer(read).is_some() {
+            nodes.insert(asked_node(read));
+        }
     }
-    answered.into_iter().filter(|(_, answered)| *answered != nodes).map(|(key, _)| key).collect()
+    answering_nodes.retain(|_, nodes| *nodes != all_nodes);
+    answering_nodes.into_keys().collect()
+}
+
+/// What a register holds: a value, or `None` if it is empty.
+type Content = Option<Datum>;
+
+/// What an operation found in a register and stored there.
+#[derive(Default)]
+struct RegisterAccess {
+    read: Option<Content>,
+    /// What a refused compare-and-set expected. The register held something else.
+    refused: Option<Content>,
+    write: Option<Content>,
+}
+
+impl RegisterAccess {
+    /// Returns `None` for a read without an answer.
+    fn new(op: Op<Datum>, answer: Option<Ret<Datum>>) -> Option<Self> {
+        const EMPTY: Content = None;
+        let mut access = Self::default();
+        match (op, answer) {
+            (_, Some(Ret::Value(content))) => access.read = Some(content),
+            (Op::Read, _) => return None,
+            (Op::Write(value), _) => access.write = Some(Some(value)),
+            (Op::Delete, _) => access.write = Some(EMPTY),
+            (Op::Cas(from, _), Some(Ret::Mismatch)) => access.refused = Some(from),
+            (Op::Cas(from, to), _) => {
+                access.read = Some(from);
+                access.write = Some(Some(to));
+            }
+        }
+        Some(access)
+    }
 }
 
 /// Returns the value that a read or a compare-and-set found, if it happened.

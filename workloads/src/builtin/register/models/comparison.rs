@@ -5,7 +5,7 @@ use super::{ModelOutcome, decide, explain, has_models, why_halted, with_short_se
 use crate::decode::register::RegisterDecoder;
 use crate::{JudgeOptions, LevelVerdict, Workload};
 use checker::Verdict;
-use checker::registers::{Model, stale_reads};
+use checker::registers::{Anomaly, Model, stale_reads};
 use history::{History, Outcome};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -64,7 +64,7 @@ impl<'a> RegisterHistory<'a> {
     ) -> (Vec<LevelVerdict>, Option<ModelViolation>) {
         let options = with_short_search(options, self.0.history);
         let mut rows = BTreeMap::<Model, (Verdict, Option<&str>)>::new();
-        let mut weakest: Option<(Model, _)> = None;
+        let mut weakest: Option<(Model, Anomaly)> = None;
         // If the strongest model holds, most others need no check. The others are checked from the weakest up.
         let strongest = &Model::ALL[..1];
         let weakest_first = Model::ALL.iter().rev();
@@ -87,32 +87,34 @@ impl<'a> RegisterHistory<'a> {
                     (Verdict::Invalid, Some(reason))
                 }
             };
-            let shares_verdict = |other: &&Model| match verdict {
-                Verdict::Valid => model.implies(**other),
-                Verdict::Invalid => other.implies(model),
-                Verdict::Unknown => **other == model,
-            };
-            rows.extend(
-                Model::ALL.iter().filter(shares_verdict).map(|other| (*other, (verdict, reason))),
-            );
+            for &other in Model::ALL {
+                let shares_verdict = match verdict {
+                    Verdict::Valid => model.implies(other),
+                    Verdict::Invalid => other.implies(model),
+                    Verdict::Unknown => other == model,
+                };
+                if shares_verdict {
+                    rows.insert(other, (verdict, reason));
+                }
+            }
         }
         let levels = rows.into_iter().map(|(model, (verdict, reason))| LevelVerdict {
             level: model.name(),
             ruling: verdict,
             reason: reason.map(str::to_owned),
         });
-        let weakest = weakest.map(|(model, anomaly)| {
-            let (violation, _, summary) = explain::violation(&self.0, &anomaly);
-            let level = model.name().to_owned();
-            let operations = violation.operations;
-            ModelViolation {
-                level,
-                operations,
-                headline: summary.headline,
-                sentences: violation.sentences,
-            }
-        });
+        let weakest = weakest.map(|(model, anomaly)| self.proof(model, &anomaly));
         (levels.collect(), weakest)
+    }
+
+    fn proof(&self, model: Model, anomaly: &Anomaly) -> ModelViolation {
+        let (violation, _, summary) = explain::violation(&self.0, anomaly);
+        ModelViolation {
+            level: model.name().to_owned(),
+            operations: violation.operations,
+            headline: summary.headline,
+            sentences: violation.sentences,
+        }
     }
 
     /// Measures how stale the reads were: in versions, and in the time from the acknowledgement of the missed
@@ -121,11 +123,15 @@ impl<'a> RegisterHistory<'a> {
     pub fn staleness(&self) -> Staleness {
         let Collected { operations, recorded, .. } = &self.0;
         let stale = stale_reads(operations);
-        let delays = stale.iter().map(|read| match recorded[read.missed as usize].outcome {
-            Outcome::Ok { time, .. } => {
-                recorded[read.read as usize].invoked.0.saturating_sub(time.0)
+        let delays = stale.iter().map(|stale_read| {
+            let read = recorded[stale_read.read as usize];
+            let missed_write = recorded[stale_read.missed as usize];
+            match missed_write.outcome {
+                Outcome::Ok { time: acknowledged, .. } => {
+                    read.invoked.0.saturating_sub(acknowledged.0)
+                }
+                Outcome::Fail { .. } | Outcome::Info { .. } => 0,
             }
-            Outcome::Fail { .. } | Outcome::Info { .. } => 0,
         });
         let (median_ns, worst_ns) = median_and_worst(delays.collect());
         let versions = stale.iter().map(|read| u64::from(read.versions));

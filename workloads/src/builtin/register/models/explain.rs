@@ -38,14 +38,7 @@ pub(super) fn violation(
         Words { collected, names_keys: operations.iter().any(|operation| operation.key != *key) };
     let (headline, objection, mut sentences) = match (read, other) {
         (Some(read), Some(other)) => words.contradiction(anomaly, read, other),
-        (Some(read), None) if failed(read) => (
-            format!("{}, although the key never had another value", reading(read)),
-            "the key had the expected value",
-            vec![format!(
-                "{} is the initial value, and no operation wrote another.",
-                text(found(read))
-            )],
-        ),
+        (Some(read), None) if failed(read) => groundless_refusal(read),
         (Some(read), None) => {
             let is_source = |write: &&Operation| {
                 failed(write) && write.key == read.key && stored(write) == found(read)
@@ -56,14 +49,9 @@ pub(super) fn violation(
         }
         (None, _) => words.cycles(anomaly),
     };
-    if anomaly.has_other_sources && anomaly.operations.iter().any(|place| failed(at(*place))) {
-        sentences.push(
-            "A refused compare-and-set does not show which value it found. The promise is also broken with each other write that it may have seen.".to_owned(),
-        );
-    } else if anomaly.has_other_sources {
-        sentences.push(
-            "Some values were written more than once. The promise is also broken if the reads returned the other writes of their values.".to_owned(),
-        );
+    if anomaly.has_other_sources {
+        let has_refusal = anomaly.operations.iter().any(|place| failed(at(*place)));
+        sentences.push(other_sources_remark(has_refusal).to_owned());
     }
     operations.sort_by_key(|operation| operation.index);
     let indexes = operations.iter().map(|operation| operation.index).collect();
@@ -90,6 +78,50 @@ pub(super) fn violation(
         sentences,
     };
     (violation, TransactionProof { operations: rows, cycle: Vec::new() }, summary)
+}
+
+/// Tells of a compare-and-set that was refused, although its key always held the expected value.
+fn groundless_refusal(cas: &Operation) -> Story {
+    let headline = format!("{}, although the key never had another value", reading(cas));
+    let expected = text(found(cas));
+    let sentence = format!("{expected} is the initial value, and no operation wrote another.");
+    (headline, "the key had the expected value", vec![sentence])
+}
+
+/// Says that a proof also holds if its operations saw other writes than it assumes.
+fn other_sources_remark(has_refusal: bool) -> &'static str {
+    if has_refusal {
+        "A refused compare-and-set does not show which value it found. The promise is also broken with each other write that it may have seen."
+    } else {
+        "Some values were written more than once. The promise is also broken if the reads returned the other writes of their values."
+    }
+}
+
+/// Says why `read` had to know of the operation `other`, as a clause that follows "after". `new` names the value
+/// that `other` wrote or found, and `path` leads from `other` to `read`.
+fn why_known(read: &Operation, other: &Operation, new: &str, path: &[Step]) -> String {
+    let written = if failed(other) { None } else { stored(other) };
+    let is_delete = written.is_some_and(Value::is_null);
+    let is_own = other.process == read.process;
+    let is_by_real_time = matches!(path.last(), Some(Step { link: Link::RealTime, .. }));
+    match written {
+        Some(_) if is_delete && is_own => "it had deleted the key itself".to_owned(),
+        Some(_) if is_delete && is_by_real_time => "its deletion had been acknowledged".to_owned(),
+        Some(_) if is_delete => "it had seen an effect of its deletion".to_owned(),
+        Some(_) if is_own => format!("it had written {new} itself"),
+        None if is_own && failed(other) => "a refusal had shown it a newer value".to_owned(),
+        None if is_own => format!("it had read the newer {new}"),
+        _ if is_by_real_time => format!("{new} had been acknowledged"),
+        _ => format!("it had seen an effect of the newer {new}"),
+    }
+}
+
+/// Returns the steps of all cases, each once. The paths from several final reads may share steps.
+fn distinct_steps(anomaly: &Anomaly) -> Vec<Step> {
+    let mut path = anomaly.cases.concat();
+    let mut told = HashSet::new();
+    path.retain(|step| told.insert((step.from, step.to)));
+    path
 }
 
 /// A headline, what is wrong with the read in a few words, and the sentences of the proof.
@@ -176,13 +208,10 @@ impl Words<'_> {
         let what_was_read = reading(read);
         let old = found_text(read);
         let name = self.name(other);
-        let mut path = anomaly.cases.concat();
+        let path = distinct_steps(anomaly);
         let written = if failed(other) { None } else { stored(other) };
         let new = written.map_or_else(|| found_text(other), shortened);
         let is_delete = written.is_some_and(Value::is_null);
-        // The paths from several final reads may share steps.
-        let mut told = HashSet::new();
-        path.retain(|step| told.insert((step.from, step.to)));
         let (headline, objection, conclusion) = match anomaly.kind {
             AnomalyKind::Premature => (
                 format!("{what_was_read} before that value was written"),
@@ -206,19 +235,9 @@ impl Words<'_> {
                 },
             ),
             _ => {
-                let is_own = other.process == read.process;
-                let is_by_real_time = matches!(path.last(), Some(Step { link: Link::RealTime, .. }));
-                let after = match written {
-                    Some(_) if is_delete && is_own => "it had deleted the key itself".to_owned(),
-                    Some(_) if is_delete && is_by_real_time => "its deletion had been acknowledged".to_owned(),
-                    Some(_) if is_delete => "it had seen an effect of its deletion".to_owned(),
-                    Some(_) if is_own => format!("it had written {new} itself"),
-                    None if is_own && failed(other) => "a refusal had shown it a newer value".to_owned(),
-                    None if is_own => format!("it had read the newer {new}"),
-                    _ if is_by_real_time => format!("{new} had been acknowledged"),
-                    _ => format!("it had seen an effect of the newer {new}"),
-                };
-                let (change, state) = if is_delete { ("the delete", "no value") } else { (&*new, &*new) };
+                let after = why_known(read, other, &new, &path);
+                let change = if is_delete { "the delete" } else { new.as_str() };
+                let state = if is_delete { "no value" } else { new.as_str() };
                 let conclusion = format!("So {old} is older than {change}, and {} had to find {state} or a newer value.", read.process);
                 (format!("{what_was_read} after {after}"), "this value had been replaced", conclusion)
             }

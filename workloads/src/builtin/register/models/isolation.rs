@@ -4,7 +4,7 @@ use super::collect::{Collected, found, number, stored};
 use crate::builtin::transactions::Transactions;
 use crate::promise::{FINAL, select};
 use crate::{DecodeError, JudgeOptions, TransactionVerdict, Workload};
-use history::{Header, Outcome, Process};
+use history::{Header, Operation, Outcome, Process};
 use serde_json::{Value, json};
 use std::collections::{HashMap, HashSet};
 
@@ -35,26 +35,37 @@ pub(super) fn judge(
     for operation in &mut transactions.operations {
         let session = number(&mut sessions, (operation.process, operation.node));
         operation.process = Process::Client(session.into());
-        let key = operation.key.as_deref().unwrap_or("x");
-        let steps = |found: Option<&Value>| {
-            let read = found.map(|value| json!(["r", key, value]));
-            let write = stored(operation).map(|value| json!(["w", key, encoded(value)]));
-            Value::from_iter(read.into_iter().chain(write))
-        };
-        // In the invocation, a read has `FINAL` or null in place of its result.
-        let mark = json!(finals.contains(&operation.index).then_some(FINAL));
-        let has_read = found(operation).is_some();
-        let input = steps(has_read.then_some(&mark));
-        let answer = steps(found(operation).map(encoded).as_ref());
-        operation.f = "txn".into();
-        operation.key = None;
-        operation.input = input;
-        operation.unusual = None;
-        if let Outcome::Ok { value, .. } = &mut operation.outcome {
-            *value = answer;
-        }
+        let is_final = finals.contains(&operation.index);
+        rewrite_as_transaction(operation, is_final, &encoded);
     }
     Transactions::RwRegister
         .judge_transactions(&transactions, options)
         .expect("these are transactions")
+}
+
+/// Turns an operation into a transaction that reads what it found and writes what it stored. `encoded` converts
+/// each value.
+fn rewrite_as_transaction(
+    operation: &mut Operation,
+    is_final: bool,
+    encoded: &dyn Fn(&Value) -> Value,
+) {
+    let key = operation.key.as_deref().unwrap_or("x");
+    let steps = |found: Option<&Value>| {
+        let read = found.map(|value| json!(["r", key, value]));
+        let write = stored(operation).map(|value| json!(["w", key, encoded(value)]));
+        Value::from_iter(read.into_iter().chain(write))
+    };
+    // In the invocation, a read has `FINAL` or null in place of its result.
+    let mark = if is_final { json!(FINAL) } else { Value::Null };
+    let has_read = found(operation).is_some();
+    let input = steps(has_read.then_some(&mark));
+    let answer = steps(found(operation).map(encoded).as_ref());
+    operation.f = "txn".into();
+    operation.key = None;
+    operation.input = input;
+    operation.unusual = None;
+    if let Outcome::Ok { value, .. } = &mut operation.outcome {
+        *value = answer;
+    }
 }

@@ -143,31 +143,43 @@ fn judge_level(
     if judged.isolation.judgement.ruling != Verdict::Valid {
         return Ok(judged);
     }
-    if collected.operations.iter().any(|operation| operation.refused.is_some()) {
-        let Promise { level, criterion, .. } = Promise::from_name(promise);
-        let implies = |weaker| criterion == Criterion::Level && level.implies(weaker);
-        if implies(Level::StrongSnapshotIsolation) {
-            return Ok(verdict(promise, decoder.judge(collected.history, options)?));
-        }
-        let is_sequential = implies(Level::StrongSessionSnapshotIsolation);
-        // Without sessions, any committed value explains a refusal.
-        let model = if is_sequential { Model::Sequential } else { Model::Eventual };
-        let outcome = decide(collected, model, options);
-        let applies_to_level = match &outcome {
-            ModelOutcome::Violated(anomaly) if anomaly.kind == AnomalyKind::Unwritten => {
-                level.implies(Level::ReadCommitted)
-            }
-            ModelOutcome::Violated(_) | ModelOutcome::Halted(_) => is_sequential,
-            ModelOutcome::Holds(_) | ModelOutcome::Unclear(_) => false,
-        };
-        if applies_to_level {
-            return Ok(conclude(collected, promise, outcome));
-        }
+    let has_refusals = collected.operations.iter().any(|operation| operation.refused.is_some());
+    if has_refusals && let Some(of_refusals) = judge_refusals(decoder, promise, collected, options)?
+    {
+        return Ok(of_refusals);
     }
     if judged.warnings.is_empty() {
         warn_of_last_reads(&mut judged, collected, &with_short_search(options, collected.history));
     }
     Ok(judged)
+}
+
+/// Judges a history with refused compare-and-sets by the model of registers that the promised level implies.
+/// Returns `None` if the verdict on the transactions stands.
+fn judge_refusals(
+    decoder: &RegisterDecoder,
+    promise: &str,
+    collected: &Collected<'_>,
+    options: &JudgeOptions<'_>,
+) -> Result<Option<TransactionVerdict>, DecodeError> {
+    let Promise { level, criterion, .. } = Promise::from_name(promise);
+    let implies = |weaker| criterion == Criterion::Level && level.implies(weaker);
+    if implies(Level::StrongSnapshotIsolation) {
+        let by_linearizability = decoder.judge(collected.history, options)?;
+        return Ok(Some(verdict(promise, by_linearizability)));
+    }
+    let is_sequential = implies(Level::StrongSessionSnapshotIsolation);
+    // Without sessions, any committed value explains a refusal.
+    let model = if is_sequential { Model::Sequential } else { Model::Eventual };
+    let outcome = decide(collected, model, options);
+    let applies_to_level = match &outcome {
+        ModelOutcome::Violated(anomaly) if anomaly.kind == AnomalyKind::Unwritten => {
+            level.implies(Level::ReadCommitted)
+        }
+        ModelOutcome::Violated(_) | ModelOutcome::Halted(_) => is_sequential,
+        ModelOutcome::Holds(_) | ModelOutcome::Unclear(_) => false,
+    };
+    Ok(applies_to_level.then(|| conclude(collected, promise, outcome)))
 }
 
 /// Says in a valid verdict if the last reads lack a write, or if the final reads disagree.
@@ -181,22 +193,7 @@ fn warn_of_last_reads(
         let (.., summary) = explain::violation(collected, anomaly);
         summary.headline
     };
-    let find_missing_write =
-        |all: &[Operation]| missing_write(all, options.limits, options.stop).ok().flatten();
-    let exceeds_longest_lag = |anomaly: &Anomaly| {
-        let invoked_ns = |place: Option<u32>| {
-            place.map_or(0, |place| collected.recorded[place as usize].invoked.0)
-        };
-        let lag_ns = invoked_ns(anomaly.read).saturating_sub(invoked_ns(anomaly.other));
-        Duration::from_nanos(lag_ns) >= LONGEST_LAG
-    };
-    let mut lost =
-        if collected.has_marks { find_missing_write(&collected.operations) } else { None };
-    // A last read that is not marked as final may merely lag, so only a long absence counts.
-    if lost.is_none() {
-        lost = find_missing_write(&collected.with_last_reads_final()).filter(exceeds_longest_lag);
-    }
-    if let Some(lost) = lost {
+    if let Some(lost) = seemingly_lost_write(collected, options) {
         judgement.message += "; an acknowledged write seems lost";
         verdict.warnings.push(format!(
             "a write seems lost, which does not violate {promise}. {}",
@@ -210,6 +207,25 @@ fn warn_of_last_reads(
             "the final reads violate eventual consistency, which {promise} allows. {headline}"
         ));
     }
+}
+
+/// Finds an acknowledged write that the final reads lack, or that the last reads lack after a long time.
+fn seemingly_lost_write(collected: &Collected<'_>, options: &JudgeOptions<'_>) -> Option<Anomaly> {
+    let find_missing_write =
+        |all: &[Operation]| missing_write(all, options.limits, options.stop).ok().flatten();
+    if collected.has_marks
+        && let Some(lost) = find_missing_write(&collected.operations)
+    {
+        return Some(lost);
+    }
+    // A last read that is not marked as final may merely lag, so only a long absence counts.
+    let missing = find_missing_write(&collected.with_last_reads_final())?;
+    let invoked_ns =
+        |place: Option<u32>| place.map_or(0, |place| collected.recorded[place as usize].invoked.0);
+    let read_ns = invoked_ns(missing.read);
+    let write_ns = invoked_ns(missing.other);
+    let lag = Duration::from_nanos(read_ns.saturating_sub(write_ns));
+    (lag >= LONGEST_LAG).then_some(missing)
 }
 
 /// Limits the search to what histories with unique values need.

@@ -78,16 +78,13 @@ impl Focus {
         let steps: Vec<(&str, &Access)> =
             keys.iter().zip(&accesses).map(|(key, (_, access))| (key.as_str(), access)).collect();
         let marked = self.marked(txn, &steps);
-        let text = |(place, (key, access)): (usize, &(&str, &Access))| {
+        let mut texts = Vec::new();
+        for (place, (key, access)) in steps.iter().enumerate() {
             let text = decode::step(data_type, key, access, &|items| self.listed(key, items));
-            if marked.contains(&place) { format!("»{text}«") } else { text }
-        };
-        let mut texts: Vec<String> = steps.iter().enumerate().map(text).collect();
+            texts.push(if marked.contains(&place) { format!("»{text}«") } else { text });
+        }
         if texts.join(", ").chars().count() > WHOLE_LIMIT {
-            let shown = self.shown(&steps, &marked);
-            let hidden = texts.iter_mut().enumerate().filter(|(place, _)| !shown.contains(place));
-            hidden.for_each(|(_, text)| "…".clone_into(text));
-            texts.dedup_by(|a, b| a == "…" && b == "…");
+            elide_steps(&mut texts, &self.shown(&steps, &marked));
         }
         (texts.join(", "), !marked.is_empty())
     }
@@ -146,4 +143,14 @@ impl Focus {
         }
         texts.join(", ")
     }
+}
+
+/// Keeps the texts at the places `shown`, and replaces each run of other texts with a single `…`.
+fn elide_steps(texts: &mut Vec<String>, shown: &[usize]) {
+    for (place, text) in texts.iter_mut().enumerate() {
+        if !shown.contains(&place) {
+            "…".clone_into(text);
+        }
+    }
+    texts.dedup_by(|a, b| a == "…" && b == "…");
 }

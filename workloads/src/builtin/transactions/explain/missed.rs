@@ -57,10 +57,7 @@ impl Explainer<'_> {
             _ => return None,
         };
         let (reads, writes) = accesses(self.transactions, &anomaly.transactions);
-        let pairs = reads.iter().flat_map(|read| writes.iter().map(move |write| (read, *write)));
-        let misses = pairs.filter_map(|(read, write)| self.miss(read, write, &reads, &writes));
-        // Prefer a miss that real time alone proves.
-        let miss = misses.min_by_key(|miss| miss.seen.is_some())?;
+        let miss = self.clearest_miss(&reads, &writes)?;
         let later_misses = self.later_misses(&miss);
         let is_partial_read = is_one_of_cases && miss.seen.is_some() && miss.replaced.is_none();
         let is_lost_write = || {
@@ -79,6 +76,22 @@ impl Explainer<'_> {
             summary.reasons = self.reasons(anomaly, &miss, later_misses);
         }
         Some(summary)
+    }
+
+    /// Finds a read that lacks a write. Prefers a miss that real time alone proves.
+    fn clearest_miss<'a>(&self, reads: &'a [Read], writes: &[Write]) -> Option<Miss<'a>> {
+        let mut first = None;
+        for read in reads {
+            for write in writes {
+                let Some(miss) = self.miss(read, *write, reads, writes) else { continue };
+                let is_by_real_time = miss.seen.is_none();
+                if is_by_real_time {
+                    return Some(miss);
+                }
+                first.get_or_insert(miss);
+            }
+        }
+        first
     }
 
     fn precedes(&self, earlier: TxnId, later: TxnId) -> bool {
@@ -151,28 +164,26 @@ impl Explainer<'_> {
         }
         let place = history.longest_list(key).iter().position(|element| *element == value);
         let reader = miss.read.txn;
-        let later = (reader..history.len() as TxnId).flat_map(|txn| {
-            history.accesses(txn).map(move |(read_key, access)| (txn, read_key, access))
-        });
-        // A read is stored as a prefix of the longest list, unless it diverges from that list.
-        let prefixes = later.filter_map(|(txn, read_key, access)| match access {
-            StoredAccess::ReadPrefix(length) if read_key == key => {
-                Some((txn, place.is_some_and(|at| at < length)))
-            }
-            _ => None,
-        });
-        let diverging = history
-            .diverging_reads()
-            .filter(|(txn, read_key, _)| *txn >= reader && *read_key == key);
-        let diverging = diverging.map(|(txn, _, list)| (txn, list.contains(&value)));
         let mut misses = 0;
-        for (txn, shows_value) in prefixes.chain(diverging) {
-            if shows_value {
+        // A read is stored as a prefix of the longest list, unless it diverges from that list.
+        for txn in reader..history.len() as TxnId {
+            for (_, access) in history.accesses(txn).filter(|(read_key, _)| *read_key == key) {
+                let StoredAccess::ReadPrefix(length) = access else { continue };
+                let shows_value = place.is_some_and(|at| at < length);
+                if shows_value {
+                    return 0;
+                }
+                misses += usize::from(txn >= first_after_reader);
+            }
+        }
+        for (txn, read_key, list) in history.diverging_reads() {
+            if txn < reader || read_key != key {
+                continue;
+            }
+            if list.contains(&value) {
                 return 0;
             }
-            if txn >= first_after_reader {
-                misses += 1;
-            }
+            misses += usize::from(txn >= first_after_reader);
         }
         misses
     }

@@ -91,29 +91,7 @@ impl Explainer<'_> {
     /// Returns the steps of the proof, followed by their meaning, hints at recording mistakes and the name of the
     /// anomaly.
     fn sentences(&self, anomaly: &Anomaly, promise: &Promise) -> Vec<String> {
-        let number = |txn| number(anomaly, txn);
-        let mut sentences = self.cases.explain(
-            anomaly,
-            &transactions::Names {
-                data_type: self.data_type,
-                transaction: &number,
-                key: &|key| key_words(self.names.key_text(key)),
-                value: &|_, value| self.names.value_text(value),
-            },
-        );
-        if let (DataType::List, Proof::Cycle(steps)) = (self.data_type, &anomaly.proof) {
-            for (sentence, step) in sentences.iter_mut().zip(steps) {
-                if let Some(evidence) = self.unseen_append(anomaly, step, &number) {
-                    *sentence = evidence;
-                }
-            }
-        }
-        // The value may have been written to another key.
-        if anomaly.kind == AnomalyKind::UnwrittenValue
-            && let Some(sentence) = sentences.first_mut()
-        {
-            *sentence = format!("{} to that key.", sentence.trim_end_matches('.'));
-        }
+        let mut sentences = self.proof_steps(anomaly);
         // Most models also forbid what a weaker level does. Only their own anomalies are explained by their rule.
         if let Criterion::Model(model) = promise.criterion
             && !anomaly.kind.is_impossible_read()
@@ -143,6 +121,34 @@ impl Explainer<'_> {
         sentences
     }
 
+    /// Returns the checker's sentences on an anomaly, made more precise where the operations allow it.
+    fn proof_steps(&self, anomaly: &Anomaly) -> Vec<String> {
+        let number = |txn| number(anomaly, txn);
+        let mut sentences = self.cases.explain(
+            anomaly,
+            &transactions::Names {
+                data_type: self.data_type,
+                transaction: &number,
+                key: &|key| key_words(self.names.key_text(key)),
+                value: &|_, value| self.names.value_text(value),
+            },
+        );
+        if let (DataType::List, Proof::Cycle(steps)) = (self.data_type, &anomaly.proof) {
+            for (sentence, step) in sentences.iter_mut().zip(steps) {
+                if let Some(evidence) = self.unseen_append(anomaly, step, &number) {
+                    *sentence = evidence;
+                }
+            }
+        }
+        // The value may have been written to another key.
+        if anomaly.kind == AnomalyKind::UnwrittenValue
+            && let Some(sentence) = sentences.first_mut()
+        {
+            *sentence = format!("{} to that key.", sentence.trim_end_matches('.'));
+        }
+        sentences
+    }
+
     /// Explains a write-write dependency by a read that saw the first append but not the second. If
     /// the second append was lost, this order contradicts real time, so the explanation must name
     /// the read.
@@ -155,12 +161,10 @@ impl Explainer<'_> {
         let Reason::Write { key, earlier, later } = step.reason else { return None };
         let key = self.names.key_text(key);
         let [earlier, later] = [earlier, later].map(|value| self.names.value_text(value));
+        // A read is `["r", key, list]`.
         let is_evidence = |read: &Value| {
-            let shows = |text: &str| {
-                read[2]
-                    .as_array()
-                    .is_some_and(|list| list.iter().any(|element| value_text(element) == text))
-            };
+            let Some(list) = read[2].as_array() else { return false };
+            let shows = |text: &str| list.iter().any(|element| value_text(element) == text);
             read[0] == "r" && key_text(&read[1]) == key && shows(&earlier) && !shows(&later)
         };
         let steps_of = |txn| {

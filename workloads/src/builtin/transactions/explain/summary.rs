@@ -248,7 +248,6 @@ impl<'a, 'h> Summarizer<'a, 'h> {
         for step in steps {
             self.focus_on(step, missed.is_empty());
         }
-        let count = steps.len();
         let reverse_of =
             |step: &Step| steps.iter().find(|other| (other.from, other.to) == (step.to, step.from));
         let blamed = match missed[..] {
@@ -256,10 +255,13 @@ impl<'a, 'h> Summarizer<'a, 'h> {
             [] => steps.iter().find_map(|step| self.too_early(step, reverse_of(step)?)),
             _ => None,
         };
-        if let Some(headline_and_objection) = blamed {
-            return headline_and_objection;
-        }
-        let headline = match (missed.len(), self.anomaly.kind) {
+        blamed.unwrap_or_else(|| (self.cycle_headline(steps, missed.len()), String::new()))
+    }
+
+    /// Returns the headline of a cycle in which no single step is to blame.
+    fn cycle_headline(&self, steps: &[Step], missed_writes: usize) -> String {
+        let count = steps.len();
+        match (missed_writes, self.anomaly.kind) {
             (2, _) if count == 2 => {
                 let [first, second] = [steps[0].from, steps[0].to].map(|txn| self.name(txn));
                 format!(
@@ -275,8 +277,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
             _ => format!(
                 "No order of {count} transactions explains which writes they saw and which they missed"
             ),
-        };
-        (headline, String::new())
+        }
     }
 
     /// Keeps the values of a step in sight, and marks its read. If no read missed a write, the reads that show an

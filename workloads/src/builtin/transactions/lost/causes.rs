@@ -5,6 +5,7 @@
 
 use checker::transactions::TxnId;
 use history::{Operation, Outcome};
+use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
 
 /// Pairs of a transaction and another that directly depends on it, in ascending order.
@@ -29,20 +30,22 @@ impl Causes {
         let mut effects = HashMap::new();
         let mut open = VecDeque::from([first]);
         while let Some(cause) = open.pop_front() {
-            let start = self.0.partition_point(|(from, _)| *from < cause);
-            for &(from, effect) in &self.0[start..] {
-                if from != cause || effect >= end {
-                    break;
-                }
-                if effect == first {
-                    continue;
-                }
-                effects.entry(effect).or_insert_with(|| {
+            for effect in self.direct_effects(cause).take_while(|effect| *effect < end) {
+                if effect != first
+                    && let Entry::Vacant(entry) = effects.entry(effect)
+                {
+                    entry.insert(cause);
                     open.push_back(effect);
-                    cause
-                });
+                }
             }
         }
         effects
+    }
+
+    /// Returns the transactions that directly depend on `cause`, in ascending order.
+    fn direct_effects(&self, cause: TxnId) -> impl Iterator<Item = TxnId> {
+        let start = self.0.partition_point(|(from, _)| *from < cause);
+        let pairs = self.0[start..].iter().take_while(move |(from, _)| *from == cause);
+        pairs.map(|(_, effect)| *effect)
     }
 }

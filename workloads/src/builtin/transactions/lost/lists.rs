@@ -73,25 +73,42 @@ fn suspects<'a>(search: &Search<'a>) -> BTreeMap<KeyId, Suspect<'a>> {
             *last_list = read.list;
         }
     });
-    // The elements of all last reads, sorted within each key.
-    let mut shown = Vec::new();
-    let mut starts = vec![0];
-    for (_, list) in &last_reads {
-        let start = shown.len();
-        shown.extend_from_slice(list);
-        shown[start..].sort_unstable();
-        starts.push(shown.len());
-    }
+    let shown = ShownElements::new(&last_reads);
     let mut suspects: BTreeMap<KeyId, Suspect<'_>> = BTreeMap::new();
     for_each_append(search, |txn, key, value| {
-        let place = key as usize;
-        let (last_reader, _) = last_reads[place];
-        let last_elements = || &shown[starts[place]..starts[place + 1]];
-        if search.precedes(txn, last_reader) && last_elements().binary_search(&value).is_err() {
+        let (last_reader, _) = last_reads[key as usize];
+        if search.precedes(txn, last_reader) && !shown.contains(key, value) {
             suspects.entry(key).or_default().missing.push((txn, value));
         }
     });
     suspects
+}
+
+/// The elements that the last read of each key shows, in one allocation.
+struct ShownElements {
+    /// Grouped by key, and sorted within each key.
+    elements: Vec<ValueId>,
+    /// Where the elements of each key start, followed by the number of all elements.
+    starts: Vec<usize>,
+}
+
+impl ShownElements {
+    fn new(last_reads: &[(TxnId, &[ValueId])]) -> Self {
+        let mut elements = Vec::new();
+        let mut starts = vec![0];
+        for (_, list) in last_reads {
+            let start = elements.len();
+            elements.extend_from_slice(list);
+            elements[start..].sort_unstable();
+            starts.push(elements.len());
+        }
+        Self { elements, starts }
+    }
+
+    fn contains(&self, key: KeyId, value: ValueId) -> bool {
+        let key = key as usize;
+        self.elements[self.starts[key]..self.starts[key + 1]].binary_search(&value).is_ok()
+    }
 }
 
 impl Suspect<'_> {
@@ -123,28 +140,33 @@ impl Suspect<'_> {
         readers.dedup();
         let finals: Vec<TxnId> =
             readers.iter().copied().filter(|txn| search.is_final(*txn)).collect();
-        // A value that was appended again counts from its first append.
-        let first_appends: HashMap<ValueId, TxnId> =
-            self.appends.iter().rev().map(|(txn, value)| (*value, *txn)).collect();
-        let last_list = self.reads.last().into_iter().flat_map(|read| read.list);
-        let newest_shown_append =
-            last_list.filter_map(|value| Some((*first_appends.get(value)?, *value))).max();
+        let newest_shown_append = self.newest_shown_append();
         for &(writer, value) in &self.missing {
             let loss = |evidence| Loss { writer, key, value, evidence };
             let shown_by = sightings.get(&value).copied();
-            match finals.first().filter(|first_final| search.precedes(writer, **first_final)) {
-                // A final or later read still showed the value, so it is not lost.
-                Some(first_final) if shown_by.is_some_and(|reader| reader >= *first_final) => {}
-                Some(_) => losses.add_proven(loss(Evidence::FinalReads), || finals.clone()),
-                None => {
-                    let overtaken =
-                        newest_shown_append.filter(|(later, _)| search.precedes(writer, *later));
-                    let evidence = overtaken
-                        .map(|(_, value)| Evidence::Overtaken(value))
-                        .or_else(|| search.long_absence(writer, shown_by, &readers));
-                    losses.all.extend(evidence.map(loss));
+            if let Some(&first_final) = finals.first()
+                && search.precedes(writer, first_final)
+            {
+                let is_shown_at_end = shown_by.is_some_and(|reader| reader >= first_final);
+                if !is_shown_at_end {
+                    losses.add_proven(loss(Evidence::FinalReads), || finals.clone());
                 }
+            } else if let Some((newest_writer, newest_value)) = newest_shown_append
+                && search.precedes(writer, newest_writer)
+            {
+                losses.all.push(loss(Evidence::Overtaken(newest_value)));
+            } else if let Some(evidence) = search.long_absence(writer, shown_by, &readers) {
+                losses.all.push(loss(evidence));
             }
         }
+    }
+
+    /// Returns the writer and the value of the latest append that the last read shows.
+    fn newest_shown_append(&self) -> Option<(TxnId, ValueId)> {
+        // A value that was appended again counts from its first append.
+        let first_appends: HashMap<ValueId, TxnId> =
+            self.appends.iter().rev().map(|(txn, value)| (*value, *txn)).collect();
+        let last_list = self.reads.last()?.list;
+        last_list.iter().filter_map(|value| Some((*first_appends.get(value)?, *value))).max()
     }
 }

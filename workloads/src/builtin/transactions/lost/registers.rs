@@ -37,23 +37,7 @@ struct Register<'a> {
 
 /// Groups the accesses by register, and adds the missing writes of each register to `losses`.
 pub(super) fn find(search: &Search<'_>, losses: &mut Losses) {
-    // A visit is what one transaction did to a register: its read before any write, and its last write.
-    let mut keys: Vec<Vec<Visit>> = vec![Vec::new(); search.transactions.key_count()];
-    for txn in search.txns() {
-        for (key, access) in search.transactions.accesses(txn) {
-            let visits = &mut keys[key as usize];
-            match (access, visits.last_mut().filter(|visit| visit.txn == txn)) {
-                (StoredAccess::Write(value), Some(visit)) => visit.written = Some(value),
-                (StoredAccess::Write(value), None) => {
-                    visits.push(Visit { txn, read: None, written: Some(value) });
-                }
-                (StoredAccess::ReadRegister(value), None) => {
-                    visits.push(Visit { txn, read: Some(value), written: None });
-                }
-                _ => {}
-            }
-        }
-    }
+    let keys = visits_by_key(search);
     // Skip registers whose initial value was written again, because their reads are ambiguous.
     let keys = (0..).zip(&keys).filter(|(key, _)| search.rewritten.binary_search(key).is_err());
     let registers = keys.map(|(key, visits)| Register::new(search, key, visits));
@@ -66,6 +50,28 @@ pub(super) fn find(search: &Search<'_>, losses: &mut Losses) {
         causes = Causes::new(pairs, if has_sessions { search.operations } else { &[] });
     }
     registers.for_each(|register| register.judge(&causes, losses));
+}
+
+/// Returns for each key what each transaction did to it: its read before any write, and its last write.
+fn visits_by_key(search: &Search<'_>) -> Vec<Vec<Visit>> {
+    let mut keys: Vec<Vec<Visit>> = vec![Vec::new(); search.transactions.key_count()];
+    for txn in search.txns() {
+        for (key, access) in search.transactions.accesses(txn) {
+            let visits = &mut keys[key as usize];
+            let own_visit = visits.last_mut().filter(|visit| visit.txn == txn);
+            match (access, own_visit) {
+                (StoredAccess::Write(value), Some(visit)) => visit.written = Some(value),
+                (StoredAccess::Write(value), None) => {
+                    visits.push(Visit { txn, read: None, written: Some(value) });
+                }
+                (StoredAccess::ReadRegister(value), None) => {
+                    visits.push(Visit { txn, read: Some(value), written: None });
+                }
+                _ => {}
+            }
+        }
+    }
+    keys
 }
 
 impl<'a> Register<'a> {
@@ -114,7 +120,18 @@ impl<'a> Register<'a> {
     fn newer_than(&self, version: Version, causes: &Causes) -> Vec<bool> {
         let count = self.visits.len();
         let Some(version) = version else { return vec![true; count] };
-        // Whether each visit was built on `version`. A visit shares the answer with its lineage, up to a known one.
+        let mut is_newer = self.built_on(version);
+        let effects = self.effects(version, causes);
+        for (visit, is_newer) in self.visits.iter().zip(&mut is_newer) {
+            *is_newer |= effects.contains_key(&visit.txn);
+        }
+        is_newer
+    }
+
+    /// Returns for each visit whether its [lineage](Self::lineage) leads back to `version`.
+    fn built_on(&self, version: usize) -> Vec<bool> {
+        let count = self.visits.len();
+        // A visit has the same answer as its ancestors, so each walk stops at the first known answer.
         let mut known: Vec<Option<bool>> = vec![None; count];
         known[version] = Some(true);
         for place in 0..count {
@@ -126,12 +143,9 @@ impl<'a> Register<'a> {
                 known[earlier] = Some(is_built_on);
             }
         }
-        // A version is not newer than itself.
+        // A version is not built on itself.
         known[version] = Some(false);
-        let effects = self.effects(version, causes);
-        (0..count)
-            .map(|at| known[at] == Some(true) || effects.contains_key(&self.txn(at)))
-            .collect()
+        known.into_iter().map(|is_built_on| is_built_on == Some(true)).collect()
     }
 
     /// Returns whether the reader at `place` began after the acknowledgement of the write at `writer`, and read a
@@ -177,20 +191,14 @@ impl<'a> Register<'a> {
             }
             // Without a proof, look for weaker evidence: a later surviving write that missed this one, a long
             // absence, or final reads that all miss it.
-            let began_after_write = |other: &usize| self.search.precedes(writer, self.txn(*other));
-            let next_survivor =
-                surviving.get(surviving.partition_point(|other| !began_after_write(other)));
-            let overtaken =
-                next_survivor.filter(|next_survivor| self.misses(**next_survivor, place));
-            let evidence =
-                match overtaken.and_then(|next_survivor| self.visits[*next_survivor].written) {
-                    Some(value) => Some(Evidence::Overtaken(value)),
-                    None if self.misses(last_read, place) => {
-                        let shown_by = last_read_of_other_version.map(|read| self.txn(read));
-                        self.search.long_absence(writer, shown_by, &readers)
-                    }
-                    None => None,
-                };
+            let evidence = match self.overtaking_value(place, &surviving) {
+                Some(value) => Some(Evidence::Overtaken(value)),
+                None if self.misses(last_read, place) => {
+                    let shown_by = last_read_of_other_version.map(|read| self.txn(read));
+                    self.search.long_absence(writer, shown_by, &readers)
+                }
+                None => None,
+            };
             let is_outlived =
                 !finals.is_empty() && finals.iter().all(|read| self.misses(*read, place));
             if let Some(evidence) = evidence {
@@ -199,6 +207,15 @@ impl<'a> Register<'a> {
                 losses.all.push(loss(Evidence::Outlived));
             }
         }
+    }
+
+    /// Returns the value of the first `surviving` visit that began after the write at `place`, if that visit missed the
+    /// write. `surviving` is in ascending order.
+    fn overtaking_value(&self, place: usize, surviving: &[usize]) -> Option<ValueId> {
+        let writer = self.txn(place);
+        let began_after_write = |other: &usize| self.search.precedes(writer, self.txn(*other));
+        let next = *surviving.get(surviving.partition_point(|other| !began_after_write(other)))?;
+        if self.misses(next, place) { self.visits[next].written } else { None }
     }
 
     /// Returns for each visit whether what it wrote is certainly newer than all that the final reads, and any reads
@@ -226,16 +243,18 @@ impl<'a> Register<'a> {
 
     /// Returns the final readers, and the transactions that lead from the versions that they read to the write at `place`.
     fn witnesses(&self, place: usize, finals: &[usize], causes: &Causes) -> Vec<TxnId> {
-        let read: Vec<usize> = finals.iter().filter_map(|reader| self.reads[*reader]?).collect();
+        let final_versions: Vec<usize> =
+            finals.iter().filter_map(|reader| self.reads[*reader].flatten()).collect();
+        // Follow the versions that the write was built on, back to the oldest that a final read returned.
         let mut lineage: Vec<usize> = self.lineage(place).collect();
-        let oldest = lineage.iter().rposition(|writer| read.contains(writer));
+        let oldest = lineage.iter().rposition(|writer| final_versions.contains(writer));
         lineage.truncate(oldest.map_or(0, |oldest| oldest + 1));
         let mut all = Vec::from_iter(lineage.iter().chain(finals).map(|place| self.txn(*place)));
-        for version in read.into_iter().filter(|version| !lineage.contains(version)) {
-            let effects = self.effects(version, causes);
-            all.extend(std::iter::successors(Some(self.txn(place)), |txn| {
-                effects.get(txn).copied()
-            }));
+        // The write depends on the other final versions through a chain of causes.
+        for version in final_versions.into_iter().filter(|version| !lineage.contains(version)) {
+            let cause_of = self.effects(version, causes);
+            let writer = self.txn(place);
+            all.extend(std::iter::successors(Some(writer), |txn| cause_of.get(txn).copied()));
         }
         all
     }

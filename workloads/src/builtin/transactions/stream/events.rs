@@ -66,7 +66,6 @@ fn edn_with<'a>(
     cursor.expect("{")?;
     let mut index = None;
     let mut time = 0;
-    // `Some(None)` is the nemesis.
     let mut process = None;
     let mut found_kind = None;
     let mut value = &line[..0];
@@ -82,8 +81,8 @@ fn edn_with<'a>(
         match field {
             "index" => index = Some(cursor.natural()?),
             "time" => time = cursor.natural()?,
-            "process" if cursor.skip(":nemesis") => process = Some(None),
-            "process" => process = Some(Some(cursor.natural()?)),
+            "process" if cursor.skip(":nemesis") => process = Some(Process::Nemesis),
+            "process" => process = Some(Process::Client(cursor.natural()?)),
             "type" => found_kind = Some(kind(cursor.word()?.text)?),
             "f" => f = cursor.word()?.text,
             "value" => value = read_value(&mut cursor)?,
@@ -94,11 +93,13 @@ fn edn_with<'a>(
             }
         }
     }
-    let process = process?;
     let kind = found_kind?;
-    let kind = if process.is_none() { Kind::Info } else { kind };
-    let is_usual = cursor.rest.is_empty() && (f == "txn" || process.is_none());
-    is_usual.then_some(EventLine { index, time, process, kind, value })
+    let (process, kind) = match process? {
+        Process::Nemesis => (None, Kind::Info),
+        Process::Client(number) if f == "txn" => (Some(number), kind),
+        Process::Client(_) => return None,
+    };
+    cursor.rest.is_empty().then_some(EventLine { index, time, process, kind, value })
 }
 
 #[inline]
