@@ -98,8 +98,23 @@ impl<'a> OrderSearch<'a> {
         }
     }
 
-    /// Extends `order` in every legal way, and records the best orders in `self.best`. The best
-    /// order has the most answered calls, and then the fewest calls in total.
+    /// Records `order` if it is the best so far, or as an alternative if it is equally good. The
+    /// best order has the most answered calls, and then the fewest calls in total.
+    fn record_if_best(&mut self, states: &[StateId], order: &[u32]) {
+        let is_answered = |place: &&u32| self.history.span(**place).end.is_some();
+        let answered = order.iter().filter(is_answered).count();
+        let score = (answered, std::cmp::Reverse(order.len()));
+        if score > self.score {
+            self.score = score;
+            let order = order.to_vec();
+            let states = states.to_vec();
+            self.best = LongestOrder { order, states, complete: false, others: Vec::new() };
+        } else if score == self.score && !order.is_empty() && self.best.others.len() < MOST_OTHERS {
+            self.best.others.push((order.to_vec(), states[states.len() - 1]));
+        }
+    }
+
+    /// Extends `order` in every legal way, and records the best orders in `self.best`.
     ///
     /// `done` has one bit for each of `self.calls`, set if the call is in `order`. `states` holds
     /// the initial state and the state after each call. The recursion depth is the number of calls,
@@ -109,17 +124,7 @@ impl<'a> OrderSearch<'a> {
         if self.seen.len() >= MOST_VISITS || self.seen.insert((done, state), ()).is_some() {
             return;
         }
-        let is_answered = |place: &&u32| self.history.span(**place).end.is_some();
-        let answered = order.iter().filter(is_answered).count();
-        let score = (answered, std::cmp::Reverse(order.len()));
-        if score > self.score {
-            self.score = score;
-            let order = order.clone();
-            let states = states.clone();
-            self.best = LongestOrder { order, states, complete: false, others: Vec::new() };
-        } else if score == self.score && !order.is_empty() && self.best.others.len() < MOST_OTHERS {
-            self.best.others.push((order.clone(), state));
-        }
+        self.record_if_best(states, order);
         for (bit, &place) in self.calls.iter().enumerate() {
             let is_done = done >> bit & 1 == 1;
             let awaits_predecessor = self.before[bit] & !done != 0;

@@ -94,6 +94,20 @@ fn names(
 
 /// Summarises a counterexample that is too large to be explained step by step.
 pub(super) fn summary(history: &KeyHistory<'_>, counterexample: &Counterexample) -> Vec<String> {
+    let mut sentences: Vec<String> = earlier(history).into_iter().collect();
+    sentences.push(format!("The operations are {}.", frequent_operations(history, counterexample)));
+    let end_of = |place: &&u32| history.span(**place).end;
+    let answered = counterexample.calls.iter().filter(|place| end_of(place).is_some());
+    if let Some(last) = answered.max_by_key(end_of) {
+        sentences.push(format!("The last of them to end was {}.", history.calls.describe(*last)));
+    }
+    sentences
+        .push(format!("No order of these {} operations is legal.", counterexample.calls.len()));
+    sentences
+}
+
+/// Lists the most frequent operations: `add 1 (70 times), read → 3, and 2 others`.
+fn frequent_operations(history: &KeyHistory<'_>, counterexample: &Counterexample) -> String {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     for place in &counterexample.calls {
         *counts.entry(history.calls.describe(*place)).or_default() += 1;
@@ -113,21 +127,7 @@ pub(super) fn summary(history: &KeyHistory<'_>, counterexample: &Counterexample)
     if kinds > described.len() {
         described.push(format!("and {} others", kinds - described.len()));
     }
-    let last = counterexample
-        .calls
-        .iter()
-        .filter(|place| history.span(**place).end.is_some())
-        .max_by_key(|place| history.span(**place).end);
-    let mut sentences: Vec<String> = earlier(history).into_iter().collect();
-    sentences.push(format!("The operations are {}.", described.join(", ")));
-    sentences.extend(
-        last.map(|place| {
-            format!("The last of them to end was {}.", history.calls.describe(*place))
-        }),
-    );
-    sentences
-        .push(format!("No order of these {} operations is legal.", counterexample.calls.len()));
-    sentences
+    described.join(", ")
 }
 
 /// Writes the sentences for one counterexample.

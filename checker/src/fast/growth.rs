@@ -183,8 +183,9 @@ impl AppendOnlyHistory {
             while let Some(read) = reads.next_if(|read| read.length == length) {
                 order.push(read.span.call);
             }
-            order
-                .extend(appends.get(length).map(|append| self.appends[*append as usize].span.call));
+            if let Some(&next_append) = appends.get(length) {
+                order.push(self.appends[next_append as usize].span.call);
+            }
         }
         Ok(order)
     }
@@ -221,19 +222,24 @@ impl AppendOnlyHistory {
         let horizon = reads.clone().map(|read| read.span.end).max().unwrap_or(0);
         let had_started = self.appends.iter().filter(|append| append.span.start <= horizon);
         if let Some((read, element)) = conflict.missing {
+            // The read shows the element too often, so no other element matters.
             let read = self.reads[read as usize].span;
             let equal = had_started.filter(|append| append.element == element);
             let by_then = equal.map(|append| append.span).filter(|span| span.start <= read.end);
             return by_then.chain([read]).collect();
         }
+        let longest_read = reads.clone().map(|read| read.length).max().unwrap_or(0);
         let mut is_shown = vec![false; self.elements];
-        for element in &self.shown[..reads.clone().map(|read| read.length).max().unwrap_or(0)] {
+        for element in &self.shown[..longest_read] {
             is_shown[*element as usize] = true;
         }
-        let unshown = conflict.unshown.map(|append| self.appends[append as usize]);
         let shown = had_started.filter(|append| is_shown[append.element as usize]);
-        let calls = shown.chain(&unshown).map(|append| append.span);
-        calls.chain(reads.map(|read| read.span)).collect()
+        let mut calls: Vec<Span> = shown.map(|append| append.span).collect();
+        if let Some(unshown) = conflict.unshown {
+            calls.push(self.appends[unshown as usize].span);
+        }
+        calls.extend(reads.map(|read| read.span));
+        calls
     }
 }
 

@@ -74,6 +74,7 @@ pub(crate) fn arrange(
         placed.iter().copied().filter(|placed| placed.span.answered).collect();
     by_end.sort_unstable_by_key(|placed| (placed.span.end, placed.span.call));
     let mut ended = by_end.into_iter().peekable();
+    // The call in the highest layer among those that ended before `early` started.
     let mut highest: Option<LayeredCall> = None;
     for &early in &placed {
         budget.spend(1)?;

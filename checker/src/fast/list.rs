@@ -80,13 +80,16 @@ fn longest_read<'a, T: Eq>(
         if !elements.starts_with(initial) {
             return Ok(Err(vec![read]));
         }
-        match longest {
-            Some((_, longest)) if longest.starts_with(elements) => {}
-            Some(earlier @ (_, shown)) if !elements.starts_with(shown) => {
+        if let Some(earlier) = longest {
+            let (_, earlier_elements) = earlier;
+            if earlier_elements.starts_with(elements) {
+                continue;
+            }
+            if !elements.starts_with(earlier_elements) {
                 return Ok(Err(vec![earlier, read]));
             }
-            _ => longest = Some(read),
         }
+        longest = Some(read);
     }
     Ok(Ok(longest.map_or(initial, |(_, elements)| elements)))
 }

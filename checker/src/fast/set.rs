@@ -231,11 +231,11 @@ impl<'a, T: Ord> GrowOnlyHistory<'a, T> {
         let happened = adds.filter(|(span, level)| span.answered || **level < chain.len());
         let mut placed: Vec<LayeredCall> =
             happened.map(|(span, level)| LayeredCall { layer: 2 * *level as u64, span }).collect();
-        let numbers: BTreeMap<usize, u64> = chain.keys().copied().zip(0..).collect();
-        placed.extend(self.reads.iter().map(|(span, elements)| LayeredCall {
-            layer: 2 * numbers[&elements.len()] + 1,
-            span: *span,
-        }));
+        let level_of_size: BTreeMap<usize, u64> = chain.keys().copied().zip(0..).collect();
+        for &(span, elements) in &self.reads {
+            let level = level_of_size[&elements.len()];
+            placed.push(LayeredCall { layer: 2 * level + 1, span });
+        }
         placed
     }
 

@@ -213,9 +213,7 @@ fn as_register(
         budget.spend(1)?;
         let (op, ret) = match &call.op {
             Op::Read => {
-                let (parts, _) = observed.parts(observed.answer(place).unwrap_or_default());
-                let next_state = |state, text: u32| observed.state(state, text).unwrap_or(EMPTY);
-                let state = parts.into_iter().fold(EMPTY, next_state);
+                let state = state_read(observed, place);
                 (register::Op::Read, register::Ret::Value(Some(state)))
             }
             Op::Write(text) if text.is_empty() => (register::Op::Write(EMPTY), register::Ret::Done),
@@ -240,6 +238,16 @@ fn as_register(
         calls.push(Call { index, process, start, op, answer });
     }
     Ok(calls)
+}
+
+/// Returns the state that the read at `place` shows, by following its texts from the empty string.
+fn state_read(observed: &ObservedStates<'_>, place: u32) -> StringId {
+    let (parts, _) = observed.parts(observed.answer(place).unwrap_or_default());
+    let mut state = EMPTY;
+    for text in parts {
+        state = observed.state(state, text).unwrap_or(EMPTY);
+    }
+    state
 }
 
 /// Returns a proof that consists of the calls in conflict and all calls they depend on.

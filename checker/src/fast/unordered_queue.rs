@@ -154,10 +154,11 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
                 (Op::Drain | Op::LastDrain, Some(Ret::Items(shown))) => {
                     budget.spend(shown.len() as u64)?;
                     items.takes.extend(shown.iter().map(|item| Take { item, end, place }));
-                    if call.op == Op::LastDrain
-                        && items.last.replace(LastDrain { start: call.start, end, place }).is_some()
-                    {
-                        return Ok(Err("there is more than one final drain"));
+                    if call.op == Op::LastDrain {
+                        if items.last.is_some() {
+                            return Ok(Err("there is more than one final drain"));
+                        }
+                        items.last = Some(LastDrain { start: call.start, end, place });
                     }
                 }
                 _ => return Ok(Err(MISMATCHED_RESULT)),
@@ -193,11 +194,12 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
         let mut excess: Option<Excess> = None;
         let mut puts = self.puts.iter().enumerate().peekable();
         // The puts of the current item that have started and have no take yet, by outcome.
-        let mut answered = Vec::new();
-        let mut unknown = Vec::new();
+        let mut answered: Vec<u32> = Vec::new();
+        let mut unknown: Vec<u32> = Vec::new();
         for (number, take) in self.takes.iter().enumerate() {
             budget.spend(1)?;
-            if number == 0 || self.takes[number - 1].item != take.item {
+            let is_new_item = number == 0 || self.takes[number - 1].item != take.item;
+            if is_new_item {
                 matching.unused.append(&mut answered);
                 unknown.clear();
             }
@@ -205,20 +207,17 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
                 puts.next_if(|(_, put)| (put.item, put.start) <= (take.item, take.end))
             {
                 budget.spend(1)?;
-                match (put.answered, put.item == take.item) {
-                    (true, true) => answered.push(place as u32),
-                    (true, false) => matching.unused.push(place as u32),
-                    (false, true) => unknown.push(place as u32),
-                    (false, false) => {}
+                if put.item == take.item {
+                    let available = if put.answered { &mut answered } else { &mut unknown };
+                    available.push(place as u32);
+                } else if put.answered {
+                    matching.unused.push(place as u32);
                 }
             }
-            match answered.pop().or_else(|| unknown.pop()) {
-                Some(put) => matching.of_take.push(put),
-                None if excess.as_ref().is_none_or(|excess| take.end < excess.end) => {
-                    excess = Some(Excess { take: number, end: take.end });
-                    matching.of_take.push(u32::MAX);
-                }
-                None => matching.of_take.push(u32::MAX),
+            let put = answered.pop().or_else(|| unknown.pop());
+            matching.of_take.push(put.unwrap_or(u32::MAX));
+            if put.is_none() && excess.as_ref().is_none_or(|excess| take.end < excess.end) {
+                excess = Some(Excess { take: number, end: take.end });
             }
         }
         matching.unused.append(&mut answered);
@@ -268,6 +267,7 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
         }
         for place in takes {
             proof.insert(place);
+            // A drain also relies on the puts of the other items that it shows.
             for other in self.shown(place).iter().filter(|other| *other != item) {
                 let puts = self.puts_of(other);
                 budget.spend(1 + puts.len() as u64)?;

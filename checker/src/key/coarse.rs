@@ -59,6 +59,16 @@ pub fn touching_successors(spans: impl IntoIterator<Item = Span>) -> Vec<u32> {
     successors
 }
 
+/// The end of the operation at `place`. The fields compare in order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct OperationEnd {
+    time: u64,
+    /// The touching successor, which starts right after this end. With [`NONE`], the end follows
+    /// all starts with the same timestamp.
+    successor: u32,
+    place: u32,
+}
+
 /// Replaces the start and end of each operation by positions in one sequence, so that no two
 /// operations of a process touch. Operations that did not overlap keep their order. The spans must
 /// be sorted by start. `successors` is the result of [`touching_successors`].
@@ -67,21 +77,21 @@ pub fn refine_times(
     spans: impl IntoIterator<Item = Span> + Clone,
     successors: &[u32],
 ) -> Vec<(u64, u64)> {
-    let mut ends: Vec<(u64, u32, u32)> = Vec::with_capacity(successors.len());
-    for ((place, span), successor) in (0_u32..).zip(spans.clone()).zip(successors) {
-        // An operation without a touching successor ends after all operations that start at the
-        // same timestamp.
-        ends.extend(span.end.map(|end| (end, *successor, place)));
+    let mut ends: Vec<OperationEnd> = Vec::with_capacity(successors.len());
+    for ((place, span), &successor) in (0_u32..).zip(spans.clone()).zip(successors) {
+        if let Some(time) = span.end {
+            ends.push(OperationEnd { time, successor, place });
+        }
     }
     ends.sort_unstable();
+    // Merge the starts with the ends, and number them all in that order.
     let mut refined = vec![(0, 0); successors.len()];
     let mut ends = ends.into_iter().peekable();
     let mut next = 0;
     for (place, span) in (0_u32..).zip(spans) {
-        let has_ended =
-            |&(end, successor, _): &(u64, u32, u32)| (end, successor) <= (span.start, place);
-        while let Some((.., ended)) = ends.next_if(has_ended) {
-            let (_, end) = &mut refined[ended as usize];
+        let comes_first = |end: &OperationEnd| (end.time, end.successor) <= (span.start, place);
+        while let Some(ended) = ends.next_if(comes_first) {
+            let (_, end) = &mut refined[ended.place as usize];
             *end = next;
             next += 1;
         }
@@ -89,8 +99,8 @@ pub fn refine_times(
         *start = next;
         next += 1;
     }
-    for (.., ended) in ends {
-        let (_, end) = &mut refined[ended as usize];
+    for ended in ends {
+        let (_, end) = &mut refined[ended.place as usize];
         *end = next;
         next += 1;
     }
@@ -142,18 +152,19 @@ fn is_extreme(span: Span) -> bool {
 pub(crate) fn lower_extreme_times(
     spans: impl Iterator<Item = Span> + Clone,
 ) -> Option<Vec<(u64, u64)>> {
-    const LOWER: u64 = 2 * HEADROOM;
+    const SHIFT: u64 = 2 * HEADROOM;
     if !spans.clone().any(is_extreme) {
         return None;
     }
     let ends = spans.clone().filter_map(|span| span.end);
-    let mut all: Vec<u64> = spans.clone().map(|span| span.start).chain(ends).collect();
-    all.sort_unstable();
-    let mut lowest = all.pop()?;
-    while let Some(next) = all.pop().filter(|next| lowest - next <= LOWER) {
-        lowest = next;
+    let mut times: Vec<u64> = spans.clone().map(|span| span.start).chain(ends).collect();
+    times.sort_unstable();
+    // Go down from the greatest timestamp until a gap is wider than the shift.
+    let mut lowest_shifted = times.pop()?;
+    while let Some(next) = times.pop().filter(|next| lowest_shifted - next <= SHIFT) {
+        lowest_shifted = next;
     }
-    let lower = |time: u64| if time >= lowest { time.saturating_sub(LOWER) } else { time };
+    let lower = |time: u64| if time >= lowest_shifted { time.saturating_sub(SHIFT) } else { time };
     Some(spans.map(|span| (lower(span.start), span.end.map_or(0, lower))).collect())
 }
 

@@ -98,15 +98,34 @@ fn windows(successors: &[u32], order: &[u32], margin: usize) -> Vec<(usize, usiz
             wrong.push((start, (own_position as usize + 1 + margin).min(order.len())));
         }
     }
-    wrong.sort_unstable();
-    let mut merged: Vec<(usize, usize)> = Vec::with_capacity(wrong.len());
-    for (start, end) in wrong {
+    merge_overlapping(wrong)
+}
+
+/// Sorts half-open ranges, and merges those that overlap.
+fn merge_overlapping(mut ranges: Vec<(usize, usize)>) -> Vec<(usize, usize)> {
+    ranges.sort_unstable();
+    let mut merged: Vec<(usize, usize)> = Vec::with_capacity(ranges.len());
+    for (start, end) in ranges {
         match merged.last_mut() {
             Some((_, last_end)) if start < *last_end => *last_end = end.max(*last_end),
             _ => merged.push((start, end)),
         }
     }
     merged
+}
+
+/// Returns, for each call of `window`, the calls that must come before it by real time or by
+/// process order. Bit n of a set stands for `window[n]`.
+fn predecessor_sets(window: &[u32], precedes: &dyn Fn(u32, u32) -> bool) -> Vec<u128> {
+    let mut sets = vec![0_u128; window.len()];
+    for (set, &later) in sets.iter_mut().zip(window) {
+        for (bit, &earlier) in window.iter().enumerate() {
+            if precedes(earlier, later) {
+                *set |= 1 << bit;
+            }
+        }
+    }
+    sets
 }
 
 /// Reorders `window`, if possible, to respect process order. The new order must lead from the state
@@ -119,16 +138,12 @@ fn rearrange<S: Spec>(
     after: &S,
     budget: &mut Budget<'_>,
 ) -> Result<(), Halt> {
-    let call = |item: usize| &calls[window[item] as usize];
-    let precedes = |a: usize, b: usize| {
-        successors[window[a] as usize] == window[b]
-            || call(a).answer.as_ref().is_some_and(|answer| answer.end < call(b).start)
+    let precedes = |a: u32, b: u32| {
+        let end = calls[a as usize].answer.as_ref().map(|answer| answer.end);
+        successors[a as usize] == b || end.is_some_and(|end| end < calls[b as usize].start)
     };
+    let predecessors = predecessor_sets(window, &precedes);
     let count = window.len();
-    // For each call, the set of calls that must come before it.
-    let predecessors: Vec<u128> = (0..count)
-        .map(|item| (0..count).filter(|a| precedes(*a, item)).fold(0, |mask, a| mask | 1 << a))
-        .collect();
     budget.spend((count * count) as u64 / 16)?;
     let all = u128::MAX >> (MOST_CALLS - count);
     let mut visited: Table<(u128, S), ()> = Table::default();
@@ -150,7 +165,8 @@ fn rearrange<S: Spec>(
         }
         *next += 1;
         let is_done = *done >> item & 1 == 1;
-        if is_done || predecessors[item] & !*done != 0 {
+        let awaits_predecessor = predecessors[item] & !*done != 0;
+        if is_done || awaits_predecessor {
             continue;
         }
         let done_after = *done | 1 << item;
@@ -158,8 +174,11 @@ fn rearrange<S: Spec>(
         let cost = 1 + state.heap_bytes() / BYTES_A_STEP;
         steps += cost;
         budget.spend(cost)?;
-        if step(&mut state, call(item)) && visited.insert((done_after, state.clone()), ()).is_none()
-        {
+        if !step(&mut state, &calls[window[item] as usize]) {
+            continue;
+        }
+        let is_new = visited.insert((done_after, state.clone()), ()).is_none();
+        if is_new {
             path.push((state, done_after, 0));
             chosen.push(item);
         }

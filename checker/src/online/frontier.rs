@@ -152,7 +152,8 @@ impl<S: Clone + PartialEq> Frontier<S> {
             let others_hidden = b[self.words + word];
             let missing = (others_done | others_hidden) & !(done | hidden);
             let not_hidden = others_hidden & !hidden;
-            missing == 0 && not_hidden == 0 && done & !others_done & !pure[word] == 0
+            let extra_changes = done & !others_done & !pure[word];
+            missing == 0 && not_hidden == 0 && extra_changes == 0
         });
         let uses_no_more_unknown =
             || a[2 * self.words..].iter().zip(&b[2 * self.words..]).all(|(a, b)| a & !b == 0);
@@ -195,15 +196,23 @@ impl<S: Clone + PartialEq> Frontier<S> {
         if self.states.is_empty() || used_everywhere.iter().all(|word| *word == 0) {
             return Vec::new();
         }
-        // Renumber the remaining calls, so that their bits have no gaps.
-        let kept = (0..unknown as u32).filter(|bit| !has(&used_everywhere, *bit)).count();
+        self.remove_used_bits(&used_everywhere, unknown);
+        used_everywhere
+    }
+
+    /// Removes the bits in `removed` from the used calls of every configuration. The rest of the
+    /// `unknown` bits move down, so that they have no gaps.
+    fn remove_used_bits(&mut self, removed: &[u64], unknown: usize) {
+        let used_offset = 2 * self.words;
+        let width = self.width();
+        let kept_bits = || (0..unknown as u32).filter(|bit| !has(removed, *bit));
+        let kept = kept_bits().count();
         let mut masks = Vec::with_capacity(self.states.len() * (used_offset + words(kept)));
         for old in self.masks.chunks_exact(width) {
             masks.extend_from_slice(&old[..used_offset]);
             let at = masks.len();
             masks.resize(at + words(kept), 0);
-            let kept_bits = (0..unknown as u32).filter(|bit| !has(&used_everywhere, *bit));
-            for (new, bit) in (0..).zip(kept_bits) {
+            for (new, bit) in (0..).zip(kept_bits()) {
                 if has(&old[used_offset..], bit) {
                     super::masks::set(&mut masks[at..], new);
                 }
@@ -211,7 +220,6 @@ impl<S: Clone + PartialEq> Frontier<S> {
         }
         self.used = words(kept);
         self.masks = masks;
-        used_everywhere
     }
 
     /// Returns the memory use in bytes, without the heap memory of states.

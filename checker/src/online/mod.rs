@@ -293,6 +293,11 @@ impl<S: Spec> Checker<S> {
             None if self.summary.keys > 0 => return Err(Refusal::Mixed),
             _ => {}
         }
+        Ok(self.add_key(name))
+    }
+
+    /// Adds a key in the initial state, and returns its index in `entries`.
+    fn add_key(&mut self, name: Option<String>) -> u32 {
         let key = Box::new(Key::new(self.initial.clone()));
         let bytes = key.bytes();
         self.bytes += bytes;
@@ -304,7 +309,7 @@ impl<S: Spec> Checker<S> {
         self.entries[place as usize] =
             Some(KeyEntry { name: name.clone(), key: Some(key), bytes, open: 0, retiring: false });
         self.places.insert(name, place);
-        Ok(place)
+        place
     }
 
     /// Removes and returns the open call of a process.

@@ -197,12 +197,10 @@ impl<S: Spec> OpenCalls<S> {
             for word in 0..self.pure.len() {
                 let mut pending_bits = self.pure[word] & !done[word];
                 while pending_bits != 0 {
-                    let bit = 64 * word as u32 + pending_bits.trailing_zeros();
-                    pending_bits &= pending_bits - 1;
+                    let bit = 64 * word as u32 + take_lowest_bit(&mut pending_bits);
                     let Some(call) = &self.answered[bit as usize] else { continue };
-                    if call.previous.is_none_or(|previous| has(done, previous))
-                        && call.is_possible(state) == Some(true)
-                    {
+                    let is_ready = call.previous.is_none_or(|previous| has(done, previous));
+                    if is_ready && call.is_possible(state) == Some(true) {
                         set(done, bit);
                         // Its successor may have been passed over already.
                         needs_another_pass |= call.followed;
@@ -217,12 +215,12 @@ impl<S: Spec> OpenCalls<S> {
     /// A call with a `previous` call is marked only if the previous call was linearized earlier.
     pub(super) fn mark_hidden(&self, taken: Option<u32>, done: &[u64], hidden: &mut [u64]) {
         for word in 0..self.blind.len() {
-            let mut left = self.blind[word] & !done[word] & !hidden[word];
-            while left != 0 {
-                let bit = 64 * word as u32 + left.trailing_zeros();
-                left &= left - 1;
-                let before = self.answered[bit as usize].as_ref().and_then(|call| call.previous);
-                if before.is_none_or(|before| Some(before) != taken && has(done, before)) {
+            let mut pending_bits = self.blind[word] & !done[word] & !hidden[word];
+            while pending_bits != 0 {
+                let bit = 64 * word as u32 + take_lowest_bit(&mut pending_bits);
+                let previous = self.answered[bit as usize].as_ref().and_then(|call| call.previous);
+                let was_done_earlier = |other: u32| Some(other) != taken && has(done, other);
+                if previous.is_none_or(was_done_earlier) {
                     set(hidden, bit);
                 }
             }
@@ -259,4 +257,12 @@ impl<S: Spec> OpenCalls<S> {
         let calls = self.answered.capacity() + self.unknown.capacity();
         (calls * size_of::<Option<OpenCall<S>>>() + 16 * self.pure.capacity()) as u64
     }
+}
+
+/// Clears the lowest set bit of a nonzero word, and returns its index.
+#[inline]
+fn take_lowest_bit(word: &mut u64) -> u32 {
+    let index = word.trailing_zeros();
+    *word &= *word - 1;
+    index
 }

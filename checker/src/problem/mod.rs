@@ -74,6 +74,14 @@ impl CallRow {
     pub(crate) fn is_pure(&self) -> bool {
         self.leaves == Postcondition::Unchanged && self.needs != Precondition::Unclear
     }
+
+    /// Returns whether the precondition and the postcondition describe the call completely.
+    fn is_shaped(&self) -> bool {
+        let has_simple_need =
+            matches!(self.needs, Precondition::Nothing | Precondition::Exactly(_));
+        let sets_state = matches!(self.leaves, Postcondition::Always(_));
+        self.is_pure() || (has_simple_need && sets_state)
+    }
 }
 
 /// A bit field within a slice of words.
@@ -126,6 +134,46 @@ enum Knowledge {
     /// The shapes, and also which calls of unknown outcome took effect or can be left out (see the
     /// module `unknown`).
     All,
+}
+
+/// Appends a row for each call of `subset` that started by `horizon` and can affect the verdict.
+/// The rows have no classes, slots or events yet.
+fn push_rows(
+    rows: &mut Vec<CallRow>,
+    history: &KeyHistory<'_>,
+    subset: &[u32],
+    horizon: u64,
+    knowledge: Knowledge,
+) {
+    for &place in subset {
+        let (call, effect) = history.call_at(place as usize, horizon);
+        if call.start > horizon {
+            break;
+        }
+        let answered = call.end.is_some();
+        let (needs, leaves) = match knowledge {
+            Knowledge::Nothing => (Precondition::Unclear, Postcondition::Unclear),
+            Knowledge::Shapes | Knowledge::All => (effect.needs(), effect.leaves()),
+        };
+        // A call of unknown outcome that changes nothing can always be left out.
+        if !answered && leaves == Postcondition::Unchanged {
+            continue;
+        }
+        rows.push(CallRow {
+            call: place,
+            needs,
+            leaves,
+            class: 0,
+            bit: 0,
+            answered,
+            inferred: false,
+            optional: false,
+            previous: NONE,
+            followed: false,
+            invoked: NONE,
+            returned: NONE,
+        });
+    }
 }
 
 /// The input of a search.
@@ -203,41 +251,8 @@ impl Problem {
         events.reserve(2 * subset.len());
         scratch.classes.append(&mut unknown);
         fields.clear();
-        for &place in subset {
-            let (call, effect) = history.call_at(place as usize, horizon);
-            if call.start > horizon {
-                break;
-            }
-            let answered = call.end.is_some();
-            let (needs, leaves) = match knowledge {
-                Knowledge::Nothing => (Precondition::Unclear, Postcondition::Unclear),
-                Knowledge::Shapes | Knowledge::All => (effect.needs(), effect.leaves()),
-            };
-            // A call of unknown outcome that changes nothing can always be left out.
-            if !answered && leaves == Postcondition::Unchanged {
-                continue;
-            }
-            rows.push(CallRow {
-                call: place,
-                needs,
-                leaves,
-                class: 0,
-                bit: 0,
-                answered,
-                inferred: false,
-                optional: false,
-                previous: NONE,
-                followed: false,
-                invoked: NONE,
-                returned: NONE,
-            });
-        }
-        // The problem is shaped if preconditions and postconditions describe every call completely.
-        let shaped = rows.iter().all(|row| {
-            row.is_pure()
-                || matches!(row.needs, Precondition::Nothing | Precondition::Exactly(_))
-                    && matches!(row.leaves, Postcondition::Always(_))
-        });
+        push_rows(&mut rows, history, subset, horizon, knowledge);
+        let shaped = rows.iter().all(CallRow::is_shaped);
         let mut problem = Self {
             rows,
             events,
@@ -320,9 +335,8 @@ impl Problem {
         }
     }
 
-    /// Sorts the starts and ends of the calls. Calls with equal timestamps are concurrent, so at
-    /// each timestamp all starts come before all ends.
-    fn order_events(&mut self, history: &KeyHistory<'_>) {
+    /// Fills `scratch.ends` with the sorted pairs `(end, row)` of the rows that have a return.
+    fn collect_ends(&mut self, history: &KeyHistory<'_>) {
         let Scratch { ends, deadlines, .. } = &mut self.scratch;
         ends.clear();
         // A resolved call of unknown outcome ends at its deadline. The deadlines are in row order.
@@ -338,9 +352,15 @@ impl Problem {
             ends.extend(end.map(|end| (end, place)));
         }
         ends.sort_unstable();
+    }
+
+    /// Sorts the starts and ends of the calls. Calls with equal timestamps are concurrent, so at
+    /// each timestamp all starts come before all ends.
+    fn order_events(&mut self, history: &KeyHistory<'_>) {
+        self.collect_ends(history);
         let rows = &mut self.rows;
         let events = &mut self.events;
-        let mut ends = ends.iter().peekable();
+        let mut ends = self.scratch.ends.iter().peekable();
         // The rows are already sorted by start.
         for place in 0..rows.len() {
             let start = history.span(rows[place].call).start;

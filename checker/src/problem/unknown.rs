@@ -57,7 +57,16 @@ impl Problem {
         let mut uses = std::mem::take(&mut self.scratch.uses);
         uses.clear();
         uses.resize(self.states, UNUSED);
-        // The latest end of the answered calls that avoid some state.
+        let avoided = self.record_uses(history, &mut uses);
+        self.find_happened(history, &mut uses);
+        self.find_helpful(&mut uses);
+        self.drop_or_limit_unknown(history, &uses, avoided);
+        self.scratch.uses = uses;
+    }
+
+    /// Records in `uses` which calls lead to each state, and when answered calls need or avoid it.
+    /// Returns the latest end of the answered calls that avoid some state.
+    fn record_uses(&self, history: &KeyHistory<'_>, uses: &mut [StateUse]) -> Option<u64> {
         let mut avoided = None;
         for (place, row) in (0_u32..).zip(&self.rows) {
             if let Postcondition::Always(state) = row.leaves {
@@ -83,8 +92,18 @@ impl Problem {
                 Precondition::Nothing | Precondition::Unclear => {}
             }
         }
-        self.find_happened(history, &mut uses);
-        self.find_helpful(&mut uses);
+        avoided
+    }
+
+    /// Removes the rows of unknown outcome that cannot help. Records a deadline for each row that
+    /// is inferred or that helps only for a while. `avoided` is the latest end of the answered
+    /// calls that avoid some state.
+    fn drop_or_limit_unknown(
+        &mut self,
+        history: &KeyHistory<'_>,
+        uses: &[StateUse],
+        avoided: Option<u64>,
+    ) {
         let deadlines = &mut self.scratch.deadlines;
         self.rows.retain_mut(|row| {
             let Postcondition::Always(after) = row.leaves else { return true };
@@ -108,7 +127,6 @@ impl Problem {
             row.optional = true;
             true
         });
-        self.scratch.uses = uses;
     }
 
     /// Marks the calls of unknown outcome that must have taken effect as answered and inferred.
@@ -156,15 +174,12 @@ impl Problem {
             // Iterate backwards, because the state that a call needs usually comes from an earlier
             // call.
             for row in unknown_rows().rev() {
-                if let (Precondition::Exactly(before), Postcondition::Always(after)) =
-                    (row.needs, row.leaves)
-                {
-                    let helps =
-                        uses[after as usize].helps || uses[before as usize].avoided.is_some();
-                    if helps && !uses[before as usize].helps {
-                        uses[before as usize].helps = true;
-                        changed = true;
-                    }
+                let Precondition::Exactly(before) = row.needs else { continue };
+                let Postcondition::Always(after) = row.leaves else { continue };
+                let helps = uses[after as usize].helps || uses[before as usize].avoided.is_some();
+                if helps && !uses[before as usize].helps {
+                    uses[before as usize].helps = true;
+                    changed = true;
                 }
             }
             if !changed {

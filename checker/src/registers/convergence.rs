@@ -85,31 +85,49 @@ pub(super) fn lost_write(
             accesses[access.key as usize].push(place);
         }
     }
-    for (mut reads, accesses) in finals.into_iter().zip(accesses) {
-        // The first read of each value stands for the others.
-        let value = |read: u32| execution.operation(execution.at(read)).read;
-        reads.sort_by_key(|read| (value(*read), execution.at(*read).operation));
-        reads.dedup_by_key(|read| value(*read));
-        sort::by_key(&mut reads, |read| execution.at(*read).operation.into());
-        let Some(&first_read) = reads.first() else { continue };
-        let newer_than = |read: &u32| Successors::new(execution, *read, &accesses, order, budget);
-        let newer_by_read: Vec<Successors> =
-            reads.iter().map(newer_than).collect::<Result<_, _>>()?;
-        let is_lost = |write: &&u32| {
-            execution.at(**write).end < execution.at(first_read).start
-                && newer_by_read.iter().all(|successors| successors.writes.contains_key(write))
-        };
-        if let Some(&write) = newer_by_read[0].writes.keys().find(is_lost) {
-            let mut paths = Anomaly::of_cycles(
-                newer_by_read.iter().map(|successors| successors.path(write)).collect(),
-            );
-            paths.operations.extend(reads.into_iter().chain([write]));
-            let read = Some(first_read);
-            let other = Some(write);
-            return Ok(Some(Anomaly { kind: AnomalyKind::Lost, read, other, ..paths }));
+    for (reads, accesses) in finals.into_iter().zip(accesses) {
+        let reads = first_read_of_each_value(execution, reads);
+        if let Some(anomaly) = lost_write_of_key(execution, reads, &accesses, order, budget)? {
+            return Ok(Some(anomaly));
         }
     }
     Ok(None)
+}
+
+/// Keeps only the first read of each value. The result is in the order of the history.
+fn first_read_of_each_value(execution: &Execution<'_>, mut reads: Vec<u32>) -> Vec<u32> {
+    let value = |read: u32| execution.operation(execution.at(read)).read;
+    reads.sort_by_key(|read| (value(*read), execution.at(*read).operation));
+    reads.dedup_by_key(|read| value(*read));
+    sort::by_key(&mut reads, |read| execution.at(*read).operation.into());
+    reads
+}
+
+/// Finds a write that ended before the first of the final `reads` of a key, and that is newer than
+/// the value of each of them. `accesses` are all accesses of that key.
+fn lost_write_of_key(
+    execution: &Execution<'_>,
+    reads: Vec<u32>,
+    accesses: &[u32],
+    order: WriteOrder,
+    budget: &mut Budget<'_>,
+) -> Result<Option<Anomaly>, Halt> {
+    let Some(&first_read) = reads.first() else { return Ok(None) };
+    let mut newer_by_read: Vec<Successors> = Vec::new();
+    for &read in &reads {
+        newer_by_read.push(Successors::new(execution, read, accesses, order, budget)?);
+    }
+    let is_lost = |write: &&u32| {
+        execution.at(**write).end < execution.at(first_read).start
+            && newer_by_read.iter().all(|successors| successors.writes.contains_key(write))
+    };
+    let Some(&write) = newer_by_read[0].writes.keys().find(is_lost) else { return Ok(None) };
+    let mut paths =
+        Anomaly::of_cycles(newer_by_read.iter().map(|successors| successors.path(write)).collect());
+    paths.operations.extend(reads.into_iter().chain([write]));
+    let read = Some(first_read);
+    let other = Some(write);
+    Ok(Some(Anomaly { kind: AnomalyKind::Lost, read, other, ..paths }))
 }
 
 /// What certainly came after the source of a read.
@@ -139,7 +157,8 @@ impl Successors {
             if access.is_write && place != source {
                 versions.push((place, place));
             }
-            if order.is_shared && access.source < INITIAL && access.source != source {
+            let reads_other_write = access.source < INITIAL && access.source != source;
+            if order.is_shared && reads_other_write {
                 versions.push((access.source, place));
             }
         }
@@ -147,20 +166,14 @@ impl Successors {
         let later = source.saturating_add(1)..end;
         budget.spend((accesses.len() + later.len()) as u64)?;
         // Each access comes after its causes, so one pass finds all that depend on the source.
-        for to in later {
-            let access = execution.at(to);
-            let causes = [(access.previous, Link::Session), (access.source, Link::ReadFrom)];
-            let cause = causes
-                .into_iter()
-                .find(|(from, _)| *from == source || found.steps.contains_key(from));
-            if let Some((from, link)) = cause {
-                found.steps.insert(to, Step { from, to, link });
-            }
+        for place in later {
+            found.add_if_dependent(execution, source, place);
         }
         // A write is newer if an access to its value follows the source. Every write is newer than
         // the initial value.
         for (write, place) in versions {
-            if order.has_real_time && write == place && source < INITIAL {
+            let are_both_writes = write == place && source < INITIAL;
+            if order.has_real_time && are_both_writes {
                 found.steps.extend(execution.precedence(source, write).map(|step| (write, step)));
             }
             if source == INITIAL || found.steps.contains_key(&place) {
@@ -168,6 +181,17 @@ impl Successors {
             }
         }
         Ok(found)
+    }
+
+    /// Records the step to the access `to`, if `source` or an access in `steps` directly causes it.
+    fn add_if_dependent(&mut self, execution: &Execution<'_>, source: u32, to: u32) {
+        let access = execution.at(to);
+        let causes = [(access.previous, Link::Session), (access.source, Link::ReadFrom)];
+        let cause =
+            causes.into_iter().find(|(from, _)| *from == source || self.steps.contains_key(from));
+        if let Some((from, link)) = cause {
+            self.steps.insert(to, Step { from, to, link });
+        }
     }
 
     fn path(&self, write: u32) -> Vec<Step> {

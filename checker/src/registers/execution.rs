@@ -62,11 +62,11 @@ impl<'a> Execution<'a> {
             sessions: count(|operation| operation.session),
             witnesses: vec![NONE; operations.len()],
         };
-        let anomaly = match execution.sort() {
-            Some(anomaly) => Some(anomaly),
-            None => decide(&execution)?
-                .map(|anomaly| anomaly.renumbered(|at| execution.at(at).operation)),
-        };
+        let mut anomaly = execution.sort();
+        if anomaly.is_none() {
+            let position_in_history = |place: u32| execution.at(place).operation;
+            anomaly = decide(&execution)?.map(|found| found.renumbered(position_in_history));
+        }
         Ok(anomaly.map(|anomaly| with_causes(anomaly, &[sources, &execution.witnesses])))
     }
 
@@ -96,13 +96,9 @@ impl<'a> Execution<'a> {
     /// an anomaly if a read has an unwritten value, or if the causes form a cycle.
     fn sort(&mut self) -> Option<Anomaly> {
         let operations = self.operations;
-        let mut last_of_session = vec![NONE; self.sessions];
-        let mut previous: Vec<u32> = Vec::with_capacity(operations.len());
-        for (index, operation) in (0..).zip(operations) {
-            previous.push(last_of_session[operation.session as usize]);
-            last_of_session[operation.session as usize] = index;
-        }
+        let previous = previous_in_session(operations, self.sessions);
         let mut places = vec![NONE; operations.len()];
+        // The path from `root` back to the cause that is being placed.
         let mut stack: Vec<Step> = Vec::new();
         // The first read of an unknown write is the best guess of when the write took effect.
         for (root, _) in (0..).zip(operations).filter(|(_, operation)| !operation.is_unknown) {
@@ -154,6 +150,17 @@ impl<'a> Execution<'a> {
         });
         self.accesses.len() as u32 - 1
     }
+}
+
+/// Returns, for each operation, the previous operation of its session, or [`NONE`].
+fn previous_in_session(operations: &[Operation], sessions: usize) -> Vec<u32> {
+    let mut last_of_session = vec![NONE; sessions];
+    let mut previous: Vec<u32> = Vec::with_capacity(operations.len());
+    for (index, operation) in (0..).zip(operations) {
+        previous.push(last_of_session[operation.session as usize]);
+        last_of_session[operation.session as usize] = index;
+    }
+    previous
 }
 
 /// Returns the cycle that the last step of a backward search has closed.

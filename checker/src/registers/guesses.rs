@@ -44,16 +44,7 @@ pub(super) fn search(
 ) -> Result<Option<Anomaly>, Halt> {
     let is_regular = model == Model::ReadAfterWrite;
     let mut guess = if is_regular { candidates.freshest() } else { candidates.latest() };
-    // Copies `guess`, but leaves the ambiguous reads that `is_kept` rejects without a source.
-    let guess_only = |is_kept: &dyn Fn(u32) -> bool| {
-        let source =
-            |(read, source): (u32, &u32)| match is_kept(read) || !candidates.is_ambiguous(read) {
-                true => *source,
-                false => NONE,
-            };
-        Vec::from_iter((0..).zip(&guess).map(source))
-    };
-    let certain = guess_only(&|_| false);
+    let certain = guess_only(candidates, &guess, &|_| false);
     let mut found = judge(candidates.operations, &certain, model, budget)?;
     let suits_walk = model.has_sessions() && guess.len() > SHORT;
     if found.is_none() && certain != guess && suits_walk {
@@ -78,7 +69,8 @@ pub(super) fn search(
             }
             // The reads that stopped the walk may violate the model without the other guesses.
             // Each attempt halves the number of moves that makes a read a suspect.
-            let suspects = guess_only(&|read| walk.moves[read as usize] >= MAX_MOVES >> attempt);
+            let is_suspect = |read: u32| walk.moves[read as usize] >= MAX_MOVES >> attempt;
+            let suspects = guess_only(candidates, &guess, &is_suspect);
             found = backtracking::search(candidates, suspects, model, budget)?;
             if found.is_some() {
                 break;
@@ -91,6 +83,21 @@ pub(super) fn search(
         return Ok(found.map(|anomaly| with_causes(anomaly, &[&guess])));
     }
     backtracking::search(candidates, guess, model, budget)
+}
+
+/// Copies `guess`, but leaves the ambiguous reads that `is_kept` rejects without a source.
+fn guess_only(
+    candidates: &Candidates<'_>,
+    guess: &[u32],
+    is_kept: &dyn Fn(u32) -> bool,
+) -> Vec<u32> {
+    let mut sources = guess.to_vec();
+    for (read, source) in (0..).zip(&mut sources) {
+        if !is_kept(read) && candidates.is_ambiguous(read) {
+            *source = NONE;
+        }
+    }
+    sources
 }
 
 /// Returns for each operation the next certain source that its session reads on the same key,
@@ -112,10 +119,8 @@ fn next_certain_sources(operations: &[Operation], certain: &[u32]) -> Vec<u32> {
 /// session certainly reads an even older one afterwards.
 ///
 /// `certain` holds the sources of the unambiguous reads. The *floor* of a session is the position
-/// in the history up to which it has seen the log. A source is *current* unless a write up to the
-/// floor had certainly replaced it.
+/// in the history up to which it has seen the log.
 fn oldest(candidates: &Candidates<'_>, certain: &[u32]) -> Vec<u32> {
-    let at = |index: u32| &candidates.operations[index as usize];
     let next_certain = next_certain_sources(candidates.operations, certain);
     // The write that each session last saw or made on each key.
     let mut versions = Table::<(u32, u32), u32>::default();
@@ -123,9 +128,9 @@ fn oldest(candidates: &Candidates<'_>, certain: &[u32]) -> Vec<u32> {
     // The acknowledged writes of each key, and the last write that each session has seen.
     let mut logs = Table::<u32, Vec<u32>>::default();
     let mut floors = Table::<u32, u32>::default();
-    for (((position, operation), source), next_certain) in
-        (0..).zip(candidates.operations).zip(&mut sources).zip(next_certain)
-    {
+    for (position, operation) in (0_u32..).zip(candidates.operations) {
+        let source = &mut sources[position as usize];
+        let next_certain = next_certain[position as usize];
         let log = logs.entry(operation.key).or_default();
         let floor = floors.entry(operation.session).or_default();
         let version = versions.entry((operation.session, operation.key)).or_insert(INITIAL);
@@ -133,35 +138,10 @@ fn oldest(candidates: &Candidates<'_>, certain: &[u32]) -> Vec<u32> {
             *floor = position;
         }
         if candidates.is_ambiguous(position) {
-            let mut seen = log[..log.partition_point(|write| write <= floor)].iter().copied();
-            let last_seen_write =
-                seen.rfind(|write| write == floor || at(*write).end < at(*floor).start);
-            // A write of unknown outcome probably took effect within the next two writes.
-            let end = |write: u32| {
-                if !at(write).is_unknown {
-                    return at(write).end;
-                }
-                let following = log.partition_point(|logged| *logged < write);
-                log.get(following + 1).map_or(u64::MAX, |later| at(*later).end)
-            };
-            let is_current = |source: &u32| {
-                last_seen_write
-                    .is_none_or(|last| *source != INITIAL && end(*source) >= at(last).start)
-            };
-            let may_be_unchanged = fits(candidates, position, *version) && is_current(version);
-            let unchanged = may_be_unchanged.then_some(*version);
-            let likely_sources = || {
-                let (early, late) = candidates.around(position, *floor + 1);
-                unchanged
-                    .into_iter()
-                    .chain(early.take(CONCURRENT_WRITES).filter(is_current))
-                    .chain(late)
-            };
-            // A write that a fault delays usually takes effect just before it ends.
-            let has_ended = |source: &u32| *source == INITIAL || end(*source) <= operation.end;
-            let found = likely_sources().find(has_ended).or_else(|| likely_sources().max());
-            *source = found.unwrap_or(*source);
-            if after(next_certain) < after(*source) && fits(candidates, position, next_certain) {
+            *source =
+                oldest_current(candidates, position, log, *floor, *version).unwrap_or(*source);
+            let reads_older_next = after(next_certain) < after(*source);
+            if reads_older_next && fits(candidates, position, next_certain) {
                 *source = next_certain;
             }
         }
@@ -177,6 +157,43 @@ fn oldest(candidates: &Candidates<'_>, certain: &[u32]) -> Vec<u32> {
     sources
 }
 
+/// Returns the likely source of `read`, preferring an old source that is *current*: no write that
+/// the session has seen had certainly replaced it.
+///
+/// `log` lists the acknowledged writes of the key, which the session has seen up to the position
+/// `floor`. `version` is the write that the session last saw or made on the key.
+fn oldest_current(
+    candidates: &Candidates<'_>,
+    read: u32,
+    log: &[u32],
+    floor: u32,
+    version: u32,
+) -> Option<u32> {
+    let at = |index: u32| &candidates.operations[index as usize];
+    let mut seen = log[..log.partition_point(|write| *write <= floor)].iter().copied();
+    let last_seen_write = seen.rfind(|write| *write == floor || at(*write).end < at(floor).start);
+    // A write of unknown outcome probably took effect within the next two writes.
+    let end = |write: u32| {
+        if !at(write).is_unknown {
+            return at(write).end;
+        }
+        let following = log.partition_point(|logged| *logged < write);
+        log.get(following + 1).map_or(u64::MAX, |later| at(*later).end)
+    };
+    let is_current = |source: &u32| {
+        last_seen_write.is_none_or(|last| *source != INITIAL && end(*source) >= at(last).start)
+    };
+    let may_be_unchanged = fits(candidates, read, version) && is_current(&version);
+    let unchanged = may_be_unchanged.then_some(version);
+    let likely_sources = || {
+        let (early, late) = candidates.around(read, floor + 1);
+        unchanged.into_iter().chain(early.take(CONCURRENT_WRITES).filter(is_current)).chain(late)
+    };
+    // A write that a fault delays usually takes effect just before it ends.
+    let has_ended = |source: &u32| *source == INITIAL || end(*source) <= at(read).end;
+    likely_sources().find(has_ended).or_else(|| likely_sources().max())
+}
+
 /// Returns whether `source` is a candidate of `read`.
 fn fits(candidates: &Candidates<'_>, read: u32, source: u32) -> bool {
     let (mut up_to_source, _) = candidates.around(read, after(source));
@@ -186,6 +203,42 @@ fn fits(candidates: &Candidates<'_>, read: u32, source: u32) -> bool {
 /// Returns the position that follows a source.
 fn after(source: u32) -> u32 {
     if source < UNWRITTEN { source + 1 } else { 0 }
+}
+
+/// The part that a read plays in an anomaly.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ReadRole {
+    /// The read saw a value that had been replaced.
+    Stale,
+    /// The read only passed on what it saw.
+    Relay,
+    Other,
+}
+
+impl ReadRole {
+    fn of(read: u32, anomaly: &Anomaly) -> Self {
+        let steps = || anomaly.cases.iter().flatten();
+        let is_replaced = |link| matches!(link, Link::Overwrite | Link::AssumedOverwrite);
+        let is_stale = anomaly.read == Some(read)
+            || steps().any(|step| step.from == read && is_replaced(step.link));
+        if is_stale {
+            Self::Stale
+        } else if steps().any(|step| step.to == read && step.link == Link::ReadFrom) {
+            Self::Relay
+        } else {
+            Self::Other
+        }
+    }
+}
+
+/// A pseudo-random generator for the choices of one move.
+struct Random(u64);
+
+impl Random {
+    fn below(&mut self, bound: u32) -> u32 {
+        self.0 = hash(self.0, &[1, 2]);
+        self.0 as u32 % bound
+    }
 }
 
 struct Walk<'a> {
@@ -251,6 +304,17 @@ impl Walk<'_> {
         let mut kept = Vec::from_iter(outside_sources.chain(window.clone()));
         kept.sort_unstable();
         kept.dedup();
+        let part = self.standalone_operations(&kept);
+        // Markers such as `NONE` are not in `kept`, and stay as they are.
+        let place = |index: u32| kept.binary_search(&index).map_or(index, |place| place as u32);
+        let sources = Vec::from_iter(kept.iter().map(|index| place(source(*index))));
+        let found = judge(&part, &sources, self.model, budget)?;
+        Ok(found.map(|anomaly| anomaly.renumbered(|place| kept[place as usize])))
+    }
+
+    /// Returns the operations at the positions `kept` as a history of their own, in which no read
+    /// is final.
+    fn standalone_operations(&self, kept: &[u32]) -> Vec<Operation> {
         // Sessions and keys index arrays, so the window numbers them anew from 0.
         let renumber = |numbers: &mut Table<u32, u32>, old| {
             let next = numbers.len() as u32;
@@ -258,70 +322,82 @@ impl Walk<'_> {
         };
         let mut sessions = Table::default();
         let mut keys = Table::default();
-        let part = Vec::from_iter(kept.iter().map(|index| {
+        Vec::from_iter(kept.iter().map(|index| {
             let operation = self.candidates.operations[*index as usize];
             let session = renumber(&mut sessions, operation.session);
             let key = renumber(&mut keys, operation.key);
             Operation { session, key, is_final: false, ..operation }
-        }));
-        let place = |index: u32| kept.binary_search(&index).map_or(index, |place| place as u32);
-        let sources = Vec::from_iter(kept.iter().map(|index| place(source(*index))));
-        let found = judge(&part, &sources, self.model, budget)?;
-        Ok(found.map(|anomaly| anomaly.renumbered(|place| kept[place as usize])))
+        }))
     }
 
-    /// Moves one read of an anomaly, and returns it. The read goes back to its first guess, to a write
-    /// that the anomaly names, to a slow write that was still open, or to a nearby candidate: an older
-    /// one if the read only passed on what it saw. The odds were tuned on the stores of the tests.
+    /// Gives one read of an anomaly another source, and returns the read. The odds of all choices
+    /// were tuned on the stores of the tests.
     ///
     /// Returns `None` if the anomaly has no ambiguous read, or if the read has used up its moves.
-    fn move_read(&mut self, anomaly: &Anomaly, mut seed: u64) -> Option<u32> {
-        let mut random_below = |bound: u32| {
-            seed = hash(seed, &[1, 2]);
-            seed as u32 % bound
-        };
-        let candidates = self.candidates;
+    fn move_read(&mut self, anomaly: &Anomaly, seed: u64) -> Option<u32> {
+        let mut random = Random(seed);
         let named = anomaly.operations.iter().copied();
-        let reads = named.clone().filter(|index| candidates.is_ambiguous(*index));
+        let reads = named.filter(|index| self.candidates.is_ambiguous(*index));
         // Prefer the reads that were moved least often, with some noise.
-        let read = reads.min_by_key(|read| self.moves[*read as usize] + random_below(16))?;
+        let read = reads.min_by_key(|read| self.moves[*read as usize] + random.below(16))?;
+        let role = ReadRole::of(read, anomaly);
+        let nearby = self.nearby_source(read, role, &mut random);
+        let far = self.far_source(read, role, anomaly, &mut random);
         let source = &mut self.sources[read as usize];
         let moves = &mut self.moves[read as usize];
-        let steps = || anomaly.cases.iter().flatten();
-        let is_replaced = |link| matches!(link, Link::Overwrite | Link::AssumedOverwrite);
-        let is_stale = anomaly.read == Some(read)
-            || steps().any(|step| step.from == read && is_replaced(step.link));
-        let is_relay =
-            !is_stale && steps().any(|step| (step.to, step.link) == (read, Link::ReadFrom));
-        let (early, late) = candidates.around(read, after(*source));
-        let distance = 1 + random_below(1 + *moves / 16) as usize;
-        let older = early.skip(1).take(distance).last();
-        let newer = late.take(distance).last();
-        let follows_rule = random_below(32) > 0;
-        let prefers_older = if follows_rule { is_relay } else { !is_relay };
-        let nearby = if prefers_older {
-            older.or(newer)
-        } else {
-            // An older source rarely helps a stale read.
-            let allows_older = older.is_some() && (!is_stale || random_below(4) == 0);
-            if allows_older { newer.or(older) } else { newer }
-        };
-        let far = match random_below(4) {
-            0 => Some(self.first[read as usize]),
-            1 => named
-                .filter(|write| write != source && fits(candidates, read, *write))
-                .min_by_key(|_| random_below(16)),
-            2 if is_stale && *moves > 16 => {
-                let at = |index: u32| candidates.operations.get(index as usize);
-                let source_start = at(*source).map(|write| write.start);
-                let overlaps = |index: &u32| at(*index).map(|write| write.end) >= source_start;
-                let (earlier, _) = candidates.around(read, *source);
-                earlier.take(SLOW_WRITES).filter(overlaps).min_by_key(|_| random_below(16))
-            }
-            _ => None,
-        };
         *source = far.filter(|write| write != source).or(nearby).unwrap_or(*source);
         *moves += 1;
         (*moves < MAX_MOVES).then_some(read)
+    }
+
+    /// Returns a candidate near the present source of `read`: usually an older candidate for a
+    /// relay, and a newer candidate otherwise. The distance grows with the moves of the read.
+    fn nearby_source(&self, read: u32, role: ReadRole, random: &mut Random) -> Option<u32> {
+        let (early, late) = self.candidates.around(read, after(self.sources[read as usize]));
+        let distance = 1 + random.below(1 + self.moves[read as usize] / 16) as usize;
+        // The first of the `early` candidates is the present source.
+        let older = early.skip(1).take(distance).last();
+        let newer = late.take(distance).last();
+        let is_relay = role == ReadRole::Relay;
+        let follows_rule = random.below(32) > 0;
+        let prefers_older = if follows_rule { is_relay } else { !is_relay };
+        if prefers_older {
+            return older.or(newer);
+        }
+        // An older source rarely helps a stale read.
+        let allows_older = older.is_some() && (role != ReadRole::Stale || random.below(4) == 0);
+        if allows_older { newer.or(older) } else { newer }
+    }
+
+    /// Draws a source for `read` that may be far from the present source. The four equally likely
+    /// choices are the first guess, a write that the anomaly names, a slow write, and nothing.
+    fn far_source(
+        &self,
+        read: u32,
+        role: ReadRole,
+        anomaly: &Anomaly,
+        random: &mut Random,
+    ) -> Option<u32> {
+        let candidates = self.candidates;
+        let source = self.sources[read as usize];
+        let stays_stale = role == ReadRole::Stale && self.moves[read as usize] > 16;
+        match random.below(4) {
+            0 => Some(self.first[read as usize]),
+            1 => {
+                let named = anomaly.operations.iter().copied();
+                let others =
+                    named.filter(|write| *write != source && fits(candidates, read, *write));
+                others.min_by_key(|_| random.below(16))
+            }
+            2 if stays_stale => {
+                // A slow write began earlier, but was still open when the present source began.
+                let at = |index: u32| candidates.operations.get(index as usize);
+                let source_start = at(source).map(|write| write.start);
+                let overlaps = |index: &u32| at(*index).map(|write| write.end) >= source_start;
+                let (earlier, _) = candidates.around(read, source);
+                earlier.take(SLOW_WRITES).filter(overlaps).min_by_key(|_| random.below(16))
+            }
+            _ => None,
+        }
     }
 }

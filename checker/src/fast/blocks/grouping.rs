@@ -120,12 +120,13 @@ impl Blocks {
     }
 
     /// Assigns each read and each cas to the write that it saw. Returns the number of cas calls.
+    /// Fails if two cas calls replaced the same write.
     fn assign_to_sources(
         &mut self,
         history: &RegisterHistory,
         sources: &Sources,
     ) -> Result<usize, NoOrder> {
-        let mut cas_left = 0;
+        let mut cas_count = 0;
         for (place, call) in (0_u32..).zip(&history.calls) {
             let source = sources.of[place as usize];
             if source == NONE || !sources.happened[place as usize] {
@@ -135,13 +136,13 @@ impl Blocks {
                 self.readers[source as usize].add(place, history);
                 continue;
             }
-            cas_left += 1;
-            let other = std::mem::replace(&mut self.replaced_by[source as usize], place);
-            if other != NONE {
-                return Err(NoOrder::Illegal(with_source(source, &[other, place], history)));
+            cas_count += 1;
+            let earlier_cas = std::mem::replace(&mut self.replaced_by[source as usize], place);
+            if earlier_cas != NONE {
+                return Err(NoOrder::Illegal(with_source(source, &[earlier_cas, place], history)));
             }
         }
-        Ok(cas_left)
+        Ok(cas_count)
     }
 
     /// Builds the block that begins with the write `head`. Fails if the order of its calls
@@ -191,8 +192,8 @@ impl Blocks {
         Ok(())
     }
 
-    /// Returns a cycle of cas calls: each expects the value that another one writes.
-    fn find_cas_cycle(&self, history: &RegisterHistory, sources: &Sources) -> Vec<u32> {
+    /// Returns, for each call and for the initial state, whether it is a write or cas of a block.
+    fn writes_in_blocks(&self, history: &RegisterHistory) -> Vec<bool> {
         let mut reached = vec![false; history.calls.len() + 1];
         for &head in &self.heads {
             let mut source = head;
@@ -201,6 +202,13 @@ impl Blocks {
                 source = self.replaced_by[source as usize];
             }
         }
+        reached
+    }
+
+    /// Returns a cycle of cas calls: each expects the value that the next cas writes. No block
+    /// reaches such calls, because none of them follows a plain write.
+    fn find_cas_cycle(&self, history: &RegisterHistory, sources: &Sources) -> Vec<u32> {
+        let mut reached = self.writes_in_blocks(history);
         let is_cas_outside_blocks = |place: &u32| {
             sources.of[*place as usize] != NONE
                 && sources.happened[*place as usize]

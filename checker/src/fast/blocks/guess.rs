@@ -76,6 +76,18 @@ struct Read {
     chosen: usize,
 }
 
+/// A change of the write that a read is assumed to have seen.
+#[derive(Clone, Copy)]
+struct Move {
+    /// An index into [`GuessedBlocks::reads`].
+    read: u32,
+    /// The new write, as an index into [`Read::sources`].
+    chosen: usize,
+}
+
+/// For each `(read, write)` pair, the number of the move in which the read last left the write.
+type TabuList = Table<(u32, u32), usize>;
+
 /// All blocks (see `grouping`), with a guess for each read that may have seen several writes. A
 /// block is identified by the index of one of its writes. The initial state has the index after the
 /// last call.
@@ -122,15 +134,10 @@ impl GuessedBlocks {
             forward: BTreeMap::new(),
             others: BTreeMap::new(),
         };
-        // Merge the block of each call into the block of the write that it saw.
         for (place, call) in (0_u32..).zip(&history.calls) {
             let source = sources.of[place as usize];
             if source != NONE && sources.happened[place as usize] {
-                let own = blocks.block_of(place);
-                let root = blocks.block_of(source);
-                blocks.fixed[root as usize] =
-                    join(blocks.fixed[root as usize], blocks.fixed[own as usize]);
-                blocks.parents[own as usize] = root;
+                blocks.merge(place, source);
                 if call.leaves().is_some() {
                     blocks.replaced_at[source as usize] = call.end;
                 }
@@ -146,6 +153,14 @@ impl GuessedBlocks {
             }
         }
         blocks
+    }
+
+    /// Merges the block of the call at `place` into the block of `source`, the write that it saw.
+    fn merge(&mut self, place: u32, source: u32) {
+        let own = self.block_of(place);
+        let root = self.block_of(source);
+        self.fixed[root as usize] = join(self.fixed[root as usize], self.fixed[own as usize]);
+        self.parents[own as usize] = root;
     }
 
     /// Returns the index that identifies a write's block.
@@ -227,17 +242,22 @@ impl GuessedBlocks {
         };
         let visible = candidates.visible_writes(history, place);
         let sources: Vec<u32> = visible.filter(is_possible).take(MOST_CANDIDATES).collect();
-        let overlap = |blocks: &mut Self, source: u32| {
-            let block = blocks.block_of(source);
-            let Zone { first_end, last_start } = join(blocks.zones[block as usize], span);
-            i128::from(first_end) - i128::from(last_start)
-        };
-        let most = (0..sources.len()).max_by_key(|chosen| overlap(self, sources[*chosen]));
-        let Some(chosen) = most else { return false };
+        let longest_overlap =
+            (0..sources.len()).max_by_key(|index| self.overlap(sources[*index], span));
+        let Some(chosen) = longest_overlap else { return false };
         let block = self.block_of(sources[chosen]);
         self.reads.push(Read { place, span, sources, chosen });
-        self.change(block, self.reads.len() as u32 - 1, true);
+        let is_member = true;
+        self.change(block, self.reads.len() as u32 - 1, is_member);
         true
+    }
+
+    /// Returns for how long `span` and all calls in the block of `write` are open together. The
+    /// result is negative if they never are.
+    fn overlap(&mut self, write: u32, span: Zone) -> i128 {
+        let block = self.block_of(write);
+        let Zone { first_end, last_start } = join(self.zones[block as usize], span);
+        i128::from(first_end) - i128::from(last_start)
     }
 
     /// Returns the blocks that conflict with `zone`, except the two blocks in `but`.
@@ -257,20 +277,22 @@ impl GuessedBlocks {
             .filter(move |block| !but.contains(block))
     }
 
-    /// Moves reads until no two blocks are in conflict. Returns false if that takes too long.
-    fn resolve_conflicts(&mut self, budget: &mut Budget<'_>) -> Result<bool, Halt> {
-        let forward: Vec<u32> =
-            self.forward.values().flatten().map(|((_, block), _)| *block).collect();
-        let mut waiting: VecDeque<u32> = VecDeque::new();
-        for block in forward {
+    /// Returns the forward blocks (see `zones`) that conflict with another block.
+    fn blocks_in_conflict(&self, budget: &mut Budget<'_>) -> Result<VecDeque<u32>, Halt> {
+        let mut blocks = VecDeque::new();
+        for &(_, block) in self.forward.values().flat_map(BTreeMap::keys) {
             budget.spend(1)?;
             if self.conflicts(self.zones[block as usize], [block, NONE]).next().is_some() {
-                waiting.push_back(block);
+                blocks.push_back(block);
             }
         }
-        // The tabu list: for each `(read, write)` pair, the move in which the read last left the
-        // write.
-        let mut tabu: Table<(u32, u32), usize> = Table::default();
+        Ok(blocks)
+    }
+
+    /// Moves reads until no two blocks are in conflict. Returns false if that takes too long.
+    fn resolve_conflicts(&mut self, budget: &mut Budget<'_>) -> Result<bool, Halt> {
+        let mut waiting = self.blocks_in_conflict(budget)?;
+        let mut tabu = TabuList::default();
         let mut moves = 0;
         let mut failures = 0;
         while let Some(block) = waiting.pop_front() {
@@ -290,17 +312,17 @@ impl GuessedBlocks {
             // The hash picks a rival pseudo-randomly, but the same one in every run.
             let rival = rivals[hash(moves as u64, &[]) as usize % rivals.len()];
             waiting.push_back(block);
-            if let Some((read, chosen)) = self.best_move([block, rival], moves, &tabu, budget)? {
-                let Read { ref sources, chosen: before, .. } = self.reads[read as usize];
-                let old_write = sources[before];
-                let new_write = sources[chosen];
-                tabu.insert((read, old_write), moves);
-                self.reads[read as usize].chosen = chosen;
+            if let Some(best) = self.best_move([block, rival], moves, &tabu, budget)? {
+                let read = &mut self.reads[best.read as usize];
+                let old_write = read.sources[read.chosen];
+                let new_write = read.sources[best.chosen];
+                read.chosen = best.chosen;
+                tabu.insert((best.read, old_write), moves);
                 let old_block = self.block_of(old_write);
                 let new_block = self.block_of(new_write);
                 // The read leaves the old block and joins the new one.
-                self.change(old_block, read, false);
-                self.change(new_block, read, true);
+                self.change(old_block, best.read, false);
+                self.change(new_block, best.read, true);
                 waiting.extend([rival, old_block, new_block]);
             } else {
                 failures += 1;
@@ -312,16 +334,17 @@ impl GuessedBlocks {
         Ok(true)
     }
 
-    /// Among the reads of two blocks, finds the read whose move to another block leaves the fewest
-    /// conflicts. Returns the read and the index of its new source.
+    /// Returns the move of a read out of these two blocks that leaves the fewest conflicts. `moves`
+    /// is the number of this move.
     fn best_move(
         &mut self,
         blocks: [u32; 2],
         moves: usize,
-        left: &Table<(u32, u32), usize>,
+        tabu: &TabuList,
         budget: &mut Budget<'_>,
-    ) -> Result<Option<(u32, usize)>, Halt> {
-        let mut best: Option<((i64, u64), (u32, usize))> = None;
+    ) -> Result<Option<Move>, Halt> {
+        let mut best = None;
+        let mut best_rank = None;
         for from in blocks {
             let now = self.zones[from as usize];
             let members = self.members.get(&from).cloned().unwrap_or_default();
@@ -333,37 +356,47 @@ impl GuessedBlocks {
                 }
                 let without = self.zone_without(from, read);
                 let from_survives = self.happened[from as usize] || self.members[&from].len() > 1;
+                let remainder = from_survives.then_some(without);
                 for chosen in 0..self.reads[read as usize].sources.len() {
                     let source = self.reads[read as usize].sources[chosen];
                     let to = self.block_of(source);
-                    let left_at = left.get(&(read, source));
-                    if to == from
-                        || left_at.is_some_and(|left_at| moves - left_at <= MOVES_BEFORE_RETRY)
-                    {
+                    let left_at = tabu.get(&(read, source));
+                    let is_tabu =
+                        left_at.is_some_and(|left_at| moves - left_at <= MOVES_BEFORE_RETRY);
+                    if to == from || is_tabu {
                         continue;
                     }
-                    let but = [from, to];
-                    let target = self.zones[to as usize];
-                    let with = join(target, span);
-                    let count = |zone: Zone| self.conflicts(zone, but).count() as i64;
-                    let mut added_conflicts = count(with) - count(now);
-                    if self.has_happened(to) {
-                        added_conflicts -= count(target) + i64::from(are_in_conflict(now, target));
-                    }
-                    if from_survives {
-                        added_conflicts +=
-                            count(without) + i64::from(are_in_conflict(without, with));
-                    }
+                    let added_conflicts = self.added_conflicts(span, from, remainder, to);
                     budget.spend(8)?;
-                    let rank =
-                        (added_conflicts, hash(moves as u64, &[u64::from(read), chosen as u64]));
-                    if best.is_none_or(|(least, _)| rank < least) {
-                        best = Some((rank, (read, chosen)));
+                    let tie_breaker = hash(moves as u64, &[u64::from(read), chosen as u64]);
+                    let rank = (added_conflicts, tie_breaker);
+                    if best_rank.is_none_or(|best_rank: (i64, u64)| rank < best_rank) {
+                        best_rank = Some(rank);
+                        best = Some(Move { read, chosen });
                     }
                 }
             }
         }
-        Ok(best.map(|(_, chosen)| chosen))
+        Ok(best)
+    }
+
+    /// Returns how many more conflicts there are once a read with this `span` has moved between the
+    /// blocks `from` and `to`. `remainder` is the zone of `from` afterwards, or `None` if no call
+    /// that happened is left in that block.
+    fn added_conflicts(&self, span: Zone, from: u32, remainder: Option<Zone>, to: u32) -> i64 {
+        let with_other_blocks = |zone: Zone| self.conflicts(zone, [from, to]).count() as i64;
+        let old_from = self.zones[from as usize];
+        let old_to = self.zones[to as usize];
+        let mut before = with_other_blocks(old_from);
+        if self.has_happened(to) {
+            before += with_other_blocks(old_to) + i64::from(are_in_conflict(old_from, old_to));
+        }
+        let new_to = join(old_to, span);
+        let mut after = with_other_blocks(new_to);
+        if let Some(new_from) = remainder {
+            after += with_other_blocks(new_from) + i64::from(are_in_conflict(new_from, new_to));
+        }
+        after - before
     }
 }
 

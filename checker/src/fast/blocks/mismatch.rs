@@ -51,7 +51,7 @@ pub(super) fn check(
     budget.spend(4 * history.calls.len() as u64)?;
     let intervals = certain_intervals(history, sources, blocks);
     let overwrites = EarliestOverwrite::new(history);
-    let mut certain = true;
+    let mut is_legal_in_every_order = true;
     for (place, call) in (0_u32..).zip(&history.calls) {
         let CallKind::Mismatch(state) = call.kind() else { continue };
         if !call.is_answered() || is_absent(call, state, history, sources, &overwrites) {
@@ -71,12 +71,12 @@ pub(super) fn check(
             && call.end < interval.to
         {
             let calls = [place, interval.from_call, interval.to_call, interval.source];
-            let real = |place: &u32| (*place as usize) < history.calls.len();
-            return Err(NoOrder::Illegal(calls.into_iter().filter(real).collect()));
+            let is_call = |place: &u32| (*place as usize) < history.calls.len();
+            return Err(NoOrder::Illegal(calls.into_iter().filter(is_call).collect()));
         }
-        certain = false;
+        is_legal_in_every_order = false;
     }
-    Ok(certain)
+    Ok(is_legal_in_every_order)
 }
 
 /// Returns the time intervals in which the state of the register is certain. They do not overlap,

@@ -10,7 +10,7 @@
 
 use super::NoOrder;
 use super::grouping::Blocks;
-use super::history::{CallKind, RegisterHistory};
+use super::history::{CallKind, RegisterCall, RegisterHistory};
 use super::sources::Sources;
 use crate::budget::Budget;
 use crate::key::StateId;
@@ -20,6 +20,8 @@ use crate::problem::NONE;
 /// may be legal in a different order.
 pub(super) const SEVERAL_ORDERS: &str =
     "a failed cas may depend on the order of the other operations, which is ambiguous";
+
+const INITIAL_STATE: StateId = 0;
 
 /// A call in the order, with the moment at which it takes effect and the state after it.
 struct PlacedCall {
@@ -45,21 +47,32 @@ pub(super) fn order(
             CallKind::Free if call.is_answered() => None,
             _ => continue,
         };
-        // The call is inserted into `base` before the position `at`, and takes effect at `moment`.
-        let mut at = base.partition_point(|placed| placed.moment < call.start);
-        let mut moment = call.start;
-        let state_before = |at: usize| if at == 0 { 0 } else { base[at - 1].state };
-        while avoided == Some(state_before(at)) {
-            budget.spend(1)?;
-            match base.get(at) {
-                Some(placed) if placed.moment <= call.end => moment = moment.max(placed.moment),
-                _ => return Err(NoOrder::Declined(SEVERAL_ORDERS)),
-            }
-            at += 1;
-        }
-        inserted.push((at, moment, place));
+        let (position, moment) = first_legal_position(&base, call, avoided, budget)?;
+        inserted.push((position, moment, place));
     }
     Ok(merge_insertions(&base, inserted))
+}
+
+/// Returns the first position in `base` at which `call` is open and the state is not `avoided`,
+/// with the moment at which the call takes effect there. Declines if there is no such position.
+fn first_legal_position(
+    base: &[PlacedCall],
+    call: &RegisterCall,
+    avoided: Option<StateId>,
+    budget: &mut Budget<'_>,
+) -> Result<(usize, u64), NoOrder> {
+    let mut at = base.partition_point(|placed| placed.moment < call.start);
+    let mut moment = call.start;
+    let state_before = |at: usize| if at == 0 { INITIAL_STATE } else { base[at - 1].state };
+    while avoided == Some(state_before(at)) {
+        budget.spend(1)?;
+        match base.get(at) {
+            Some(placed) if placed.moment <= call.end => moment = moment.max(placed.moment),
+            _ => return Err(NoOrder::Declined(SEVERAL_ORDERS)),
+        }
+        at += 1;
+    }
+    Ok((at, moment))
 }
 
 /// Lists the calls of `base` and of `inserted`. An insertion is `(position, moment, call)`, and
@@ -86,18 +99,13 @@ fn order_without_mismatches(
     blocks: &Blocks,
     arranged: &[u32],
 ) -> Vec<PlacedCall> {
-    let mut readers: Vec<(u32, u32)> = (0_u32..)
-        .zip(&history.calls)
-        .filter(|(place, call)| call.leaves().is_none() && sources.of[*place as usize] != NONE)
-        .map(|(place, _)| (sources.of[place as usize], place))
-        .collect();
-    readers.sort_unstable();
+    let readers = readers_by_source(history, sources);
     let mut base: Vec<PlacedCall> = Vec::with_capacity(history.calls.len());
     for block in arranged {
         let mut source = blocks.heads[*block as usize];
         while source != NONE {
-            let state =
-                history.calls.get(source as usize).and_then(|call| call.leaves()).unwrap_or(0);
+            let write = history.calls.get(source as usize);
+            let state = write.and_then(RegisterCall::leaves).unwrap_or(INITIAL_STATE);
             let mut push = |call: u32| {
                 let before = base.last().map_or(0, |placed| placed.moment);
                 let moment = before.max(history.calls[call as usize].start);
@@ -106,12 +114,25 @@ fn order_without_mismatches(
             if source != history.initial() {
                 push(source);
             }
-            let first = readers.partition_point(|(of, _)| *of < source);
-            for (_, reader) in readers[first..].iter().take_while(|(of, _)| *of == source) {
+            let first = readers.partition_point(|(seen, _)| *seen < source);
+            for (_, reader) in readers[first..].iter().take_while(|(seen, _)| *seen == source) {
                 push(*reader);
             }
             source = blocks.replaced_by[source as usize];
         }
     }
     base
+}
+
+/// Returns the sorted pairs `(write, reader that saw the write)`.
+fn readers_by_source(history: &RegisterHistory, sources: &Sources) -> Vec<(u32, u32)> {
+    let mut readers = Vec::new();
+    for (place, call) in (0_u32..).zip(&history.calls) {
+        let source = sources.of[place as usize];
+        if call.leaves().is_none() && source != NONE {
+            readers.push((source, place));
+        }
+    }
+    readers.sort_unstable();
+    readers
 }

@@ -198,6 +198,7 @@ impl Candidates {
     ) -> Result<Self, NoOrder> {
         budget.spend(4 * history.calls.len() as u64)?;
         let mut lists: Vec<Vec<(u32, u64)>> = vec![Vec::new(); history.states];
+        // State 0 is the initial state, which counts as a write before all calls.
         if sources.writers[0] == Writers::Several {
             lists[0].push((history.initial(), BEFORE));
         }
@@ -206,8 +207,8 @@ impl Candidates {
             let Some(state) = call.leaves() else { continue };
             if sources.writers[state as usize] == Writers::Several {
                 let list = &mut lists[state as usize];
-                let latest = list.last().map_or(BEFORE, |(_, latest)| *latest);
-                list.push((place, latest.max(call.end)));
+                let latest_end = list.last().map_or(BEFORE, |(_, latest_end)| *latest_end);
+                list.push((place, latest_end.max(call.end)));
             }
             if call.is_answered() {
                 ends.push(WriteEnd {
@@ -236,6 +237,12 @@ impl Candidates {
         before.checked_sub(1).map(|last| self.ends[last].latest_write)
     }
 
+    /// Returns a time such that every write that ended earlier was overwritten before the call at
+    /// `place` started.
+    fn overwritten_before(&self, history: &RegisterHistory, place: u32) -> u64 {
+        self.overwriting_write(history, place).map_or(BEFORE, |write| start_of(history, write))
+    }
+
     /// Returns the writes that the call at `place` can have seen, latest start first.
     pub(super) fn visible_writes<'a>(
         &'a self,
@@ -243,16 +250,18 @@ impl Candidates {
         place: u32,
     ) -> impl Iterator<Item = u32> + 'a {
         let call = &history.calls[place as usize];
-        let overwriting_write = self.overwriting_write(history, place);
-        let overwritten_before =
-            overwriting_write.map_or(BEFORE, |write| history.calls[write as usize].start);
+        let overwritten_before = self.overwritten_before(history, place);
         let list = call.needs().map_or(&[][..], |state| &self.lists[state as usize]);
         let began = list.partition_point(|(writer, _)| start_of(history, *writer) <= call.end);
-        let all =
-            list[..began].iter().rev().take_while(move |(_, latest)| *latest >= overwritten_before);
-        all.map(|(writer, _)| *writer).filter(move |writer| {
-            *writer != place && end_of(history, *writer) >= overwritten_before
-        })
+        let is_visible =
+            move |writer: &u32| *writer != place && end_of(history, *writer) >= overwritten_before;
+        // `latest_end` covers all earlier writes too, so the scan stops once it is too early.
+        list[..began]
+            .iter()
+            .rev()
+            .take_while(move |(_, latest_end)| *latest_end >= overwritten_before)
+            .map(|(writer, _)| *writer)
+            .filter(is_visible)
     }
 
     /// Returns the only write that the call at `place` can have seen, or `None` if there are
@@ -265,9 +274,7 @@ impl Candidates {
         budget: &mut Budget<'_>,
     ) -> Result<Option<u32>, NoOrder> {
         let call = &history.calls[place as usize];
-        let overwriting_write = self.overwriting_write(history, place);
-        let overwritten_before =
-            overwriting_write.map_or(BEFORE, |write| history.calls[write as usize].start);
+        let overwritten_before = self.overwritten_before(history, place);
         let list = &self.lists[state as usize];
         // A binary search skips the writes that started after the call ended: there may be many.
         let began = list.partition_point(|(writer, _)| start_of(history, *writer) <= call.end);
@@ -287,6 +294,9 @@ impl Candidates {
             only = Some(writer);
         }
         debug_assert!(call.end == NEVER || call.end >= call.start);
-        only.map(Some).ok_or_else(|| NoOrder::Illegal(vec![place]))
+        if only.is_none() {
+            return Err(NoOrder::Illegal(vec![place]));
+        }
+        Ok(only)
     }
 }

@@ -76,20 +76,8 @@ pub(crate) fn excerpt(
     let reads = (0..calls.len() as u32).filter_map(|place| read(calls, place));
     let points: Vec<KnownValuePoint> =
         reads.filter(|read| read.end < late.start).chain([start_of_late]).collect();
-    // The late read may be too low (sign 1) or too high (sign -1).
-    let bounds = [1, -1].map(|sign| Bound::new(&adds, late, sign));
-    let cheapest = points
-        .iter()
-        .flat_map(|point| bounds.iter().map(move |bound| (point, bound)))
-        .filter_map(|(point, bound)| Some((bound.cost(point)?, point, bound)))
-        .min_by_key(|(cost, point, _)| {
-            // Prefer a short proof that starts with a read: an observed value is more convincing
-            // than a sum of omitted adds.
-            let is_short_from_read = point.place.is_some() && *cost <= FEW_ADDS;
-            (!is_short_from_read, *cost, Reverse(point.end))
-        });
-    let (point, chosen) = match cheapest {
-        Some((_, point, bound)) => (*point, bound.choose(point)),
+    let (point, chosen) = match shortest_bound_proof(&adds, late, &points) {
+        Some(found) => found,
         // The read is neither too low nor too high, so only divisibility can refute it.
         None => (start_of_late, indivisible(&adds, late, value)?),
     };
@@ -105,6 +93,33 @@ pub(crate) fn excerpt(
     let earlier = adds.iter().filter(is_earlier).filter(is_left_out).count() as u64;
     let start = Counter(i64::try_from(point.value).ok()?);
     Some(Excerpt { start, calls: places, earlier })
+}
+
+/// Returns the starting point and the adds of the best proof that `late` is too low or too high.
+/// `None` if no point contradicts the read.
+fn shortest_bound_proof(
+    adds: &[Add],
+    late: KnownValuePoint,
+    points: &[KnownValuePoint],
+) -> Option<(KnownValuePoint, Vec<Add>)> {
+    // The late read may be too low (sign 1) or too high (sign -1).
+    let bounds = [1, -1].map(|sign| Bound::new(adds, late, sign));
+    let mut best = None;
+    for point in points {
+        for bound in &bounds {
+            let Some(cost) = bound.cost(point) else { continue };
+            // Prefer a short proof that starts with a read: an observed value is more convincing
+            // than a sum of omitted adds.
+            let is_short_from_read = point.place.is_some() && cost <= FEW_ADDS;
+            let rank = (!is_short_from_read, cost, Reverse(point.end));
+            match best {
+                Some((best_rank, _, _)) if rank >= best_rank => {}
+                _ => best = Some((rank, point, bound)),
+            }
+        }
+    }
+    let (_, point, bound) = best?;
+    Some((*point, bound.choose(point)))
 }
 
 fn add(calls: &[Call<Counter>], place: u32) -> Option<Add> {
@@ -142,6 +157,8 @@ struct Bound {
 }
 
 impl Bound {
+    /// Sorts the adds into those that `late` may count and that lower its value, and those that it
+    /// must count and that raise its value. A `sign` of -1 swaps lowering and raising.
     fn new(adds: &[Add], late: KnownValuePoint, sign: i128) -> Self {
         let adds = || adds.iter().map(|add| Add { amount: add.amount * sign, ..*add });
         let mut may: Vec<Add> = adds().filter(|add| add.amount < 0).collect();
@@ -149,13 +166,8 @@ impl Bound {
             adds().filter(|add| add.amount > 0 && add.end < late.start).collect();
         sort::by_key(&mut may, |add| add.end);
         must.sort_unstable_by_key(|add| add.start);
-        let [may_sums, must_sums] = [&may, &must].map(|adds| {
-            let mut sums = vec![0; adds.len() + 1];
-            for (place, add) in adds.iter().enumerate().rev() {
-                sums[place] = sums[place + 1] + add.amount;
-            }
-            sums
-        });
+        let may_sums = suffix_sums(&may);
+        let must_sums = suffix_sums(&must);
         Self { sign, late, may, must, may_sums, must_sums }
     }
 
@@ -200,6 +212,15 @@ impl Bound {
         }
         chosen
     }
+}
+
+/// Returns the sum of the amounts from each index on. The amounts `[1, 2]` give `[3, 2, 0]`.
+fn suffix_sums(adds: &[Add]) -> Vec<i128> {
+    let mut sums = vec![0; adds.len() + 1];
+    for (place, add) in adds.iter().enumerate().rev() {
+        sums[place] = sums[place + 1] + add.amount;
+    }
+    sums
 }
 
 /// Returns the adds that the read may count on top of `value`, if their greatest common divisor

@@ -77,26 +77,35 @@ pub(super) fn read(
         budget.spend(1)?;
         let place = place as u32;
         let start = call.start;
-        let end = call.answer.as_ref().map_or(UNENDED, |answer| answer.end);
-        if end < start || start == UNENDED || call.answer.is_some() && end == UNENDED {
-            return Ok(Adds::Unclear(INVALID_SPAN));
-        }
+        let Some(end) = valid_end(call) else { return Ok(Adds::Unclear(INVALID_SPAN)) };
         match (call.op, call.answer.as_ref().map(|answer| answer.ret)) {
             (Op::Add(_), None | Some(Ret::Done)) => counts.adds.push(Add { place, start, end }),
             (Op::Read, None) => {}
             (Op::Read, Some(Ret::Value(value))) => {
-                let change = i128::from(value) - initial;
-                let value = if change % amount == 0 {
-                    u64::try_from(change / amount).unwrap_or(IMPOSSIBLE)
-                } else {
-                    IMPOSSIBLE
-                };
+                let value = adds_needed(i128::from(value) - initial, amount);
                 counts.reads.push(Read { place, start, end, value });
             }
             _ => return Ok(Adds::Misanswered(place)),
         }
     }
     Ok(Adds::Counted(counts))
+}
+
+/// Returns the end of a call, or [`UNENDED`] if its outcome is unknown. `None` if the call ends
+/// before it starts, or if a recorded time could be mistaken for [`UNENDED`].
+fn valid_end(call: &Call<Counter>) -> Option<u64> {
+    match &call.answer {
+        Some(answer) => (call.start..UNENDED).contains(&answer.end).then_some(answer.end),
+        None => (call.start != UNENDED).then_some(UNENDED),
+    }
+}
+
+/// Returns how many adds of `amount` sum to `change`, or [`IMPOSSIBLE`].
+fn adds_needed(change: i128, amount: i128) -> u64 {
+    if change % amount != 0 {
+        return IMPOSSIBLE;
+    }
+    u64::try_from(change / amount).unwrap_or(IMPOSSIBLE)
 }
 
 /// A history is declined if its absolute amounts sum to more than this. The limit leaves room to
@@ -116,10 +125,7 @@ fn read_weighted(
     let mut times = Vec::with_capacity(2 * calls.len());
     for call in calls {
         budget.spend(1)?;
-        let end = call.answer.as_ref().map_or(UNENDED, |answer| answer.end);
-        if end < call.start || call.start == UNENDED || call.answer.is_some() && end == UNENDED {
-            return Ok(Adds::Unclear(INVALID_SPAN));
-        }
+        let Some(end) = valid_end(call) else { return Ok(Adds::Unclear(INVALID_SPAN)) };
         if let Op::Add(amount) = call.op {
             absolute_sum += i128::from(amount).abs();
         }

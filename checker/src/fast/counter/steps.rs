@@ -47,6 +47,9 @@ struct Windows {
 }
 
 impl Windows {
+    /// Computes the windows of the steps 1 to `greatest + 1`. `greatest` is the greatest value
+    /// read. A read of v lies between the steps v and v + 1: its end is an upper bound for step v
+    /// and all earlier steps, and its start is a lower bound for all later steps.
     fn new(reads: &[Read], greatest: usize, budget: &mut Budget<'_>) -> Result<Self, Halt> {
         let mut from = vec![(0, 0); greatest + 2];
         let mut until = vec![(UNENDED, 0); greatest + 2];
@@ -116,9 +119,20 @@ pub(super) fn assign(
     if let Some(conflict) = windows.empty() {
         return Ok(Err(conflict));
     }
+    assign_by_deadline(adds, &windows, steps, budget)
+}
+
+/// Gives each step from 1 to `steps` to the started add with the earliest *deadline*, which is the
+/// last step that the add can have. Fails with a conflict if a step finds no add, or if an add
+/// misses its deadline.
+fn assign_by_deadline(
+    adds: &[Add],
+    windows: &Windows,
+    steps: usize,
+    budget: &mut Budget<'_>,
+) -> Result<Result<Assignment, Conflict>, Halt> {
     let (last_read_start, _) = windows.from[steps + 1];
-    // The candidates for the next step, earliest deadline (last possible step) first. This favours
-    // the adds that the read of the greatest value must count.
+    // The candidates for the next step, as `(deadline, add)`.
     let mut waiting: BinaryHeap<Reverse<(usize, usize)>> = BinaryHeap::new();
     let mut arriving = adds.iter().enumerate().peekable();
     // For each step so far, the deadline of the add that got it.
@@ -136,21 +150,21 @@ pub(super) fn assign(
         if step > steps {
             break;
         }
-        let Some(Reverse((last, add))) = waiting.pop() else {
+        let Some(Reverse((deadline, add))) = waiting.pop() else {
             return Ok(Err(Conflict { first: limiting_read, second: None }));
         };
-        if last < step {
-            return Ok(Err(windows.passed(last, &given)));
+        if deadline < step {
+            return Ok(Err(windows.passed(deadline, &given)));
         }
-        given.push(last);
+        given.push(deadline);
         instants.push((from.max(adds[add].start), add as u32));
     }
     // The remaining adds take effect after the read of the greatest value. An add that must come
     // earlier is a conflict.
-    if let Some(Reverse((last, _))) = waiting.peek()
-        && *last <= steps
+    if let Some(Reverse((deadline, _))) = waiting.peek()
+        && *deadline <= steps
     {
-        return Ok(Err(windows.passed(*last, &given)));
+        return Ok(Err(windows.passed(*deadline, &given)));
     }
     let remaining = waiting.into_iter().map(|Reverse((_, add))| add);
     let remaining = remaining.filter(|add| adds[*add].end < UNENDED);

@@ -100,6 +100,31 @@ impl MissingItems {
     }
 }
 
+/// The positions of the puts in a timeline, ascending.
+struct PutTimes {
+    starts_by_item: Vec<Vec<u32>>,
+    /// The end and the item of each completed put.
+    ends: Vec<(u32, u32)>,
+}
+
+impl PutTimes {
+    fn new(timeline: &Timeline, items: usize, budget: &mut Budget<'_>) -> Result<Self, Halt> {
+        let mut starts_by_item = vec![Vec::new(); items];
+        let mut ends = Vec::new();
+        for &(step, is_end) in &timeline.events {
+            budget.spend(1)?;
+            let step = timeline.steps[step as usize];
+            let StepKind::Put(item) = step.kind else { continue };
+            if is_end {
+                ends.push((step.end, item));
+            } else {
+                starts_by_item[item as usize].push(step.start);
+            }
+        }
+        Ok(Self { starts_by_item, ends })
+    }
+}
+
 /// Finds an item that was dequeued more often than it was enqueued, or that overtook an earlier
 /// item.
 fn find_too_many_out(
@@ -107,63 +132,86 @@ fn find_too_many_out(
     timeline: &Timeline,
     budget: &mut Budget<'_>,
 ) -> Result<Option<Contradiction>, Halt> {
-    let steps = &timeline.steps;
-    let mut puts: Vec<Vec<u32>> = vec![Vec::new(); operations.items];
-    let mut put_ends = Vec::new();
-    for (step, is_end) in &timeline.events {
-        budget.spend(1)?;
-        match (steps[*step as usize].kind, is_end) {
-            (StepKind::Put(item), false) => puts[item as usize].push(steps[*step as usize].start),
-            (StepKind::Put(item), true) => put_ends.push((steps[*step as usize].end, item)),
-            _ => {}
-        }
-    }
-    let mut put_ends = put_ends.into_iter().peekable();
-    let mut taken = vec![0; operations.items];
+    let puts = PutTimes::new(timeline, operations.items, budget)?;
+    let mut put_ends = puts.ends.into_iter().peekable();
+    let mut taken = vec![0_usize; operations.items];
     let mut missing = MissingItems::new(operations);
     // `(position, item)`: the item was enqueued at this position or later, and has been dequeued.
     // So all items enqueued before this position must have left the queue.
     let mut latest_removed = (0, 0);
     for (now, (step, is_end)) in (0_u32..).zip(&timeline.events) {
         budget.spend(1)?;
-        let Step { kind, place, .. } = steps[*step as usize];
+        let Step { kind, place, .. } = timeline.steps[*step as usize];
         if !is_end {
             missing.call_started(kind);
             continue;
         }
         let StepKind::Take(item) = kind else { continue };
-        let put = puts[item as usize].get(taken[item as usize]).filter(|start| **start < now);
+        // The n-th take of an item needs the n-th put to have started.
+        let put_start = puts.starts_by_item[item as usize].get(taken[item as usize]);
         taken[item as usize] += 1;
-        let lost = match put {
-            None => BTreeSet::new(),
-            Some(start) => {
-                latest_removed = latest_removed.max((*start, item));
-                while let Some((_, gone)) = put_ends.next_if(|(end, _)| *end < latest_removed.0) {
-                    budget.spend(1)?;
-                    missing.count_removed(gone);
-                }
-                if missing.total <= missing.explained {
-                    continue;
-                }
-                let mut lost = BTreeSet::new();
-                missing.add_until_unexplained(&mut lost);
-                lost
-            }
+        let Some(&put_start) = put_start.filter(|start| **start < now) else {
+            let calls = excess_proof(operations, timeline, item, now, budget)?;
+            return Ok(Some(Contradiction { end: operations.end_of(place), calls }));
         };
+        latest_removed = latest_removed.max((put_start, item));
         let (overtaker_start, overtaker) = latest_removed;
-        // Without a put, the item was taken too often. Otherwise an item overtook the `lost` ones.
-        let out = if put.is_none() { item } else { overtaker };
-        let calls = proof(operations, timeline, &lost, budget, |step| match step.kind {
-            StepKind::Put(item) if item == out => step.start < now,
-            StepKind::Take(item) if item == out => step.end <= now,
-            StepKind::Put(item) => lost.contains(&item) && step.end < overtaker_start,
-            StepKind::Take(item) => lost.contains(&item) && step.start < now,
-            StepKind::Empty => false,
-            StepKind::UnknownTake | StepKind::UnknownDrain => !lost.is_empty() && step.start < now,
-        })?;
-        return Ok(Some(Contradiction { end: operations.end_of(place), calls }));
+        while let Some((_, gone)) = put_ends.next_if(|(end, _)| *end < overtaker_start) {
+            budget.spend(1)?;
+            missing.count_removed(gone);
+        }
+        if missing.total > missing.explained {
+            let calls = overtaking_proof(
+                operations,
+                timeline,
+                &missing,
+                overtaker,
+                overtaker_start,
+                now,
+                budget,
+            )?;
+            return Ok(Some(Contradiction { end: operations.end_of(place), calls }));
+        }
     }
     Ok(None)
+}
+
+/// Returns the calls that prove that `item` was taken more often than put by the position `now`.
+fn excess_proof(
+    operations: &Operations,
+    timeline: &Timeline,
+    item: u32,
+    now: u32,
+    budget: &mut Budget<'_>,
+) -> Result<Vec<u32>, Halt> {
+    proof(operations, timeline, &BTreeSet::new(), budget, &|step| match step.kind {
+        StepKind::Put(other) => other == item && step.start < now,
+        StepKind::Take(other) => other == item && step.end <= now,
+        StepKind::Empty | StepKind::UnknownTake | StepKind::UnknownDrain => false,
+    })
+}
+
+/// Returns the calls that prove that the item `overtaker` passed some of the `missing` items. It
+/// was put at the position `overtaker_start` or later, and taken by the position `now`.
+fn overtaking_proof(
+    operations: &Operations,
+    timeline: &Timeline,
+    missing: &MissingItems,
+    overtaker: u32,
+    overtaker_start: u32,
+    now: u32,
+    budget: &mut Budget<'_>,
+) -> Result<Vec<u32>, Halt> {
+    let mut lost = BTreeSet::new();
+    missing.add_until_unexplained(&mut lost);
+    proof(operations, timeline, &lost, budget, &|step| match step.kind {
+        StepKind::Put(item) if item == overtaker => step.start < now,
+        StepKind::Take(item) if item == overtaker => step.end <= now,
+        StepKind::Put(item) => lost.contains(&item) && step.end < overtaker_start,
+        StepKind::Take(item) => lost.contains(&item) && step.start < now,
+        StepKind::Empty => false,
+        StepKind::UnknownTake | StepKind::UnknownDrain => !lost.is_empty() && step.start < now,
+    })
 }
 
 /// Finds a dequeue that returned null although the queue was never empty during it.
@@ -221,7 +269,7 @@ fn never_empty_proof(
             missing.add_until_unexplained(&mut witnesses);
         }
     }
-    proof(operations, timeline, &witnesses, budget, |step| match step.kind {
+    proof(operations, timeline, &witnesses, budget, &|step| match step.kind {
         StepKind::Put(item) => witnesses.contains(&item) && step.end < empty.end,
         StepKind::Take(item) => witnesses.contains(&item) && step.start < empty.end,
         StepKind::Empty => step.place == empty.place,
@@ -239,14 +287,14 @@ fn proof(
     timeline: &Timeline,
     items: &BTreeSet<u32>,
     budget: &mut Budget<'_>,
-    is_chosen: impl Fn(&Step) -> bool,
+    is_chosen: &dyn Fn(&Step) -> bool,
 ) -> Result<Vec<u32>, Halt> {
     budget.spend(timeline.steps.len() as u64)?;
     let calls_where = |chosen: &dyn Fn(&Step) -> bool| -> BTreeSet<u32> {
         let steps = timeline.steps.iter().filter(|step| step.place != NO_CALL && chosen(step));
         steps.map(|step| step.place).collect()
     };
-    let mut calls = calls_where(&is_chosen);
+    let mut calls = calls_where(is_chosen);
     if !operations.has_drains() {
         return Ok(calls.into_iter().collect());
     }

@@ -35,24 +35,41 @@ pub(super) fn order(
     let Finding::Legal { order, .. } = different_items(&calls, certify, budget)? else {
         return Ok(None);
     };
-    // A drain stands where it takes its last item.
-    let stands_for_call = |step: &&Step| {
-        if step.place == NO_CALL {
-            return false;
-        }
-        match operations.drained_by(step.place).last() {
-            Some(last_item) => step.kind == StepKind::Take(*last_item),
-            None => true,
-        }
-    };
     let ordered = order.iter().map(|index| &steps[*index as usize]);
-    Ok(Some(ordered.filter(stands_for_call).map(|step| step.place).collect()))
+    let call_steps = ordered.filter(|step| stands_for_call(operations, step));
+    Ok(Some(call_steps.map(|step| step.place).collect()))
+}
+
+/// Returns whether a step determines where its call goes in the order. A drain goes where it takes
+/// its last item, and an initial item has no call.
+fn stands_for_call(operations: &Operations, step: &Step) -> bool {
+    if step.place == NO_CALL {
+        return false;
+    }
+    match operations.drained_by(step.place).last() {
+        Some(last_item) => step.kind == StepKind::Take(*last_item),
+        None => true,
+    }
 }
 
 /// Lets dequeues of unknown outcome take the items that a later drain did not find.
+///
+/// Each such dequeue ends just before the first drain that follows both its start and the enqueue.
 fn assign_lost_items(steps: &mut [Step], items: usize, drain_starts: &[u32]) {
+    let lost = lost_items(steps, items);
+    let unknown = steps.iter_mut().filter(|step| step.kind == StepKind::UnknownTake);
+    for ((enqueued, item), step) in lost.into_iter().zip(unknown) {
+        let next = drain_starts.partition_point(|start| *start < enqueued.max(step.start));
+        let Some(drain_start) = drain_starts.get(next) else { return };
+        step.kind = StepKind::Take(item);
+        step.end = drain_start - 1;
+    }
+}
+
+/// Returns the items that no step takes, as sorted pairs `(end of the enqueue, item)`.
+fn lost_items(steps: &[Step], items: usize) -> Vec<(u32, u32)> {
     let mut is_taken = vec![false; items];
-    for step in &*steps {
+    for step in steps {
         if let StepKind::Take(item) = step.kind {
             is_taken[item as usize] = true;
         }
@@ -62,13 +79,7 @@ fn assign_lost_items(steps: &mut [Step], items: usize, drain_starts: &[u32]) {
         _ => None,
     }));
     lost.sort_unstable();
-    let unknown = steps.iter_mut().filter(|step| step.kind == StepKind::UnknownTake);
-    for ((enqueued, item), step) in lost.into_iter().zip(unknown) {
-        let next = drain_starts.partition_point(|start| *start < enqueued.max(step.start));
-        let Some(drain_start) = drain_starts.get(next) else { return };
-        step.kind = StepKind::Take(item);
-        step.end = drain_start - 1;
-    }
+    lost
 }
 
 fn plain_call(index: u64, step: &Step) -> Call<Queue<u64>> {

@@ -91,6 +91,19 @@ impl OccupiedTimes {
             }
         }
         let Some(empty) = first else { return Ok(None) };
+        let calls = self.covering_chain(history, empty, budget)?;
+        Ok(Some(Contradiction { end: empty.end, calls }))
+    }
+
+    /// Returns the dequeue `empty`, and the calls of items that occupied the queue throughout
+    /// that dequeue. Each next item is chosen greedily, to extend the chain as far as possible.
+    fn covering_chain(
+        &self,
+        history: &QueueHistory,
+        empty: &Span,
+        budget: &mut Budget<'_>,
+    ) -> Result<Vec<u32>, Halt> {
+        let enqueue_end = |item: u32| history.items[item as usize].enqueue.end;
         let mut calls = vec![empty.place];
         // The intervals in the chain cover the dequeue up to `covered`. Of the items enqueued
         // before `covered`, `longest` left the queue last.
@@ -98,11 +111,10 @@ impl OccupiedTimes {
         let mut longest = None;
         let mut items = history.by_end.iter().peekable();
         while covered <= empty.end {
-            while let Some(item) =
-                items.next_if(|item| self.presence_interval(history, **item).0 < covered)
-            {
+            while let Some(&item) = items.next_if(|item| enqueue_end(**item) < covered) {
                 budget.spend(1)?;
-                longest = longest.max(Some((self.presence_interval(history, *item).1, *item)));
+                let (_, until) = self.presence_interval(history, item);
+                longest = longest.max(Some((until, item)));
             }
             let Some((until, item)) = longest.filter(|(until, _)| *until > covered) else { break };
             let item = &history.items[item as usize];
@@ -110,6 +122,6 @@ impl OccupiedTimes {
             calls.extend(item.dequeue.map(|dequeue| dequeue.place));
             covered = until;
         }
-        Ok(Some(Contradiction { end: empty.end, calls }))
+        Ok(calls)
     }
 }

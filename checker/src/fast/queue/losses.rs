@@ -48,7 +48,8 @@ pub(super) fn assign_lost_items(
     if lost.is_empty() {
         return Ok(Ok(Vec::new()));
     }
-    let (proofs, earliest) = removal_proofs(history, budget)?;
+    let proofs = removal_proofs(history, budget)?;
+    let earliest = first_to_end_by_suffix(&proofs, budget)?;
     let mut unknown = history.unknown.iter();
     let mut taken = Vec::new();
     let mut calls = Vec::new();
@@ -74,12 +75,11 @@ pub(super) fn assign_lost_items(
     Ok(Ok(taken))
 }
 
-/// Returns the `RemovalProof` of each dequeue that has one, sorted by start. Also returns, for each
-/// suffix of that list, the index of the proof that ends first.
+/// Returns the `RemovalProof` of each dequeue that has one, sorted by start.
 fn removal_proofs(
     history: &QueueHistory,
     budget: &mut Budget<'_>,
-) -> Result<(Vec<RemovalProof>, Vec<u32>), Halt> {
+) -> Result<Vec<RemovalProof>, Halt> {
     let mut proofs = Vec::with_capacity(history.items.len() + history.empty.len());
     for Item { enqueue, dequeue } in &history.items {
         budget.spend(1)?;
@@ -99,6 +99,14 @@ fn removal_proofs(
     }
     // This sort is fast: it only merges two sorted runs.
     proofs.sort_by_key(|proof| proof.start);
+    Ok(proofs)
+}
+
+/// Returns, for each suffix of `proofs`, the index of the proof that ends first.
+fn first_to_end_by_suffix(
+    proofs: &[RemovalProof],
+    budget: &mut Budget<'_>,
+) -> Result<Vec<u32>, Halt> {
     let mut earliest: Vec<u32> = (0..proofs.len() as u32).collect();
     for place in (1..earliest.len()).rev() {
         budget.spend(1)?;
@@ -108,5 +116,5 @@ fn removal_proofs(
             earliest[place - 1] = next;
         }
     }
-    Ok((proofs, earliest))
+    Ok(earliest)
 }

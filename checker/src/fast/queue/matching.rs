@@ -21,7 +21,7 @@
 //! that involved the stuck items, and chooses again at random, with a fixed seed. It gives up after
 //! many failures, and never reports that a history is illegal.
 
-use super::empty_answers::guess_empty_times;
+use super::empty_answers::EmptyTimes;
 use super::timeline::{NO_END, Operations, Step, StepKind, Timeline};
 use crate::{Budget, Halt, sort};
 
@@ -217,12 +217,8 @@ impl<'a> MatchSearch<'a> {
         most_failures: u64,
         budget: &mut Budget<'_>,
     ) -> Result<bool, Halt> {
-        let mut answers = guess_empty_times(timeline, self.last_failure.len(), budget)?;
-        // For each position, the null answers for which the queue is assumed to be empty there.
-        let mut at: Vec<Vec<u32>> = vec![Vec::new(); timeline.events.len()];
-        for (number, answer) in (0..).zip(&answers) {
-            at[answer.at as usize].push(number);
-        }
+        let items = self.last_failure.len();
+        let mut empty_times = EmptyTimes::new(timeline, items, budget)?;
         let random = &mut Random(1 + self.attempt);
         let mut now = 0;
         let mut farthest = 0;
@@ -241,11 +237,10 @@ impl<'a> MatchSearch<'a> {
             };
             let matched =
                 !ends_take || self.match_dequeue(now, step, random_percent, random, budget)?;
-            let may_hold_items = at[now as usize].is_empty();
+            let may_hold_items = empty_times.steps_at(now).next().is_none();
             let fits = matched && (may_hold_items || self.remove_all(now, budget)?);
             if fits {
-                for answer in &at[now as usize] {
-                    let empty = answers[*answer as usize].step;
+                for empty in empty_times.steps_at(now) {
                     self.trail.push((now, Removal::FoundEmpty { empty }));
                 }
                 now += 1;
@@ -264,17 +259,8 @@ impl<'a> MatchSearch<'a> {
             backtracked_to = now;
             self.undo(now);
             if random.percent(MOVED_EMPTY_TIMES_PERCENT) {
-                // Guess again for some of the null answers around the part that is redone.
-                for (number, answer) in (0..).zip(&mut answers) {
-                    if !(now..farthest + 100).contains(&answer.at) || !random.percent(30) {
-                        continue;
-                    }
-                    let Step { start, end, .. } = self.steps[answer.step as usize];
-                    let from = start.max(now);
-                    at[answer.at as usize].retain(|other| *other != number);
-                    answer.at = from + random.below(u64::from(end - from)) as u32;
-                    at[answer.at as usize].push(number);
-                }
+                empty_times
+                    .guess_again(now..farthest, self.steps, &mut |limit| random.below(limit));
             }
         }
         Ok(true)
@@ -285,12 +271,10 @@ impl<'a> MatchSearch<'a> {
     /// backtracks.
     fn backtrack_position(&self, now: u32, since_progress: u64, random: &mut Random) -> u32 {
         // Every 400th failure without progress is unguided, and its reach has no cap.
-        let reach = match since_progress % 400 {
-            0 => since_progress,
-            _ => 20 + 10 * since_progress.min(300),
-        };
+        let is_long_jump = since_progress.is_multiple_of(400);
+        let reach = if is_long_jump { since_progress } else { 20 + 10 * since_progress.min(300) };
         let mut position = now.saturating_sub(1 + random.below(reach) as u32);
-        if !since_progress.is_multiple_of(400) && random.percent(GUIDED_BACKTRACK_PERCENT) {
+        if !is_long_jump && random.percent(GUIDED_BACKTRACK_PERCENT) {
             let mut removals_to_undo = 1 + random.below(4 + since_progress / 4);
             for (at, removal) in self.trail.iter().rev() {
                 if *at < now && self.was_involved(removal) {
@@ -349,6 +333,9 @@ impl<'a> MatchSearch<'a> {
 
     /// Finds a dequeue for each of these enqueues. Also returns how many of the dequeues have an
     /// unknown outcome. `None` if too few dequeues have started.
+    ///
+    /// Each item gets its unused dequeue that ends first, other than `reserved_take`, or else a
+    /// dequeue of unknown outcome.
     fn find_dequeues(
         &mut self,
         now: u32,
@@ -405,6 +392,8 @@ impl<'a> MatchSearch<'a> {
             return Ok(true);
         }
         let item = self.item(take);
+        // The cheapest choice so far: its cost, its enqueue, and the removals of its *blockers*,
+        // which are the items that were certainly enqueued earlier.
         let mut best: Option<((usize, u64), u32, Vec<Removal>)> = None;
         let mut fewest_blockers = Vec::new();
         for put in self.choices(now, item, budget)? {
@@ -415,11 +404,7 @@ impl<'a> MatchSearch<'a> {
             if let Some((unknown, removals)) = self.find_dequeues(now, &blockers, take, budget)? {
                 let cost = match random.percent(random_percent) {
                     true => (0, random.below(u64::from(now))),
-                    false => {
-                        let end = self.steps[put as usize].end;
-                        let spares_enqueues = self.attempt.is_multiple_of(2);
-                        (unknown + usize::from(end == NO_END && spares_enqueues), u64::from(end))
-                    }
+                    false => self.cost_of_match(put, unknown),
                 };
                 if best.as_ref().is_none_or(|(best_cost, ..)| cost < *best_cost) {
                     best = Some((cost, put, removals));
@@ -432,12 +417,8 @@ impl<'a> MatchSearch<'a> {
             if self.use_unknown_drain(now, budget)? {
                 return self.match_dequeue(now, take, 0, random, budget);
             }
-            // Mark the items with the number that `run` is about to give this failure.
-            self.last_failure[item as usize] = self.failures + 1;
-            for put in fewest_blockers {
-                let item = self.item(put);
-                self.last_failure[item as usize] = self.failures + 1;
-            }
+            self.blame(&[take]);
+            self.blame(&fewest_blockers);
             return Ok(false);
         };
         for removal in removals {
@@ -445,6 +426,22 @@ impl<'a> MatchSearch<'a> {
         }
         self.remove(now, Removal::Taken { put, take });
         Ok(true)
+    }
+
+    /// Returns the number of calls of unknown outcome that taking `put` uses, and the end of `put`
+    /// to break ties. The enqueue itself counts only in every second attempt.
+    fn cost_of_match(&self, put: u32, unknown_takes: usize) -> (usize, u64) {
+        let end = self.steps[put as usize].end;
+        let spares_enqueues = self.attempt.is_multiple_of(2);
+        (unknown_takes + usize::from(end == NO_END && spares_enqueues), u64::from(end))
+    }
+
+    /// Marks the items of these steps with the number that `run` is about to give this failure.
+    fn blame(&mut self, steps: &[u32]) {
+        for &step in steps {
+            let item = self.item(step);
+            self.last_failure[item as usize] = self.failures + 1;
+        }
     }
 
     /// Returns the enqueues of an item that its next dequeue could have taken.
@@ -478,10 +475,7 @@ impl<'a> MatchSearch<'a> {
         if self.use_unknown_drain(now, budget)? {
             return Ok(true);
         }
-        for put in before {
-            let item = self.item(put);
-            self.last_failure[item as usize] = self.failures + 1;
-        }
+        self.blame(&before);
         Ok(false)
     }
 
@@ -552,13 +546,17 @@ impl<'a> MatchSearch<'a> {
     /// out. Each enqueue takes effect at the latest of three moments: its start, the moment of the
     /// previous enqueue, and the moment after the queue was last empty.
     fn calls(&self, operations: &Operations) -> Vec<u32> {
-        // The sort key: the position, the turn in the trail, then removals (0) before puts (1).
+        const REMOVAL: u8 = 0;
+        const PUT: u8 = 1;
+        // The sort key: the position, the turn in the trail, then removals before puts.
         let mut order: Vec<((u32, u32, u8), u32)> = Vec::with_capacity(self.steps.len());
+        // The `(position, turn)` before which the next enqueue cannot take effect.
         let mut latest = (0, 0);
         let put_in = |put: u32, latest: &mut (u32, u32)| {
             let Step { start, place, .. } = self.steps[put as usize];
             *latest = (start, 0).max(*latest);
-            ((latest.0, latest.1, 1), place)
+            let (position, turn) = *latest;
+            ((position, turn, PUT), place)
         };
         let mut unknown = self.unknown_takes.iter();
         for (turn, (at, removal)) in (1..).zip(&self.trail) {
@@ -586,7 +584,7 @@ impl<'a> MatchSearch<'a> {
                     empty
                 }
             };
-            order.push(((*at, turn, 0), self.steps[*taker as usize].place));
+            order.push(((*at, turn, REMOVAL), self.steps[*taker as usize].place));
         }
         let mut left: Vec<u32> = self.by_end.steps[0].clone();
         left.retain(|put| !self.is_used[*put as usize]);

@@ -33,6 +33,13 @@ struct ClippedDequeue {
     end: u64,
 }
 
+/// A call with the epoch and the moment at which it takes effect.
+struct TimedCall {
+    epoch: u32,
+    moment: u64,
+    place: u32,
+}
+
 /// Returns the indices of the calls in a legal order. `instants` contains, for each dequeue that
 /// returned null, a time at which the queue can have been empty.
 pub(super) fn order(
@@ -43,13 +50,12 @@ pub(super) fn order(
     let mut empty: Vec<(u64, u32)> =
         instants.iter().zip(&history.empty).map(|(instant, span)| (*instant, span.place)).collect();
     empty.sort_unstable();
-    let mut cuts: Vec<u64> = empty.iter().map(|(instant, _)| *instant).collect();
-    cuts.dedup();
-    let clipped = clip(history, &cuts, budget)?;
+    let mut epoch_ends: Vec<u64> = empty.iter().map(|(instant, _)| *instant).collect();
+    epoch_ends.dedup();
+    let clipped = clip(history, &epoch_ends, budget)?;
     let Some(sequence) = sequence(history, &clipped, budget)? else { return Ok(None) };
 
-    // Each call with its sort key, `(epoch, moment)`. A null answer comes last in its epoch.
-    let mut order: Vec<((u32, u64), u32)> = Vec::with_capacity(2 * sequence.len() + empty.len());
+    let mut order: Vec<TimedCall> = Vec::with_capacity(2 * sequence.len() + empty.len());
     let mut dequeues = Vec::with_capacity(sequence.len());
     let mut enqueued_at = 0;
     let mut dequeued_at = 0;
@@ -59,19 +65,21 @@ pub(super) fn order(
         let item = &history.items[item as usize];
         enqueued_at = item.enqueue.start.max(enqueued_at);
         dequeued_at = start.max(dequeued_at);
-        order.push(((epoch, enqueued_at), item.enqueue.place));
-        dequeues.extend(item.dequeue.map(|Span { place, .. }| ((epoch, dequeued_at), place)));
+        order.push(TimedCall { epoch, moment: enqueued_at, place: item.enqueue.place });
+        if let Some(Span { place, .. }) = item.dequeue {
+            dequeues.push(TimedCall { epoch, moment: dequeued_at, place });
+        }
     }
-    let empty = empty.into_iter().map(|(instant, place)| {
-        let epoch = cuts.partition_point(|cut| *cut < instant) as u32;
-        ((epoch, NEVER), place)
-    });
+    order.append(&mut dequeues);
+    // A null answer comes last in its epoch.
+    for (instant, place) in empty {
+        let epoch = epoch_ends.partition_point(|end| *end < instant) as u32;
+        order.push(TimedCall { epoch, moment: NEVER, place });
+    }
     // The sort is stable, so at the same moment an item goes in before it comes out. It is fast,
     // because `order` consists of sorted runs.
-    order.append(&mut dequeues);
-    order.extend(empty);
-    order.sort_by_key(|(moment, _)| *moment);
-    Ok(Some(order.into_iter().map(|(_, place)| place).collect()))
+    order.sort_by_key(|call| (call.epoch, call.moment));
+    Ok(Some(order.into_iter().map(|call| call.place).collect()))
 }
 
 /// Clips the dequeue of each item to its epoch.

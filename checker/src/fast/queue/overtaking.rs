@@ -30,9 +30,11 @@ pub(super) fn find(
                 last_out = Some(before);
             }
         }
-        let Some((first, late)) = last_out else { continue };
-        if dequeue.end < late.start && found.as_ref().is_none_or(|found| dequeue.end < found.end) {
-            let calls = vec![first.place, enqueue.place, dequeue.place, late.place];
+        let Some((older_enqueue, older_dequeue)) = last_out else { continue };
+        let overtakes = dequeue.end < older_dequeue.start;
+        if overtakes && found.as_ref().is_none_or(|found| dequeue.end < found.end) {
+            let calls =
+                vec![older_enqueue.place, enqueue.place, dequeue.place, older_dequeue.place];
             found = Some(Contradiction { end: dequeue.end, calls });
         }
     }

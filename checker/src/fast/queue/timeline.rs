@@ -185,31 +185,35 @@ impl Operations {
             }
             done[*place as usize] = true;
             latest_start = start.max(latest_start);
-            let matches_answer = match kind {
-                OperationKind::One(StepKind::Put(item)) => {
-                    queue.push_back(item);
-                    true
-                }
-                OperationKind::One(StepKind::Take(item)) => queue.pop_front() == Some(item),
-                OperationKind::One(StepKind::Empty) => queue.is_empty(),
-                OperationKind::One(StepKind::UnknownTake) => {
-                    queue.pop_front();
-                    true
-                }
-                OperationKind::One(StepKind::UnknownDrain) => {
-                    queue.clear();
-                    true
-                }
-                OperationKind::Drain { from, to } => {
-                    let drained = &self.drained[from as usize..to as usize];
-                    queue.drain(..).eq(drained.iter().copied())
-                }
-            };
-            if !matches_answer {
+            if !self.apply(kind, &mut queue) {
                 return false;
             }
         }
         calls.iter().zip(&done).all(|(call, done)| *done || call.end == UNENDED)
+    }
+
+    /// Applies an operation to `queue`. Returns whether the queue gives the recorded answer.
+    fn apply(&self, kind: OperationKind, queue: &mut VecDeque<u32>) -> bool {
+        match kind {
+            OperationKind::One(StepKind::Put(item)) => {
+                queue.push_back(item);
+                true
+            }
+            OperationKind::One(StepKind::Take(item)) => queue.pop_front() == Some(item),
+            OperationKind::One(StepKind::Empty) => queue.is_empty(),
+            OperationKind::One(StepKind::UnknownTake) => {
+                queue.pop_front();
+                true
+            }
+            OperationKind::One(StepKind::UnknownDrain) => {
+                queue.clear();
+                true
+            }
+            OperationKind::Drain { from, to } => {
+                let drained = &self.drained[from as usize..to as usize];
+                queue.drain(..).eq(drained.iter().copied())
+            }
+        }
     }
 
     /// Returns, for each drain, the earliest time at which all items that it took can have been in
@@ -218,9 +222,23 @@ impl Operations {
     /// The table is keyed by call index. Each time is clamped to the span of its drain.
     pub(super) fn drain_moments(&self) -> Table<u32, u64> {
         let mut moments = Table::default();
-        if self.drains().next().is_none() {
+        if !self.has_drains() {
             return moments;
         }
+        let ItemTimes { put_starts, take_ends } = self.item_times();
+        for (drain, items) in self.drains() {
+            // If an item was taken n times by the end of the drain, its n-th put has started.
+            let earliest_arrival = |item: &u32| {
+                let taken = take_ends[*item as usize].partition_point(|end| *end <= drain.end);
+                put_starts[*item as usize].get(taken.wrapping_sub(1)).copied().unwrap_or(drain.end)
+            };
+            let latest = items.iter().map(earliest_arrival).max().unwrap_or(0);
+            moments.insert(drain.place, latest.clamp(drain.start, drain.end));
+        }
+        moments
+    }
+
+    fn item_times(&self) -> ItemTimes {
         let mut put_starts: Vec<Vec<u64>> = vec![Vec::new(); self.items];
         let mut take_ends: Vec<Vec<u64>> = vec![Vec::new(); self.items];
         for operation in &self.list {
@@ -240,17 +258,14 @@ impl Operations {
             }
         }
         take_ends.iter_mut().for_each(|ends| ends.sort_unstable());
-        for (drain, items) in self.drains() {
-            // If an item was taken n times by the end of the drain, its n-th put has started.
-            let earliest_arrival = |item: &u32| {
-                let taken = take_ends[*item as usize].partition_point(|end| *end <= drain.end);
-                put_starts[*item as usize].get(taken.wrapping_sub(1)).copied().unwrap_or(drain.end)
-            };
-            let latest = items.iter().map(earliest_arrival).max().unwrap_or(0);
-            moments.insert(drain.place, latest.clamp(drain.start, drain.end));
-        }
-        moments
+        ItemTimes { put_starts, take_ends }
     }
+}
+
+/// For each item, when its enqueues started and when the calls that took it ended, ascending.
+struct ItemTimes {
+    put_starts: Vec<Vec<u64>>,
+    take_ends: Vec<Vec<u64>>,
 }
 
 /// A call, or one part of a drain: either taking one item or finding the queue empty.
@@ -282,47 +297,68 @@ pub(super) struct Timeline {
     pub(super) events: Vec<(u32, bool)>,
 }
 
+/// The order of events with the same time.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum TieOrder {
+    Start,
+    /// A part of a drain that both starts and ends at this time.
+    Instant,
+    End,
+}
+
+/// The start or the end of a step. The fields compare in order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct TimedEvent {
+    time: u64,
+    tie: TieOrder,
+    step: u32,
+    is_end: bool,
+}
+
+/// Splits the calls into steps. Returns the steps, which have no positions yet, and their unsorted
+/// starts and ends.
+fn split_into_steps(
+    operations: &Operations,
+    drains: &DrainTiming<'_>,
+) -> (Vec<Step>, Vec<TimedEvent>) {
+    let mut steps: Vec<Step> = Vec::with_capacity(operations.list.len());
+    let mut events = Vec::new();
+    // A step with a `moment` starts and ends at that moment. Any other step spans its operation.
+    let mut add_step = |kind, operation: &Operation, moment: Option<u64>| {
+        let step = steps.len() as u32;
+        steps.push(Step { kind, place: operation.place, start: 0, end: NO_END });
+        let tie = if moment.is_some() { TieOrder::Instant } else { TieOrder::Start };
+        let time = moment.unwrap_or(operation.start);
+        events.push(TimedEvent { time, tie, step, is_end: false });
+        if operation.end != UNENDED {
+            let tie = if moment.is_some() { TieOrder::Instant } else { TieOrder::End };
+            let time = moment.unwrap_or(operation.end);
+            events.push(TimedEvent { time, tie, step, is_end: true });
+        }
+    };
+    for operation in &operations.list[operations.initial..] {
+        match operation.kind {
+            OperationKind::One(kind) => add_step(kind, operation, None),
+            OperationKind::Drain { from, to } => {
+                let moment = match drains {
+                    DrainTiming::Within => None,
+                    DrainTiming::AtEnd => Some(operation.end),
+                    DrainTiming::At(moments) => moments.get(&operation.place).copied(),
+                };
+                for item in &operations.drained[from as usize..to as usize] {
+                    add_step(StepKind::Take(*item), operation, moment);
+                }
+                add_step(StepKind::Empty, operation, moment);
+            }
+        }
+    }
+    (steps, events)
+}
+
 impl Timeline {
     /// Splits the operations into steps, and numbers their starts and ends in the order of time.
     pub(super) fn new(operations: &Operations, drains: &DrainTiming<'_>) -> Self {
-        let mut steps: Vec<Step> = Vec::with_capacity(operations.list.len());
-        // The sort key: the time, then starts (0) before drain parts (1) before ends (2), then the
-        // order of the drain parts.
-        let mut order: Vec<((u64, u8, u32), u32, bool)> = Vec::new();
-        let mut turn = 0;
-        // Pushes `(key, step, is_end)` for the start and the end of a step. A step with a `moment`
-        // starts and ends at that moment. Any other step spans its whole operation.
-        let mut add_step = |kind, operation: &Operation, moment: Option<u64>| {
-            let step = steps.len() as u32;
-            steps.push(Step { kind, place: operation.place, start: 0, end: NO_END });
-            let (start, end) = match moment {
-                None => ((operation.start, 0, 0), (operation.end, 2, 0)),
-                Some(moment) => {
-                    turn += 2;
-                    ((moment, 1, turn), (moment, 1, turn + 1))
-                }
-            };
-            order.push((start, step, false));
-            if operation.end != UNENDED {
-                order.push((end, step, true));
-            }
-        };
-        for operation in &operations.list[operations.initial..] {
-            match operation.kind {
-                OperationKind::One(kind) => add_step(kind, operation, None),
-                OperationKind::Drain { from, to } => {
-                    let moment = match drains {
-                        DrainTiming::Within => None,
-                        DrainTiming::AtEnd => Some(operation.end),
-                        DrainTiming::At(moments) => moments.get(&operation.place).copied(),
-                    };
-                    for item in &operations.drained[from as usize..to as usize] {
-                        add_step(StepKind::Take(*item), operation, moment);
-                    }
-                    add_step(StepKind::Empty, operation, moment);
-                }
-            }
-        }
+        let (steps, mut order) = split_into_steps(operations, drains);
         order.sort_unstable();
         let mut timeline = Self { steps, events: Vec::with_capacity(order.len()) };
         // The initial items were enqueued before everything else, in order.
@@ -333,7 +369,7 @@ impl Timeline {
             timeline.steps.push(Step { kind, place: NO_CALL, start, end: start + 1 });
             timeline.events.extend([(step, false), (step, true)]);
         }
-        for (_, step, is_end) in order {
+        for TimedEvent { step, is_end, .. } in order {
             let position = timeline.events.len() as u32;
             match is_end {
                 false => timeline.steps[step as usize].start = position,

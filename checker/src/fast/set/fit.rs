@@ -82,6 +82,89 @@ struct Element {
     weight: i64,
 }
 
+impl Element {
+    fn new() -> Self {
+        Self {
+            requirements: Vec::new(),
+            changes: Vec::new(),
+            assigned: None,
+            runs: Vec::new(),
+            weight: ELEMENT_WEIGHT,
+        }
+    }
+
+    /// Returns when a call that changes nothing takes effect: at its start if the element is then
+    /// in the required state, and otherwise at the next change. `initial` says whether the element
+    /// is in the set initially.
+    fn moment_of(&self, requirement: &Requirement, initial: bool) -> Time {
+        let next = self.changes.partition_point(|change| change.at <= requirement.start);
+        let state_at_start = if next == 0 { initial } else { self.changes[next - 1].value };
+        match self.changes.get(next) {
+            Some(change) if state_at_start != requirement.value => change.at,
+            _ => requirement.start,
+        }
+    }
+
+    /// Returns how many reads disagree with the phases of the element, and increments
+    /// [`Read::wrong`] for each. `order` and `read_times` list the reads by their moments.
+    fn mark_wrong_reads(
+        &self,
+        initial: bool,
+        reads: &mut [Read],
+        order: &[u32],
+        read_times: &ReadTimes,
+    ) -> i64 {
+        let mut value = initial;
+        let mut since = 0;
+        let mut run_index = 0;
+        let mut wrong_reads = 0;
+        // Each pass covers one phase: the reads `since..until`, which should all show `value`.
+        for phase in 0..=self.changes.len() {
+            let change = self.changes.get(phase);
+            let until = match change {
+                Some(change) => read_times.at.partition_point(|at| *at < change.at),
+                None => read_times.at.len(),
+            } as u32;
+            while let Some(current_run) = self.runs.get(run_index) {
+                if current_run.value != value {
+                    for place in current_run.from.max(since)..current_run.until.min(until) {
+                        reads[order[place as usize] as usize].wrong += 1;
+                        wrong_reads += 1;
+                    }
+                }
+                if current_run.until > until {
+                    break;
+                }
+                run_index += 1;
+            }
+            since = until;
+            value = change.is_some_and(|change| change.value);
+        }
+        wrong_reads
+    }
+}
+
+/// A moment at which an element is added or removed.
+#[derive(Clone, Copy)]
+struct ElementChange {
+    at: Time,
+    element: u32,
+    is_added: bool,
+}
+
+/// Returns the distinct starts and ends of all calls, ascending.
+fn distinct_times(history: &SetHistory, budget: &mut Budget<'_>) -> Result<Vec<u64>, Halt> {
+    let mut times: Vec<u64> = Vec::with_capacity(2 * history.calls.len());
+    for call in &history.calls {
+        times.push(call.span.start);
+        times.extend(call.span.answered.then_some(call.span.end));
+    }
+    budget.spend(times.len() as u64)?;
+    times.sort_unstable();
+    times.dedup();
+    Ok(times)
+}
+
 struct OrderFitter<'a> {
     history: &'a SetHistory,
     random: Random,
@@ -137,32 +220,17 @@ impl<'a> OrderFitter<'a> {
     /// Converts the times to ranks (see [`Time`]), groups the calls by element, and assumes that
     /// each read takes effect halfway between its start and its end.
     fn new(history: &'a SetHistory, budget: &mut Budget<'_>) -> Result<Self, Halt> {
-        let mut times: Vec<u64> = Vec::with_capacity(2 * history.calls.len());
-        for call in &history.calls {
-            times.push(call.span.start);
-            times.extend(call.span.answered.then_some(call.span.end));
-        }
-        budget.spend(times.len() as u64)?;
-        times.sort_unstable();
-        times.dedup();
-        let number = |time: u64| times.partition_point(|other| *other < time) as Time;
-        let element = |_| Element {
-            requirements: Vec::new(),
-            changes: Vec::new(),
-            assigned: None,
-            runs: Vec::new(),
-            weight: ELEMENT_WEIGHT,
-        };
-        let mut elements: Vec<Element> = history.initial.iter().map(element).collect();
+        let times = distinct_times(history, budget)?;
+        let rank = |time: u64| times.partition_point(|other| *other < time) as Time;
+        let after_all_times = times.len() as Time + 1.0;
+        let mut elements: Vec<Element> = history.initial.iter().map(|_| Element::new()).collect();
         let mut reads = Vec::with_capacity(history.reads.len());
         for (place, call) in (0..).zip(&history.calls) {
             budget.spend(1)?;
             let answered = call.span.answered;
-            let start = number(call.span.start);
-            let end = match answered {
-                true => number(call.span.end) + 0.5,
-                false => times.len() as Time + 1.0,
-            };
+            let start = rank(call.span.start);
+            // The half makes calls overlap if they share a time.
+            let end = if answered { rank(call.span.end) + 0.5 } else { after_all_times };
             let (element, value) = match call.kind {
                 CallKind::Change { element, value } | CallKind::Contains { element, value } => {
                     (element, value)
@@ -214,30 +282,30 @@ impl<'a> OrderFitter<'a> {
         let Self { history, elements, order, .. } = self;
         elements.iter_mut().for_each(|element| element.runs.clear());
         // For each element, the start of the current run, and whether its reads show the element.
-        let mut begun = vec![(0, false); elements.len()];
-        let mut before: &[u32] = &[];
+        let mut current_runs = vec![(0, false); elements.len()];
+        let mut shown_before: &[u32] = &[];
         for (place, read) in (0..).zip(order.iter()) {
             let shown = history.shown(*read);
             budget.spend(1 + shown.len() as u64 / 4)?;
             // Merge the two sorted lists. An element that is in only one of them begins a new run.
-            let mut i = 0;
-            let mut j = 0;
-            while i < before.len() || j < shown.len() {
-                let old = before.get(i).copied().unwrap_or(u32::MAX);
-                let new = shown.get(j).copied().unwrap_or(u32::MAX);
-                i += usize::from(old <= new);
-                j += usize::from(new <= old);
+            let mut old_index = 0;
+            let mut new_index = 0;
+            while old_index < shown_before.len() || new_index < shown.len() {
+                let old = shown_before.get(old_index).copied().unwrap_or(u32::MAX);
+                let new = shown.get(new_index).copied().unwrap_or(u32::MAX);
+                old_index += usize::from(old <= new);
+                new_index += usize::from(new <= old);
                 if old != new {
                     let element = old.min(new) as usize;
-                    let (from, value) = begun[element];
+                    let (from, value) = current_runs[element];
                     elements[element].runs.push(ReadRun { value, from, until: place });
-                    begun[element] = (place, !value);
+                    current_runs[element] = (place, !value);
                 }
             }
-            before = shown;
+            shown_before = shown;
         }
         let until = order.len() as u32;
-        for (element, (from, value)) in elements.iter_mut().zip(begun) {
+        for (element, (from, value)) in elements.iter_mut().zip(current_runs) {
             element.runs.push(ReadRun { value, from, until });
         }
         Ok(())
@@ -266,32 +334,8 @@ impl<'a> OrderFitter<'a> {
         let mut disagreeing = Vec::new();
         for (number, element) in (0..).zip(elements) {
             budget.spend((1 + element.changes.len() + element.runs.len()) as u64)?;
-            let mut value = history.initial[number as usize];
-            let mut since = 0;
-            let mut run_index = 0;
-            let mut wrong_reads = 0;
-            // Each pass covers one phase: the reads `since..until`, which should all show `value`.
-            for phase in 0..=element.changes.len() {
-                let change = element.changes.get(phase);
-                let until = match change {
-                    Some(change) => read_times.at.partition_point(|at| *at < change.at),
-                    None => read_times.at.len(),
-                } as u32;
-                while let Some(current_run) = element.runs.get(run_index) {
-                    if current_run.value != value {
-                        for place in current_run.from.max(since)..current_run.until.min(until) {
-                            reads[order[place as usize] as usize].wrong += 1;
-                            wrong_reads += 1;
-                        }
-                    }
-                    if current_run.until > until {
-                        break;
-                    }
-                    run_index += 1;
-                }
-                since = until;
-                value = change.is_some_and(|change| change.value);
-            }
+            let initial = history.initial[number as usize];
+            let wrong_reads = element.mark_wrong_reads(initial, reads, order, read_times);
             budget.spend(wrong_reads as u64)?;
             element.weight += wrong_reads;
             if wrong_reads > 0 || element.assigned.is_none() {
@@ -317,16 +361,19 @@ impl<'a> OrderFitter<'a> {
     /// where the fewest elements disagree. With `shakes_up`, only about half of those reads move,
     /// but so do all reads that agree, which would otherwise pin the phases of the elements.
     fn move_reads(&mut self, shakes_up: bool, budget: &mut Budget<'_>) -> Result<(), Halt> {
-        let mut changes: Vec<(Time, u32, bool)> = Vec::new();
+        let mut changes: Vec<ElementChange> = Vec::new();
         for (element, of_element) in (0..).zip(&self.elements) {
-            let all = of_element.changes.iter();
-            changes.extend(all.map(|change| (change.at, element, change.value)));
+            for change in &of_element.changes {
+                changes.push(ElementChange { at: change.at, element, is_added: change.value });
+            }
         }
         budget.spend(changes.len() as u64)?;
-        changes.sort_by(|a, b| a.0.total_cmp(&b.0));
+        changes.sort_by(|a, b| a.at.total_cmp(&b.at));
         for read in 0..self.reads.len() as u32 {
             let is_wrong = self.reads[read as usize].wrong > 0;
-            self.reads[read as usize].weight += READ_WEIGHT * u64::from(is_wrong);
+            if is_wrong {
+                self.reads[read as usize].weight += READ_WEIGHT;
+            }
             let moves = if shakes_up { !is_wrong || self.random.below(2) == 0 } else { is_wrong };
             if moves {
                 self.reads[read as usize].at = self.best_time(read, &changes, budget)?;
@@ -338,20 +385,20 @@ impl<'a> OrderFitter<'a> {
     /// Returns a new moment for a read, at which the elements that disagree with it have the lowest
     /// total weight.
     ///
-    /// `changes` lists `(time, element, is in the set afterwards)`, sorted by time. Costs are
-    /// relative to the read's present moment, from which the function scans forwards and then
-    /// backwards.
+    /// `changes` is sorted by time. Costs are relative to the read's present moment, from which the
+    /// function scans forwards and then backwards.
     fn best_time(
         &mut self,
         read: u32,
-        changes: &[(Time, u32, bool)],
+        changes: &[ElementChange],
         budget: &mut Budget<'_>,
     ) -> Result<Time, Halt> {
         let Self { history, random, elements, reads, .. } = self;
         let Read { start, end, at, .. } = reads[read as usize];
-        let here = changes.partition_point(|(time, ..)| *time < at);
-        let later = here + changes[here..].partition_point(|(time, ..)| *time < end);
-        let first = changes.partition_point(|(time, ..)| *time <= start);
+        // The changes `first..later` happen during the read, and those from `here` on follow `at`.
+        let here = changes.partition_point(|change| change.at < at);
+        let later = here + changes[here..].partition_point(|change| change.at < end);
+        let first = changes.partition_point(|change| change.at <= start);
         budget.spend((later - first.min(here)) as u64)?;
         let mut best_rank = (i64::MAX, 0);
         let mut best_time = at;
@@ -366,14 +413,15 @@ impl<'a> OrderFitter<'a> {
             }
         };
         // How much the cost changes if the read moves past a change of an element.
-        let cost_change = |(_, element, value): (Time, u32, bool)| {
-            let weight = elements[element as usize].weight;
-            if history.shows(read, element) == value { -weight } else { weight }
+        let cost_change = |change: ElementChange| {
+            let weight = elements[change.element as usize].weight;
+            let agrees_afterwards = history.shows(read, change.element) == change.is_added;
+            if agrees_afterwards { -weight } else { weight }
         };
         // Interval n lies between the changes n - 1 and n.
         let start_of =
-            |interval: usize| if interval == 0 { start } else { changes[interval - 1].0 };
-        let end_of = |interval: usize| changes.get(interval).map_or(end, |(time, ..)| *time);
+            |interval: usize| if interval == 0 { start } else { changes[interval - 1].at };
+        let end_of = |interval: usize| changes.get(interval).map_or(end, |change| change.at);
         // Also try another moment in the current interval. The cost is the same, but different
         // calls may be open then.
         consider(0, start_of(here), end_of(here));
@@ -414,14 +462,7 @@ impl<'a> OrderFitter<'a> {
                 if used || !requirement.answered {
                     continue;
                 }
-                // This call changes nothing. It takes effect at its start if the element is then in
-                // the required state, and otherwise after the next change.
-                let next = changes.partition_point(|change| change.at <= requirement.start);
-                let before = next.checked_sub(1).map_or(*initial, |last| changes[last].value);
-                let at = match changes.get(next) {
-                    Some(change) if before != requirement.value => change.at,
-                    _ => requirement.start,
-                };
+                let at = element.moment_of(requirement, *initial);
                 placed.push(PlacedCall { at, is_after_changes: true, call: requirement.call });
             }
         }

@@ -63,10 +63,10 @@ impl SetHistory {
             budget.spend(1)?;
             let span = Span::new(place, call);
             let ret = call.answer.as_ref().map(|answer| &answer.ret);
-            let value = matches!(call.op, Op::Add(_));
             let kind = match (&call.op, ret) {
                 (Op::Add(element) | Op::Remove(element), None | Some(Ret::Done)) => {
-                    CallKind::Change { element: number(element).unwrap_or_default(), value }
+                    let is_add = matches!(call.op, Op::Add(_));
+                    CallKind::Change { element: number(element).unwrap_or_default(), value: is_add }
                 }
                 (Op::Contains(element), Some(Ret::Bool(found))) => CallKind::Contains {
                     element: number(element).unwrap_or_default(),

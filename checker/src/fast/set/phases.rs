@@ -46,6 +46,16 @@ pub(super) struct Requirement {
     pub(super) price: u32,
 }
 
+impl Requirement {
+    /// Returns the cost of using this add or remove for a change of the element.
+    fn cost_of_change(&self) -> i64 {
+        // An add or a remove of unknown outcome can be used at any later time, but only once,
+        // so it is more expensive.
+        let factor = if self.answered { 1 } else { 3 };
+        CHANGE_COST * factor + i64::from(self.price)
+    }
+}
+
 /// Consecutive reads that agree on whether the element is in the set.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReadRun {
@@ -78,6 +88,20 @@ enum Event {
     Start(u32),
     End(u32),
     Reads { value: bool, cost: u64 },
+}
+
+/// An event with the period that it covers. Only a group of reads lasts longer than an instant.
+#[derive(Clone, Copy, Debug)]
+struct TimedEvent {
+    start: Time,
+    end: Time,
+    event: Event,
+}
+
+impl TimedEvent {
+    fn instant(time: Time, event: Event) -> Self {
+        Self { start: time, end: time, event }
+    }
 }
 
 /// A possible time at which the element entered its current state (in the set, or out of it).
@@ -151,56 +175,61 @@ pub(super) fn find_changes(
     // The first phase has the initial state and costs nothing. It begins at 0, and the events are
     // numbered from 1.
     sweep.phases[usize::from(initial)].push(0, 0, 0);
-    for (number, &(time, _, event)) in events.iter().enumerate() {
-        if !sweep.process(event, number + 1) {
-            return Err(time);
+    for (number, timed) in (1..).zip(&events) {
+        if !sweep.process(timed.event, number) {
+            return Err(timed.start);
         }
-        sweep.change(number + 1, random);
+        sweep.change(number, random);
     }
+    Ok(timed_changes(sweep.cheapest(), &events, random))
+}
+
+/// Chooses the moment at which each phase begins. A phase is given by its state and by the number
+/// of events before it.
+fn timed_changes(
+    phases: Vec<(bool, usize)>,
+    events: &[TimedEvent],
+    random: &mut Random,
+) -> Vec<Change> {
     let mut changed_at: Time = 0.0;
     let mut changes = Vec::new();
-    for (value, began) in sweep.cheapest() {
+    for (value, events_before) in phases {
         // Every moment between two events is equally good, so a random one is chosen.
-        let (_, previous_end, _) = events[began - 1];
-        let from = changed_at.max(previous_end);
-        let until = events.get(began).map_or(from + 1.0, |(next_start, ..)| *next_start);
+        let from = changed_at.max(events[events_before - 1].end);
+        let until = events.get(events_before).map_or(from + 1.0, |next| next.start);
         changed_at = from + (until - from) * random.fraction();
         changes.push(Change { at: changed_at, value });
     }
-    Ok(changes)
+    changes
 }
 
-/// Returns the starts and ends of calls, and the reads between them, in order. Each entry is
-/// `(start, end, event)`.
-fn events(
-    requirements: &[Requirement],
-    runs: &[ReadRun],
-    reads: &ReadTimes,
-) -> Vec<(Time, Time, Event)> {
+/// Returns the starts and ends of calls, and the reads between them, in order.
+fn events(requirements: &[Requirement], runs: &[ReadRun], reads: &ReadTimes) -> Vec<TimedEvent> {
     let mut events = Vec::with_capacity(2 * requirements.len() + runs.len());
     for (place, requirement) in (0..).zip(requirements) {
-        events.push((requirement.start, requirement.start, Event::Start(place)));
-        events.push((requirement.end, requirement.end, Event::End(place)));
+        events.push(TimedEvent::instant(requirement.start, Event::Start(place)));
+        events.push(TimedEvent::instant(requirement.end, Event::End(place)));
     }
-    events.sort_by(|a, b| a.0.total_cmp(&b.0));
-    let calls = events.len();
+    events.sort_by(|a, b| a.start.total_cmp(&b.start));
+    let call_event_count = events.len();
     for run in runs {
         let mut from = run.from as usize;
         let until = run.until as usize;
         while from < until {
             // The reads up to the next start or end of a call make one event.
-            let next = events[..calls].partition_point(|(time, ..)| *time < reads.at[from]);
-            let to = match next < calls {
-                true => from + reads.at[from..until].partition_point(|at| *at <= events[next].0),
-                false => until,
+            let call_events = &events[..call_event_count];
+            let next = call_events.partition_point(|event| event.start < reads.at[from]);
+            let to = match call_events.get(next) {
+                Some(next) => from + reads.at[from..until].partition_point(|at| *at <= next.start),
+                None => until,
             };
             let cost = reads.costs[to] - reads.costs[from];
             let event = Event::Reads { value: run.value, cost };
-            events.push((reads.at[from], reads.at[to - 1], event));
+            events.push(TimedEvent { start: reads.at[from], end: reads.at[to - 1], event });
             from = to;
         }
     }
-    events.sort_by(|a, b| a.0.total_cmp(&b.0));
+    events.sort_by(|a, b| a.start.total_cmp(&b.start));
     events
 }
 
@@ -244,12 +273,7 @@ impl Sweep<'_> {
     /// cheapest open call that leads to each state, and `cheapest` the cheapest way to be in it so
     /// far.
     fn change(&mut self, now: usize, random: &mut Random) {
-        let price = |place: &u32| {
-            let requirement = self.requirements[*place as usize];
-            // An add or a remove of unknown outcome can be used at any later time, but only once,
-            // so it is more expensive.
-            CHANGE_COST * if requirement.answered { 1 } else { 3 } + i64::from(requirement.price)
-        };
+        let price = |place: &u32| self.requirements[*place as usize].cost_of_change();
         let prices = [0, 1].map(|value: usize| self.open[value].iter().map(price).min());
         let cheapest = [0, 1].map(|value: usize| self.phases[value].cheapest());
         for value in [0, 1] {
@@ -316,25 +340,27 @@ pub(super) fn assign(requirements: &mut [Requirement], changes: &[Change]) -> Op
             next += 1;
         }
         let unassigned = &mut unassigned[usize::from(change.value)];
-        while unassigned
-            .peek()
-            .is_some_and(|(_, place)| requirements[*place as usize].end < change.at)
-        {
+        let has_ended = |place: u32| requirements[place as usize].end < change.at;
+        while unassigned.peek().is_some_and(|(_, place)| has_ended(*place)) {
             unassigned.pop();
         }
         if let Some((_, place)) = unassigned.pop() {
             assigned.push(place);
-            continue;
-        }
-        // No call is left for this change, so every call that is open now becomes more expensive.
-        let started = &mut started[usize::from(change.value)];
-        started.retain(|place| requirements[*place as usize].end >= change.at);
-        for place in started {
-            let price = &mut requirements[*place as usize].price;
-            *price = (*price + PRICE_STEP + *price / 4).min(MOST_PRICE);
+        } else {
+            raise_prices(requirements, &mut started[usize::from(change.value)], change.at);
         }
     }
     (assigned.len() == changes.len()).then_some(assigned)
+}
+
+/// Raises the prices of the `started` calls that are open at `time`, and drops the other calls
+/// from that list.
+fn raise_prices(requirements: &mut [Requirement], started: &mut Vec<u32>, time: Time) {
+    started.retain(|place| requirements[*place as usize].end >= time);
+    for place in started {
+        let price = &mut requirements[*place as usize].price;
+        *price = (*price + PRICE_STEP + *price / 4).min(MOST_PRICE);
+    }
 }
 
 /// The maximum price of a call.

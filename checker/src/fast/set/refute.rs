@@ -55,6 +55,20 @@ impl<'a> Refuter<'a> {
         all.extend(&answers);
         let Some(time) = illegal_at(initial, &all) else { return Ok(None) };
         answers.truncate(answers.partition_point(|requirement| requirement.end <= time));
+        let Some(answers) = self.needed_answers(element, answers, budget)? else { return Ok(None) };
+        Ok(Some(self.complete_proof(element, &answers, budget)?))
+    }
+
+    /// Shrinks the answers about an element to a few that are still illegal together with the adds
+    /// and removes that they may have seen. `None` if even all `answers` are not enough.
+    fn needed_answers(
+        &self,
+        element: u32,
+        mut answers: Vec<Requirement>,
+        budget: &mut Budget<'_>,
+    ) -> Result<Option<Vec<Requirement>>, Halt> {
+        let initial = self.history.initial[element as usize];
+        let own = self.requirements[element as usize];
         let is_illegal = |answers: &[Requirement], budget: &mut Budget<'_>| {
             let mut requirements = visible_changes(own, answers);
             requirements.extend(answers);
@@ -79,7 +93,7 @@ impl<'a> Refuter<'a> {
                 place += 1;
             }
         }
-        Ok(Some(self.complete_proof(element, &answers, budget)?))
+        Ok(Some(answers))
     }
 
     /// Returns what the `contains` calls and the reads say about an element, sorted by end.
@@ -117,15 +131,7 @@ impl<'a> Refuter<'a> {
         let mut chosen: Vec<u32> = answers.iter().map(|requirement| requirement.call).collect();
         for (element, own) in (0..).zip(&self.requirements) {
             budget.spend((1 + answers.len()) as u64)?;
-            let mut about_element: Vec<Requirement> = Vec::new();
-            for requirement in answers {
-                let value = match self.history.calls[requirement.call as usize].kind {
-                    CallKind::Read { read } => self.history.shows(read, element),
-                    CallKind::Contains { element: other, value } if other == element => value,
-                    _ => continue,
-                };
-                about_element.push(Requirement { value, ..*requirement });
-            }
+            let about_element = self.restated_for(element, answers);
             let needed_changes = match element == disputed {
                 true => visible_changes(own, &about_element),
                 false => {
@@ -139,6 +145,20 @@ impl<'a> Refuter<'a> {
         calls.sort_unstable();
         calls.dedup();
         Ok(calls)
+    }
+
+    /// Returns what the calls that gave these answers say about `element`.
+    fn restated_for(&self, element: u32, answers: &[Requirement]) -> Vec<Requirement> {
+        let mut about_element: Vec<Requirement> = Vec::new();
+        for requirement in answers {
+            let value = match self.history.calls[requirement.call as usize].kind {
+                CallKind::Read { read } => self.history.shows(read, element),
+                CallKind::Contains { element: other, value } if other == element => value,
+                _ => continue,
+            };
+            about_element.push(Requirement { value, ..*requirement });
+        }
+        about_element
     }
 }
 

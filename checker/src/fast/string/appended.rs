@@ -32,20 +32,15 @@ pub(super) fn appended(
         if string.starts_with(longest) {
             longest = string;
         } else if !longest.starts_with(string) {
-            fork = Some((place, texts.parts(string)));
+            fork = Some(place);
             break;
         }
     }
     let (parts, _) = texts.parts(longest);
     budget.spend(longest.len() as u64)?;
-    // Maps the byte length of a prefix of `longest` to the number of texts in that prefix.
-    let mut texts_in_prefix = vec![0; longest.len() + 1];
-    let mut bytes = 0;
-    for (before, part) in parts.iter().enumerate() {
-        bytes += texts.length(*part);
-        texts_in_prefix[bytes] = before + 1;
-    }
-    let reads_before_fork = fork.as_ref().map_or(reads.len(), |(place, _)| *place);
+    let texts_in_prefix = texts_by_prefix_length(texts, &parts, longest.len());
+    let reads_before_fork = fork.unwrap_or(reads.len());
+    let forked_parts;
     let mut lists: Vec<(Span, &[u32])> = Vec::with_capacity(reads_before_fork + 1);
     for &(span, string) in &reads[..reads_before_fork] {
         match texts_in_prefix[string.len()] {
@@ -54,12 +49,14 @@ pub(super) fn appended(
             length => lists.push((span, &parts[..length])),
         }
     }
-    if let Some((place, (parts, rest))) = &fork {
-        let span = reads[*place].0;
+    if let Some(place) = fork {
+        let (span, string) = reads[place];
+        let (parts, rest) = texts.parts(string);
         if !rest.is_empty() {
             return Ok(illegal(NAME, [span]));
         }
-        lists.push((span, parts));
+        forked_parts = parts;
+        lists.push((span, forked_parts.as_slice()));
     }
     let appends = appends.iter().map(|(span, text)| (*span, text)).collect();
     Ok(match list(&[], appends, lists, budget)? {
@@ -67,4 +64,16 @@ pub(super) fn appended(
         Finding::Illegal { calls, .. } => Finding::Illegal { by: NAME, calls },
         declined => declined,
     })
+}
+
+/// Returns the number of texts in each prefix of a string, by byte length, or 0 where no text ends.
+/// The string has `length` bytes and begins with `parts`. The parts `ab`, `c` give `[0, 0, 1, 2]`.
+fn texts_by_prefix_length(texts: &Texts<'_>, parts: &[u32], length: usize) -> Vec<usize> {
+    let mut texts_in_prefix = vec![0; length + 1];
+    let mut bytes = 0;
+    for (before, part) in parts.iter().enumerate() {
+        bytes += texts.length(*part);
+        texts_in_prefix[bytes] = before + 1;
+    }
+    texts_in_prefix
 }

@@ -16,6 +16,27 @@ struct Group<'a> {
     appends: u32,
 }
 
+/// A write or an append. Changes sort by text, with the appends of a text before its writes.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct TextChange<'a> {
+    text: &'a str,
+    is_write: bool,
+    place: u32,
+}
+
+/// Returns a group for each text of the sorted `changes`.
+fn group_by_text<'a>(changes: &[TextChange<'a>]) -> Vec<Group<'a>> {
+    let mut groups = Vec::new();
+    let mut start = 0;
+    for same_text in changes.chunk_by(|a, b| a.text == b.text) {
+        let end = start + same_text.len() as u32;
+        let appends = same_text.iter().filter(|change| !change.is_write).count() as u32;
+        groups.push(Group { text: same_text[0].text, calls: start..end, appends });
+        start = end;
+    }
+    groups
+}
+
 /// All texts that are written or appended. The number of a text is its index in `groups`.
 pub(super) struct Texts<'a> {
     /// Sorted by text.
@@ -34,7 +55,7 @@ impl<'a> Texts<'a> {
         calls: &'a [Call<Text>],
         budget: &mut Budget<'_>,
     ) -> Result<Result<Self, &'static str>, Halt> {
-        let mut changes: Vec<(&str, bool, u32)> = Vec::with_capacity(calls.len());
+        let mut changes: Vec<TextChange<'a>> = Vec::with_capacity(calls.len());
         let mut emptying = Vec::new();
         for (place, call) in (0..).zip(calls) {
             budget.spend(1)?;
@@ -45,28 +66,21 @@ impl<'a> Texts<'a> {
                 (Op::Append(text), None | Some(Ret::Done)) => (text, false),
                 _ => return Ok(Err(MISMATCHED_RESULT)),
             };
-            match (text.is_empty(), is_write) {
-                (true, true) => emptying.push(place),
-                (true, false) => return Ok(Err("an empty text is appended")),
-                (false, _) => changes.push((text, is_write, place)),
+            if !text.is_empty() {
+                changes.push(TextChange { text, is_write, place });
+            } else if is_write {
+                emptying.push(place);
+            } else {
+                return Ok(Err("an empty text is appended"));
             }
         }
         budget.spend(changes.len() as u64)?;
         changes.sort_unstable();
-        let mut groups: Vec<Group<'a>> = Vec::new();
-        for (nth, (text, is_write, _)) in (0..).zip(&changes) {
-            match groups.last_mut() {
-                Some(group) if group.text == *text => group.calls.end = nth + 1,
-                _ => groups.push(Group { text, calls: nth..nth + 1, appends: 0 }),
-            }
-            if let Some(group) = groups.last_mut() {
-                group.appends += u32::from(!is_write);
-            }
-        }
+        let groups = group_by_text(&changes);
         let mut lengths: Vec<usize> = groups.iter().map(|group| group.text.len()).collect();
         lengths.sort_unstable();
         lengths.dedup();
-        let places = changes.into_iter().map(|(_, _, place)| place).collect();
+        let places = changes.into_iter().map(|change| change.place).collect();
         Ok(Ok(Self { groups, places, emptying, lengths }))
     }
 

@@ -39,6 +39,48 @@ struct Mutator<'a> {
     is_write: bool,
 }
 
+/// The writes and appends, sorted by start.
+#[derive(Default)]
+struct Mutators<'a> {
+    answered: Vec<Mutator<'a>>,
+    unknown: Vec<Mutator<'a>>,
+    /// The running maximum of the ends in `answered`.
+    latest_ends: Vec<u64>,
+}
+
+impl<'a> Mutators<'a> {
+    fn push(&mut self, mutator: Mutator<'a>) {
+        if mutator.span.answered {
+            let latest_end = self.latest_ends.last().copied().unwrap_or(0);
+            self.latest_ends.push(latest_end.max(mutator.span.end));
+            self.answered.push(mutator);
+        } else {
+            self.unknown.push(mutator);
+        }
+    }
+
+    /// Returns the latest start of a write that ended before the read. That write hides the initial
+    /// string, and every call that had ended before this time.
+    fn hidden_before(&self, read: Span) -> Option<u64> {
+        let begun = &self.answered[..count_begun(&self.answered, read.end)];
+        let is_earlier_write = |other: &&Mutator<'_>| other.is_write && other.span.end < read.start;
+        begun.iter().rfind(is_earlier_write).map(|write| write.span.start)
+    }
+
+    /// Returns the calls that overlap the period `from..=until`.
+    fn overlapping(&self, from: u64, until: u64) -> Vec<&Mutator<'a>> {
+        let begun = count_begun(&self.answered, until);
+        let ended = self.latest_ends.partition_point(|end| *end < from);
+        let answered = &self.answered[ended.min(begun)..begun];
+        let unknown = &self.unknown[..count_begun(&self.unknown, until)];
+        answered.iter().chain(unknown).filter(|other| from <= other.span.end).collect()
+    }
+}
+
+fn count_begun(mutators: &[Mutator<'_>], time: u64) -> usize {
+    mutators.partition_point(|mutator| mutator.span.start <= time)
+}
+
 /// The number of occurrences of each byte.
 type Letters = [u32; 256];
 
@@ -49,65 +91,54 @@ pub(crate) fn find(
     budget: &mut Budget<'_>,
 ) -> Result<Option<Vec<Span>>, Halt> {
     let mut reads: Vec<(Span, &str)> = Vec::new();
-    // The writes and appends, sorted by start.
-    let (mut answered, mut unknown): (Vec<Mutator<'_>>, Vec<Mutator<'_>>) = Default::default();
-    // The running maximum of the ends in `answered`.
-    let mut ended: Vec<u64> = Vec::new();
+    let mut mutators = Mutators::default();
     for (place, call) in calls.iter().enumerate() {
         let span = Span::new(place, call);
-        let (text, is_write) = match (&call.op, call.answer.as_ref().map(|answer| &answer.ret)) {
-            (Op::Read, Some(Ret::Value(string))) => {
-                reads.push((span, string));
-                continue;
-            }
-            (Op::Read, _) => continue,
-            (Op::Write(text), _) => (text, true),
-            (Op::Append(text), _) => (text, false),
-        };
-        if span.answered {
-            ended.push(ended.last().map_or(span.end, |last| span.end.max(*last)));
+        match (&call.op, call.answer.as_ref().map(|answer| &answer.ret)) {
+            (Op::Read, Some(Ret::Value(string))) => reads.push((span, string)),
+            (Op::Read, _) => {}
+            (Op::Write(text), _) => mutators.push(Mutator { span, text, is_write: true }),
+            (Op::Append(text), _) => mutators.push(Mutator { span, text, is_write: false }),
         }
-        let mutators = if span.answered { &mut answered } else { &mut unknown };
-        mutators.push(Mutator { span, text, is_write });
     }
     sort::by_key(&mut reads, |(span, _)| span.end);
     for (read, string) in reads {
-        let count_begun =
-            |all: &[Mutator<'_>]| all.partition_point(|other| other.span.start <= read.end);
-        let open = &unknown[..count_begun(&unknown)];
-        let begun = &answered[..count_begun(&answered)];
-        // A write that ended before the read hides everything that had ended before it started.
-        let is_earlier_write = |other: &&Mutator<'_>| other.is_write && other.span.end < read.start;
-        let hider = begun.iter().rfind(is_earlier_write).map(|hider| hider.span.start);
-        let is_visible = |other: &&Mutator<'_>| hider.is_none_or(|start| start <= other.span.end);
-        let hidden = hider.map_or(0, |start| ended.partition_point(|end| *end < start));
-        let visible = begun[hidden.min(begun.len())..].iter().chain(open).filter(is_visible);
-        let visible: Vec<&Mutator<'_>> = visible.collect();
+        let hidden_before = mutators.hidden_before(read);
+        let visible = mutators.overlapping(hidden_before.unwrap_or(0), read.end);
         budget.spend(1 + visible.len() as u64)?;
-        let writes = visible.iter().filter(|other| other.is_write);
-        // The writes that can be the last one before the read, with their texts.
-        let mut last_writes: Vec<(Option<Span>, &str)> =
-            writes.map(|write| (Some(write.span), write.text)).collect();
-        if hider.is_none() {
-            // The read may also have seen the empty initial string.
-            last_writes.push((None, ""));
-        }
-        let mut is_explained = false;
-        for (write, text) in last_writes {
-            let Some(rest) = string.strip_prefix(text) else { continue };
-            // Charge the budget for searching `rest` for each text.
-            budget.spend(visible.len() as u64 * (1 + rest.len() as u64 / 64))?;
-            is_explained = explains(write, rest, read, &visible)
-                && is_composed(write, rest, &visible, budget)?;
-            if is_explained {
-                break;
-            }
-        }
-        if !is_explained {
+        let sees_initial = hidden_before.is_none();
+        if !is_explained(read, string, &visible, sees_initial, budget)? {
             return Ok(Some(visible.iter().map(|other| other.span).chain([read]).collect()));
         }
     }
     Ok(None)
+}
+
+/// Returns whether a read can show `string`, as the text of a `visible` write followed by visible
+/// appends. With `sees_initial`, the empty initial string may take the place of the write.
+fn is_explained(
+    read: Span,
+    string: &str,
+    visible: &[&Mutator<'_>],
+    sees_initial: bool,
+    budget: &mut Budget<'_>,
+) -> Result<bool, Halt> {
+    let writes = visible.iter().filter(|other| other.is_write);
+    // The writes that can be the last one before the read, with their texts.
+    let mut last_writes: Vec<(Option<Span>, &str)> =
+        writes.map(|write| (Some(write.span), write.text)).collect();
+    if sees_initial {
+        last_writes.push((None, ""));
+    }
+    for (write, text) in last_writes {
+        let Some(rest) = string.strip_prefix(text) else { continue };
+        // Charge the budget for searching `rest` for each text.
+        budget.spend(visible.len() as u64 * (1 + rest.len() as u64 / 64))?;
+        if explains(write, rest, read, visible) && is_composed(write, rest, visible, budget)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns whether this write can be the last one before a read that shows `rest` after the write's

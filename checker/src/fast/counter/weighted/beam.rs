@@ -108,7 +108,7 @@ pub(super) fn search<S: Strategy>(
             widenings = 0;
             farthest_gap = gap;
         }
-        let next = layer.extend((gaps, gap), strategy, width, &mut trail, budget)?;
+        let next = layer.extend(gaps, gap, strategy, width, &mut trail, budget)?;
         budget.hold(strategy.bytes(&next.states) + (BYTES_PER_STEP * trail.len()) as u64)?;
         if !next.states.is_empty() {
             layers.push_back(next);
@@ -137,28 +137,33 @@ impl<S: Strategy> Layer<S> {
     /// has chosen.
     fn extend(
         &self,
-        (gaps, gap): (&Gaps<'_>, usize),
+        gaps: &Gaps<'_>,
+        gap: usize,
         strategy: &S,
         width: usize,
         trail: &mut Trail,
         budget: &mut Budget<'_>,
     ) -> Result<Self, Halt> {
-        let later = gaps.adds[self.started..].iter();
-        let started =
-            self.started + later.take_while(|add| add.start <= gaps.all[gap].until).count();
+        let is_early_enough = |start: u32| start <= gaps.all[gap].until;
+        let newly_started =
+            gaps.adds[self.started..].iter().take_while(|add| is_early_enough(add.start));
+        let started = self.started + newly_started.count();
         let mut states = self.states.clone();
         strategy.admit(&mut states, self.started as u32..started as u32, budget)?;
-        let mut choices = Vec::new();
+
+        // Each extension is its total cost, the index of the state that it extends, and its adds.
+        let mut extensions = Vec::new();
         for (parent, state) in states.iter().enumerate() {
             let (cost_so_far, _) = self.paths[parent];
             for (cost, adds) in strategy.choices(gap, state, width, budget)? {
-                choices.push((cost_so_far + cost, parent, adds));
+                extensions.push((cost_so_far + cost, parent, adds));
             }
         }
-        choices.sort_by(|a, b| a.0.partial_cmp(&b.0).unwrap_or(Ordering::Equal));
+        extensions.sort_by(|(a, ..), (b, ..)| a.partial_cmp(b).unwrap_or(Ordering::Equal));
+
         let mut next = Self { states: Vec::new(), paths: Vec::new(), started };
         let mut cheapest_cost = None;
-        for (cost, parent, adds) in choices {
+        for (cost, parent, adds) in extensions {
             let kept = next.states.len();
             if kept == width {
                 break;

@@ -80,13 +80,7 @@ impl Beliefs {
         let links: usize = windows.iter().map(|window| window.links.len()).sum();
         let bytes = (links * BYTES_PER_LINK) as u64;
         budget.hold(bytes)?;
-        let mut adds_of = vec![Vec::new(); gaps.len()];
-        for (add, window) in (0_u32..).zip(&windows) {
-            budget.spend(window.links.len() as u64)?;
-            for adds in adds_of.iter_mut().skip(window.first).take(window.links.len()) {
-                adds.push(add);
-            }
-        }
+        let adds_of = adds_by_gap(&windows, gaps.len(), budget)?;
         for _ in 0..ROUNDS {
             let totals: Vec<f32> = windows.iter().map(Window::total).collect();
             for (gap, candidates) in adds_of.iter().enumerate() {
@@ -109,6 +103,39 @@ impl Beliefs {
     }
 }
 
+/// Returns, for each gap, the adds that it may count.
+fn adds_by_gap(
+    windows: &[Window],
+    gap_count: usize,
+    budget: &mut Budget<'_>,
+) -> Result<Vec<Vec<u32>>, Halt> {
+    let mut adds_of = vec![Vec::new(); gap_count];
+    for (add, window) in (0_u32..).zip(windows) {
+        budget.spend(window.links.len() as u64)?;
+        for adds in adds_of.iter_mut().skip(window.first).take(window.links.len()) {
+            adds.push(add);
+        }
+    }
+    Ok(adds_of)
+}
+
+/// Returns how likely a gap is to count an add, judged by the share of the gap that the add
+/// overlaps. The add overlaps `gaps_passed` earlier gaps.
+fn prior_weight(add: &Add, gap: &Gap, gaps_passed: usize) -> f32 {
+    if add.amount > gap.sum {
+        return 0.0;
+    }
+    let length = gap.until.saturating_sub(gap.after).max(1) as f32;
+    let overlap = add.end.min(gap.until).saturating_sub(add.start.max(gap.after)) as f32;
+    let share_of_gap = ((overlap + 0.5) / length).clamp(0.01, 1.0);
+    if add.end == UNENDED {
+        // Each later gap is less likely to count an add of unknown outcome.
+        share_of_gap / (10 + gaps_passed) as f32
+    } else {
+        share_of_gap
+    }
+}
+
 /// Returns the gaps that an add overlaps. A gap that the add overlaps only in part gets a lower
 /// weight.
 fn window(add: &Add, gaps: &[Gap]) -> Window {
@@ -116,19 +143,10 @@ fn window(add: &Add, gaps: &[Gap]) -> Window {
     let last = first.max(gaps.partition_point(|gap| gap.after <= add.end));
     let is_unknown = add.end == UNENDED;
     let most_gaps = if is_unknown { UNKNOWN_GAPS } else { usize::MAX };
-    let links = gaps[first..last].iter().take(most_gaps).enumerate().map(|(gaps_passed, gap)| {
-        let length = gap.until.saturating_sub(gap.after).max(1) as f32;
-        let overlap = add.end.min(gap.until).saturating_sub(add.start.max(gap.after)) as f32;
-        let share_of_gap = ((overlap + 0.5) / length).clamp(0.01, 1.0);
-        let weight = if add.amount > gap.sum {
-            0.0
-        } else if is_unknown {
-            // Each later gap is less likely to count an add of unknown outcome.
-            share_of_gap / (10 + gaps_passed) as f32
-        } else {
-            share_of_gap
-        };
-        Link { weight, evidence: 1.0 }
+    let overlapped = gaps[first..last].iter().take(most_gaps);
+    let links = overlapped.enumerate().map(|(gaps_passed, gap)| Link {
+        weight: prior_weight(add, gap, gaps_passed),
+        evidence: 1.0,
     });
     // `never` is the weight of the add being counted in no gap. That is impossible if the add
     // ended before the last read started.
@@ -157,6 +175,32 @@ fn costs(window: &Window) -> Vec<Costs> {
     costs
 }
 
+/// An add that a gap may count.
+struct LikelyAdd {
+    add: u32,
+    amount: usize,
+    /// The probability that the gap counts the add, given the evidence from all other gaps.
+    probability: f32,
+}
+
+/// Returns a table with rows of `width` entries. Entry s of row n is the probability that the
+/// counted adds among the first n `items` sum to s.
+fn prefix_sum_distributions(items: &[LikelyAdd], width: usize) -> Vec<f32> {
+    let mut table = vec![0.0; width * (items.len() + 1)];
+    table[0] = 1.0;
+    for (place, LikelyAdd { amount, probability, .. }) in items.iter().enumerate() {
+        let (row, later_rows) = table[place * width..].split_at_mut(width);
+        let next_row = &mut later_rows[..width];
+        // Either the add is counted, which shifts the sums by its amount, or the sums stay.
+        mix(&mut next_row[*amount..], row, *probability);
+        for (to, from) in next_row.iter_mut().zip(&*row) {
+            *to += (1.0 - probability) * from;
+            *to = if *to < ZERO { 0.0 } else { *to };
+        }
+    }
+    table
+}
+
 /// Updates the evidence that one gap gives about its adds.
 ///
 /// `candidates` are the adds that overlap the gap, and those that it counts must add up to `sum`.
@@ -170,39 +214,29 @@ fn weigh(
     windows: &mut [Window],
     budget: &mut Budget<'_>,
 ) -> Result<(), Halt> {
-    // For each add that this gap may count: its index, its amount, and the probability that it is
-    // counted here, given the evidence from all other gaps.
-    let mut items: Vec<(u32, usize, f32)> = Vec::new();
+    let mut items = Vec::new();
     for add in candidates {
         let window = &windows[*add as usize];
         let Link { weight, evidence } = window.links[gap - window.first];
         let weight_elsewhere = (totals[*add as usize] - weight * evidence).max(0.0);
         let probability = (weight / (weight + weight_elsewhere).max(ZERO)).min(ALMOST_CERTAIN);
         if probability > UNLIKELY {
-            items.push((*add, adds[*add as usize].amount as usize, probability));
+            let amount = adds[*add as usize].amount as usize;
+            items.push(LikelyAdd { add: *add, amount, probability });
         }
     }
     let width = sum as usize + 1;
     budget.spend((items.len() * width) as u64 / 32 + candidates.len() as u64)?;
-    // Forward pass: for each n, the distribution of the sum of the first n items.
-    let mut before = vec![0.0; width * (items.len() + 1)];
-    before[0] = 1.0;
-    for (place, (_, amount, probability)) in items.iter().enumerate() {
-        let (from, to) = before[place * width..].split_at_mut(width);
-        mix(&mut to[*amount..width], from, *probability);
-        for (to, from) in to[..width].iter_mut().zip(&*from) {
-            *to += (1.0 - probability) * from;
-            *to = if *to < ZERO { 0.0 } else { *to };
-        }
-    }
-    // Backward pass: for each partial sum, the probability that the remaining items complete the
+    let before = prefix_sum_distributions(&items, width);
+    // For each partial sum, the probability that the items after the current item complete the
     // gap's sum.
     let mut after = vec![0.0; width];
     after[width - 1] = 1.0;
-    for (place, (add, amount, probability)) in items.iter().enumerate().rev() {
-        let from = &before[place * width..(place + 1) * width];
-        let without = product(from, &after) + ZERO;
-        let with = product(&from[..width - amount], &after[*amount..]) + ZERO;
+    for (place, LikelyAdd { add, amount, probability }) in items.iter().enumerate().rev() {
+        let earlier_sums = &before[place * width..(place + 1) * width];
+        // The probability of the gap's sum without this add, and with it.
+        let without = product(earlier_sums, &after) + ZERO;
+        let with = product(&earlier_sums[..width - amount], &after[*amount..]) + ZERO;
         let window = &mut windows[*add as usize];
         let link = &mut window.links[gap - window.first];
         let likelihood_ratio = (with / without).clamp(1e-12, 1e12);

@@ -117,21 +117,21 @@ fn too_little(history: &History, sign: i64, budget: &mut Budget<'_>) -> Result<O
     let mut tree = MaxSegmentTree::new(by_end.len() + 1);
     tree.insert(0, 0);
     let mut ended = ended.into_iter().peekable();
-    let mut earlier = 0;
+    let mut ended_reads = 0;
     let mut first: Option<Pair> = None;
     for late in &history.reads {
         while let Some(add) = ended.next_if(|add| add.end < late.start) {
             budget.spend(1 + u64::from(tree.levels()))?;
             if add.amount * sign > 0 {
-                let before = by_end.partition_point(|read| read.end < add.start);
-                tree.raise(before + 1, add.amount * sign);
+                let reads_before_add = by_end.partition_point(|read| read.end < add.start);
+                tree.raise(reads_before_add + 1, add.amount * sign);
             }
         }
-        while by_end.get(earlier).is_some_and(|read| read.end < late.start) {
+        while by_end.get(ended_reads).is_some_and(|read| read.end < late.start) {
             budget.spend(1 + u64::from(tree.levels()))?;
-            let read = by_end[earlier];
-            earlier += 1;
-            tree.insert(earlier, read.value * sign - gone.before(read.start));
+            let read = by_end[ended_reads];
+            ended_reads += 1;
+            tree.insert(ended_reads, read.value * sign - gone.before(read.start));
         }
         budget.spend(1)?;
         let allowed = late.value * sign - started.before(late.end + 1);
@@ -147,13 +147,14 @@ fn too_little(history: &History, sign: i64, budget: &mut Budget<'_>) -> Result<O
 
 /// Returns the reads of `pair` and the adds that prove their contradiction; see "The proof" in the
 /// module documentation.
+///
+/// All amounts and values are multiplied by `sign`, so that the late read is always too low.
 fn proof(history: &History, pair: &Pair) -> Vec<u32> {
     let Pair { early, late, sign } = pair;
     let early_may_count = |add: &Add| early.is_some_and(|read| add.start <= read.end);
-    let base = early.map_or(0, |read| read.value * sign);
     let early_must_count = |add: &Add| early.is_some_and(|read| add.end < read.start);
     let mut calls: Vec<u32> = early.iter().map(|read| read.place).chain([late.place]).collect();
-    let mut least_possible = base;
+    let mut least_possible = early.map_or(0, |read| read.value * sign);
     // Assume that the late read counted every add that can lower its value.
     for add in history.adds.iter().filter(|add| add.start <= late.end) {
         let lowers = add.amount * sign < 0;

@@ -48,6 +48,9 @@ impl PartialEq for PartialSubset {
 impl Eq for PartialSubset {}
 
 /// Returns up to `most` subsets with this sum and their costs, cheapest first.
+///
+/// This is a best-first search. Each round completes the cheapest partial subset, guided by the
+/// table of [`least_costs`].
 pub(super) fn cheapest(items: &[Item], sum: usize, most: usize) -> Vec<(f32, Vec<u32>)> {
     let width = sum + 1;
     let costs = least_costs(items, sum);
@@ -96,15 +99,19 @@ impl PartialSubset {
 
 /// Returns the dynamic programming table: for each index and partial sum, the minimum cost of
 /// reaching `sum` with the remaining items.
+///
+/// The table is stored row by row, with `sum + 1` entries for each index.
 fn least_costs(items: &[Item], sum: usize) -> Vec<f32> {
     let width = sum + 1;
     let mut costs = vec![IMPOSSIBLE; width * (items.len() + 1)];
     costs[width * items.len() + sum] = 0.0;
     for (place, item) in items.iter().enumerate().rev() {
-        let (to, from) = costs[place * width..].split_at_mut(width);
-        to.copy_from_slice(&from[..width]);
-        for (to, from) in to.iter_mut().zip(from[..width].iter().skip(item.amount)) {
-            *to = to.min(from + item.cost);
+        let (row, later_rows) = costs[place * width..].split_at_mut(width);
+        let next_row = &later_rows[..width];
+        // Skipping the item keeps the partial sum. Taking the item raises the sum by its amount.
+        row.copy_from_slice(next_row);
+        for (cost, cost_after_taking) in row.iter_mut().zip(next_row.iter().skip(item.amount)) {
+            *cost = cost.min(cost_after_taking + item.cost);
         }
     }
     costs

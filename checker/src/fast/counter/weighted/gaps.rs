@@ -55,7 +55,11 @@ impl<'a> Gaps<'a> {
             }
             order.extend(self.reads[gap.reads.clone()].iter().map(|read| read.place));
         }
-        order.extend(self.adds.iter().zip(is_left).filter_map(|(add, is)| is.then_some(add.place)));
+        for (add, is_left) in self.adds.iter().zip(is_left) {
+            if is_left {
+                order.push(add.place);
+            }
+        }
         order
     }
 }

@@ -30,6 +30,29 @@ pub(in super::super) struct History {
     pub(in super::super) reads: Vec<Read>,
 }
 
+/// An add or a read.
+#[derive(Clone, Copy)]
+enum CounterCall<'a> {
+    Add(&'a Add),
+    Read(&'a Read),
+}
+
+impl CounterCall<'_> {
+    fn start(self) -> u32 {
+        match self {
+            Self::Add(add) => add.start,
+            Self::Read(read) => read.start,
+        }
+    }
+
+    fn end(self) -> u32 {
+        match self {
+            Self::Add(add) => add.end,
+            Self::Read(read) => read.end,
+        }
+    }
+}
+
 impl History {
     /// Negates all amounts and values, which does not change the verdict.
     pub(super) fn negate(&mut self) {
@@ -44,29 +67,36 @@ impl History {
     /// Returns whether an order of call indices contains every completed call once, respects real
     /// time, and explains the value of every read.
     pub(super) fn is_legal(&self, order: &[u32]) -> bool {
-        let places =
-            self.adds.iter().map(|add| add.place).chain(self.reads.iter().map(|read| read.place));
-        // By call index: start, end, amount added, and value read. The replay takes each call out,
-        // so a call that occurs twice is not found again.
-        let mut unplaced = vec![None; places.max().map_or(0, |place| place as usize + 1)];
-        for add in &self.adds {
-            unplaced[add.place as usize] = Some((add.start, add.end, add.amount, None));
-        }
-        for read in &self.reads {
-            unplaced[read.place as usize] = Some((read.start, read.end, 0, Some(read.value)));
-        }
+        // The replay takes each call out, so a call that occurs twice is not found again.
+        let mut unplaced = self.calls_by_index();
         let mut sum = 0;
         let mut latest_start = 0;
         for place in order {
-            let Some((start, end, amount, value_read)) = unplaced[*place as usize].take() else {
-                return false;
-            };
-            if end < latest_start || value_read.is_some_and(|value_read| value_read != sum) {
+            let Some(call) = unplaced[*place as usize].take() else { return false };
+            if call.end() < latest_start {
                 return false;
             }
-            latest_start = latest_start.max(start);
-            sum += amount;
+            latest_start = latest_start.max(call.start());
+            match call {
+                CounterCall::Add(add) => sum += add.amount,
+                CounterCall::Read(read) if read.value != sum => return false,
+                CounterCall::Read(_) => {}
+            }
         }
-        unplaced.iter().flatten().all(|(_, end, ..)| *end == UNENDED)
+        unplaced.iter().flatten().all(|call| call.end() == UNENDED)
+    }
+
+    /// Returns the adds and the completed reads, each at the index of its call.
+    fn calls_by_index(&self) -> Vec<Option<CounterCall<'_>>> {
+        let places =
+            self.adds.iter().map(|add| add.place).chain(self.reads.iter().map(|read| read.place));
+        let mut calls = vec![None; places.max().map_or(0, |place| place as usize + 1)];
+        for add in &self.adds {
+            calls[add.place as usize] = Some(CounterCall::Add(add));
+        }
+        for read in &self.reads {
+            calls[read.place as usize] = Some(CounterCall::Read(read));
+        }
+        calls
     }
 }

@@ -45,6 +45,16 @@ struct PartialSolution {
     extra: i64,
 }
 
+impl PartialSolution {
+    /// Returns the adds of unknown outcome that are worth trying: the newest, and a few of the
+    /// oldest.
+    fn unknown_candidates(&self) -> impl Iterator<Item = &u32> {
+        let recent_from = self.unknown.len().saturating_sub(LATEST_UNKNOWN);
+        let reserve = &self.unknown[..recent_from.min(RESERVE)];
+        self.unknown[recent_from..].iter().chain(reserve)
+    }
+}
+
 struct Deadlines<'a> {
     adds: &'a [Add],
     gaps: &'a [Gap],
@@ -65,6 +75,49 @@ impl Deadlines<'_> {
 
     fn sum(&self, adds: &[u32]) -> i64 {
         adds.iter().map(|add| self.adds[*add as usize].amount).sum()
+    }
+
+    /// Returns how many of the first open adds a gap counts without trying alternatives, and the
+    /// sum that is still missing then. These adds ended before a read of the gap started.
+    fn forced_adds(&self, gap: usize, state: &PartialSolution) -> (usize, i64) {
+        let Gap { sum, from, .. } = self.gaps[gap];
+        let mut forced = state.open.partition_point(|add| self.end(*add) < from);
+        let mut missing_sum = sum - self.sum(&state.open[..forced]);
+        // If there are very many adds, those that end next are forced too.
+        let average = self.sum(&state.open[forced..]) / (state.open.len() - forced).max(1) as i64;
+        let searched_sum = (average * SEARCHED_AMOUNTS).max(1);
+        while state.open.len() - forced > FEW_OPEN && missing_sum > searched_sum {
+            missing_sum -= self.adds[state.open[forced] as usize].amount;
+            forced += 1;
+        }
+        (forced, missing_sum)
+    }
+
+    /// Returns whether the reads after `gap` are high enough for the adds that were counted before
+    /// real time required it. `ahead` lists the answered adds among them, sorted by end, and
+    /// `extra` is the sum of the others.
+    fn fits_later_gaps(
+        &self,
+        gap: usize,
+        ahead: &[u32],
+        extra: i64,
+        budget: &mut Budget<'_>,
+    ) -> Result<bool, Halt> {
+        let mut counted_early = extra + self.sum(ahead);
+        let mut ending = ahead.iter().peekable();
+        for later in &self.gaps[gap + 1..] {
+            budget.spend(1)?;
+            while let Some(add) = ending.next_if(|add| self.end(**add) < later.from) {
+                counted_early -= self.adds[*add as usize].amount;
+            }
+            if counted_early > later.slack {
+                return Ok(false);
+            }
+            if ending.peek().is_none() {
+                break;
+            }
+        }
+        Ok(true)
     }
 }
 
@@ -111,21 +164,12 @@ impl Strategy for Deadlines<'_> {
         width: usize,
         budget: &mut Budget<'_>,
     ) -> Result<Choices<i64>, Halt> {
-        let Gap { sum, from, until, .. } = self.gaps[gap];
+        let Gap { from, until, .. } = self.gaps[gap];
         let item = |add: u32| {
             let Add { end, amount, .. } = self.adds[add as usize];
             Item { add, amount, cost: cost(end.saturating_sub(from)) }
         };
-        let mut forced = state.open.partition_point(|add| self.end(*add) < from);
-        let mut missing_sum = sum - self.sum(&state.open[..forced]);
-        // If there are very many adds, those that end first are counted without trying
-        // alternatives.
-        let average = self.sum(&state.open[forced..]) / (state.open.len() - forced).max(1) as i64;
-        let searched_sum = (average * SEARCHED_AMOUNTS).max(1);
-        while state.open.len() - forced > FEW_OPEN && missing_sum > searched_sum {
-            missing_sum -= self.adds[state.open[forced] as usize].amount;
-            forced += 1;
-        }
+        let (mut forced, mut missing_sum) = self.forced_adds(gap, state);
         let mut found = Vec::new();
         let mut stride = 1;
         // If an add is counted, every add that ended before it started must be counted as well. So
@@ -134,11 +178,7 @@ impl Strategy for Deadlines<'_> {
         while missing_sum >= 0 {
             let latest_start =
                 state.open.get(forced).map_or(until, |add| until.min(self.end(*add)));
-            // Of the adds of unknown outcome, only the newest and a few of the oldest are tried.
-            let recent_from = state.unknown.len().saturating_sub(LATEST_UNKNOWN);
-            let reserve = &state.unknown[..recent_from.min(RESERVE)];
-            let unknown = state.unknown[recent_from..].iter().chain(reserve);
-            let open = state.open[forced..].iter().chain(unknown);
+            let open = state.open[forced..].iter().chain(state.unknown_candidates());
             let items = open.filter(|add| self.adds[**add as usize].start <= latest_start);
             let items: Vec<Item> = items.map(|add| item(*add)).take(MOST_ITEMS).collect();
             let counted = &state.open[..forced];
@@ -189,21 +229,8 @@ impl Strategy for Deadlines<'_> {
         ahead.retain(|add| self.end(*add) >= from);
         ahead.sort_by_key(|add| self.end(*add));
         let extra = state.extra + self.sum(&unknown);
-        // The adds that are counted before real time requires it must fit into the slack of the
-        // later gaps.
-        let mut counted_early = extra + self.sum(&ahead);
-        let mut ending = ahead.iter().peekable();
-        for later in &self.gaps[gap + 1..] {
-            budget.spend(1)?;
-            while let Some(add) = ending.next_if(|add| self.end(**add) < later.from) {
-                counted_early -= self.adds[*add as usize].amount;
-            }
-            if counted_early > later.slack {
-                return Ok(None);
-            }
-            if ending.peek().is_none() {
-                break;
-            }
+        if !self.fits_later_gaps(gap, &ahead, extra, budget)? {
+            return Ok(None);
         }
         let unknown = without_chosen(&state.unknown);
         Ok(Some(PartialSolution { open, unknown, ahead, extra }))

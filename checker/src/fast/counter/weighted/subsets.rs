@@ -49,7 +49,9 @@ impl Sums {
             sums.words = 0;
             return Ok(Some(sums));
         }
+        // The table has a row for each suffix of the items, with a bit set for each subset size.
         let row_words = SIZES * words;
+        let set_of_size = |size: usize| size * words..(size + 1) * words;
         budget.spend((row_words * items.len()) as u64 / 16)?;
         sums.bits = vec![0; row_words * (items.len() + 1)];
         // The empty suffix reaches only the sum 0.
@@ -61,13 +63,9 @@ impl Sums {
             let (this_row, later_rows) = sums.bits[place * row_words..].split_at_mut(row_words);
             this_row.copy_from_slice(&later_rows[..row_words]);
             for size in 1..SIZES {
-                let size_without_item = if size == ANY_SIZE { size } else { size - 1 };
-                let from = &later_rows[size_without_item * words..(size_without_item + 1) * words];
-                join_shifted(
-                    &mut this_row[size * words..(size + 1) * words],
-                    from,
-                    items[place].amount as usize,
-                );
+                let without_item = &later_rows[set_of_size(size_after_choice(size))];
+                let amount = items[place].amount as usize;
+                join_shifted(&mut this_row[set_of_size(size)], without_item, amount);
             }
         }
         Ok(Some(sums))
@@ -78,13 +76,19 @@ impl Sums {
         if sum < 0 || sum > self.most {
             return false;
         }
-        if self.words == 0 {
+        let has_bit_sets = self.words > 0;
+        if !has_bit_sets {
             return true;
         }
+        let set_start = (place * SIZES + size) * self.words;
         let bit = sum as usize;
-        let word = (place * SIZES + size) * self.words + bit / 64;
-        self.bits[word] >> (bit % 64) & 1 == 1
+        self.bits[set_start + bit / 64] >> (bit % 64) & 1 == 1
     }
+}
+
+/// Returns how many items of a subset of `size` remain to be chosen after its first item.
+fn size_after_choice(size: usize) -> usize {
+    if size == ANY_SIZE { ANY_SIZE } else { size - 1 }
 }
 
 /// Shifts the bit set `from` by `by` and ORs it into `to`.
@@ -146,15 +150,17 @@ impl Search<'_> {
     /// result to `found`. Stops when `found` has `most` entries or the steps run out.
     fn list(&mut self, from: usize, size: usize, sum: i64, most: usize) {
         self.steps += 1;
-        if size == 0 || size == ANY_SIZE && sum == 0 {
-            if sum == 0 {
-                let chosen = self.chosen.iter().map(|place| &self.items[*place]);
-                let cost = chosen.clone().map(|item| item.cost).sum();
-                self.found.push((cost, chosen.map(|item| item.add).collect()));
-            }
+        let has_enough_items = size == 0 || size == ANY_SIZE;
+        if has_enough_items && sum == 0 {
+            let chosen = self.chosen.iter().map(|place| &self.items[*place]);
+            let cost = chosen.clone().map(|item| item.cost).sum();
+            self.found.push((cost, chosen.map(|item| item.add).collect()));
             return;
         }
-        let fewer = if size == ANY_SIZE { size } else { size - 1 };
+        if size == 0 {
+            return;
+        }
+        let fewer = size_after_choice(size);
         for place in from..self.items.len() {
             if self.steps > STEPS_OF_A_SIZE || self.found.len() >= most {
                 return;

@@ -85,6 +85,68 @@ impl LegalPrefix {
 /// Partial solutions, by the earliest end among their open calls.
 type PrefixesByEnd = BTreeMap<u32, Vec<LegalPrefix>>;
 
+/// The width of the beam, and the points from which the search can retry with a wider beam.
+struct Retries {
+    width: usize,
+    /// Snapshots of all partial solutions, the oldest first.
+    restart_points: Vec<PrefixesByEnd>,
+    /// How many restart points the next retry skips.
+    points_to_drop: usize,
+    /// The latest end that the narrow beam has reached.
+    farthest: u32,
+    /// Counts the ends of calls, to space the restart points.
+    ends_passed: usize,
+}
+
+impl Retries {
+    fn new() -> Self {
+        Self {
+            width: WIDTH,
+            restart_points: Vec::new(),
+            points_to_drop: 1,
+            farthest: 0,
+            ends_passed: 0,
+        }
+    }
+
+    /// Widens the beam, and returns the partial solutions to continue from. Each retry goes further
+    /// back. `None` if the widest beam has failed.
+    fn restart(&mut self) -> Option<PrefixesByEnd> {
+        if self.width == WIDEST {
+            return None;
+        }
+        self.width *= 4;
+        let kept = self.restart_points.len().saturating_sub(self.points_to_drop).max(1);
+        self.restart_points.truncate(kept);
+        self.points_to_drop += 1;
+        // Not 0, which would save the same restart point again.
+        self.ends_passed = 1;
+        Some(self.restart_points.last().expect("the beginning is one").clone())
+    }
+
+    /// Notes that the search has reached the time `end`, and saves a restart point now and then.
+    /// The partial solutions in `due` wait for that time, and those in `later` for later times.
+    fn record_progress(&mut self, end: u32, due: &[LegalPrefix], later: &PrefixesByEnd) {
+        if self.ends_passed.is_multiple_of(ENDS) {
+            let mut snapshot = later.clone();
+            snapshot.insert(end, due.to_vec());
+            self.restart_points.push(snapshot);
+            if self.restart_points.len() > PLACES {
+                self.restart_points.remove(0);
+            }
+        }
+        self.ends_passed += 1;
+        // Well past the point at which the narrow beam failed, the search returns to that beam.
+        if end > self.farthest + ENDS as u32 {
+            self.width = WIDTH;
+            self.points_to_drop = 1;
+        }
+        if self.width == WIDTH {
+            self.farthest = self.farthest.max(end);
+        }
+    }
+}
+
 struct Walk {
     calls: Vec<Call>,
     /// Prefix sums over `calls`, of the positive amounts and of the negative amounts.
@@ -123,24 +185,11 @@ fn search(
     let explained = walk.open(&mut first, budget)?;
     first.step = walk.steps.push(START, explained);
     let mut prefixes = PrefixesByEnd::from([(walk.next_end(&first), vec![first])]);
-    let mut restart_points: Vec<PrefixesByEnd> = Vec::new();
-    let mut width = WIDTH;
-    let mut farthest = 0;
-    let mut ends_passed = 0;
-    let mut points_to_drop = 1;
+    let mut retries = Retries::new();
     loop {
         let Some((end, due_prefixes)) = prefixes.pop_first() else {
-            // No partial solution is left. Continue from a restart point with a larger width. Each
-            // attempt goes further back.
-            if width == WIDEST {
-                return Ok(None);
-            }
-            width *= 4;
-            restart_points.truncate(restart_points.len().saturating_sub(points_to_drop).max(1));
-            points_to_drop += 1;
-            prefixes = restart_points.last().expect("the beginning is one").clone();
-            // Not 0, which would save the same restart point again.
-            ends_passed = 1;
+            let Some(restart_point) = retries.restart() else { return Ok(None) };
+            prefixes = restart_point;
             continue;
         };
         // No answered call is open any more, so the order is complete.
@@ -148,27 +197,12 @@ fn search(
             let calls = walk.steps.into_path(due_prefixes[0].step).into_iter().flatten();
             return Ok(Some(calls.map(|call| walk.calls[call as usize].place).collect()));
         }
-        if ends_passed % ENDS == 0 {
-            let mut snapshot = prefixes.clone();
-            snapshot.insert(end, due_prefixes.clone());
-            restart_points.push(snapshot);
-            if restart_points.len() > PLACES {
-                restart_points.remove(0);
-            }
-        }
-        ends_passed += 1;
-        // Well past the point at which the narrow beam failed, the search returns to that beam.
-        if end > farthest + ENDS as u32 {
-            width = WIDTH;
-            points_to_drop = 1;
-        }
-        if width == WIDTH {
-            farthest = farthest.max(end);
-        }
-        let prefixes_held =
-            prefixes.values().map(Vec::len).sum::<usize>() * (restart_points.len() + 1);
-        budget
-            .hold((prefixes_held * BYTES_PER_PREFIX + walk.steps.len() * BYTES_PER_STEP) as u64)?;
+        retries.record_progress(end, &due_prefixes, &prefixes);
+        let copies = retries.restart_points.len() + 1;
+        let prefixes_held = prefixes.values().map(Vec::len).sum::<usize>() * copies;
+        let bytes = prefixes_held * BYTES_PER_PREFIX + walk.steps.len() * BYTES_PER_STEP;
+        budget.hold(bytes as u64)?;
+        let width = retries.width;
         match only_due {
             true => walk.pass_due(end, due_prefixes, &mut prefixes, width, budget)?,
             false => walk.pass(end, due_prefixes, &mut prefixes, width, budget)?,
@@ -262,23 +296,24 @@ impl Walk {
         promise += prefix.adds.iter().map(|add| cost(call(add).end - end)).sum::<i64>();
         for read in prefix.reads.iter().map(call) {
             let distance = read.value.unwrap_or(0) - prefix.sum;
-            let by_then = self.calls.partition_point(|call| call.start <= read.end);
             // The adds that are not open yet, but start before the read ends, can help as well.
-            let [up_so_far, down_so_far] = self.parts[prefix.started];
-            let [up_by_then, down_by_then] = self.parts[by_then.max(prefix.started)];
-            let later_up = up_by_then - up_so_far;
-            let later_down = down_by_then - down_so_far;
+            let [later_up, later_down] = self.unopened_amounts(prefix, read.end);
             let reach = if distance > 0 { up + later_up } else { -(down + later_down) };
             if distance.abs() > reach {
                 return None;
             }
-            // `share` is in 64ths of `reach`, so its square is shifted back by 12 bits.
-            let share = (distance.abs() << 6) / reach.max(1);
-            promise -= distance.abs().min(1 << 20) * DISTANCE
-                / i64::from(8 + (read.end - end).min(1 << 20));
-            promise -= (SHARE * share * share) >> 12;
+            promise -= distance_penalty(distance.abs(), reach, read.end - end);
         }
         Some(promise)
+    }
+
+    /// Returns the sum of the positive amounts and the sum of the negative amounts among the adds
+    /// that start by `time` and that `prefix` has not opened yet.
+    fn unopened_amounts(&self, prefix: &LegalPrefix, time: u32) -> [i64; 2] {
+        let by_then = self.calls.partition_point(|call| call.start <= time);
+        let [up_so_far, down_so_far] = self.parts[prefix.started];
+        let [up_by_then, down_by_then] = self.parts[by_then.max(prefix.started)];
+        [up_by_then - up_so_far, down_by_then - down_so_far]
     }
 
     /// Extends partial solutions in which an open call ends at `end`, until they contain that call.
@@ -295,17 +330,8 @@ impl Walk {
     ) -> Result<(), Halt> {
         let mut tried: Vec<LegalPrefix> = Vec::new();
         while tried.len() < width && !waiting.is_empty() {
-            rank(&mut waiting);
             let batch_size = (width / 4).min(width - tried.len());
-            let mut batch: Vec<LegalPrefix> = Vec::new();
-            for prefix in std::mem::take(&mut waiting) {
-                budget.spend(1 + (tried.len() + batch.len()) as u64 / 8)?;
-                if batch.len() == batch_size {
-                    waiting.push(prefix);
-                } else if !tried.iter().chain(&batch).any(|other| other.is_like(&prefix)) {
-                    batch.push(prefix);
-                }
-            }
+            let batch = take_best(&mut waiting, batch_size, &tried, budget)?;
             for prefix in &batch {
                 for next in self.after(prefix, budget)? {
                     match self.next_end(&next) {
@@ -378,6 +404,38 @@ impl Walk {
         let Some(promise) = self.promise(&prefix, self.next_end(&prefix)) else { return Ok(None) };
         Ok(Some(LegalPrefix { promise, step: self.steps.push(prefix.step, calls), ..prefix }))
     }
+}
+
+/// Returns the penalty for an open read that is `distance` away from the current sum and ends after
+/// `time_left`. The available adds can move the sum towards the read by at most `reach`.
+fn distance_penalty(distance: i64, reach: i64, time_left: u32) -> i64 {
+    // The caps prevent overflow.
+    let urgency = distance.min(1 << 20) * DISTANCE / i64::from(8 + time_left.min(1 << 20));
+    // `share` is in 64ths of `reach`, so its square is shifted back by 12 bits.
+    let share = (distance << 6) / reach.max(1);
+    let scarcity = (SHARE * share * share) >> 12;
+    urgency + scarcity
+}
+
+/// Takes up to `batch_size` of the most promising partial solutions out of `waiting`. Duplicates
+/// of these solutions or of the `tried` solutions are dropped on the way.
+fn take_best(
+    waiting: &mut Vec<LegalPrefix>,
+    batch_size: usize,
+    tried: &[LegalPrefix],
+    budget: &mut Budget<'_>,
+) -> Result<Vec<LegalPrefix>, Halt> {
+    rank(waiting);
+    let mut batch: Vec<LegalPrefix> = Vec::new();
+    for prefix in std::mem::take(waiting) {
+        budget.spend(1 + (tried.len() + batch.len()) as u64 / 8)?;
+        if batch.len() == batch_size {
+            waiting.push(prefix);
+        } else if !tried.iter().chain(&batch).any(|other| other.is_like(&prefix)) {
+            batch.push(prefix);
+        }
+    }
+    Ok(batch)
 }
 
 /// Sorts partial solutions, the most promising first.

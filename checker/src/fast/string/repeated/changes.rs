@@ -45,6 +45,22 @@ impl<'a> Changes<'a> {
         };
         let spans: Vec<Zone> =
             calls.iter().map(span).chain([Zone { last_start: 0, first_end: 0 }]).collect();
+        let groups = Self::groups_by_text(texts, &spans);
+        let mut group_of = vec![0; calls.len()];
+        for (number, group) in (0..).zip(&groups) {
+            for call in group.answered.iter().chain(&group.unknown) {
+                group_of[*call as usize] = number;
+            }
+        }
+        let ended = Self::write_ends(calls, &spans);
+        let changes = calls.iter().zip(&spans).filter(|(call, _)| call.op != Op::Read);
+        let answered = changes.filter(|(call, _)| call.answer.is_some());
+        let longest = answered.map(|(_, span)| span.first_end - span.last_start).max().unwrap_or(0);
+        Self { texts, spans, groups, group_of, ended, longest }
+    }
+
+    /// Returns the groups of all texts, followed by the group of the writes of the empty string.
+    fn groups_by_text(texts: &Texts<'_>, spans: &[Zone]) -> Vec<Group> {
         let group = |places: &[u32]| {
             let is_answered = |place: &u32| spans[*place as usize].first_end < u64::MAX;
             let (answered, unknown) = places.iter().copied().partition(is_answered);
@@ -59,17 +75,7 @@ impl<'a> Changes<'a> {
             groups.push(group(writes));
         }
         groups.push(group(&texts.emptying));
-        let mut group_of = vec![0; calls.len()];
-        for (number, group) in (0..).zip(&groups) {
-            for call in group.answered.iter().chain(&group.unknown) {
-                group_of[*call as usize] = number;
-            }
-        }
-        let ended = Self::write_ends(calls, &spans);
-        let changes = calls.iter().zip(&spans).filter(|(call, _)| call.op != Op::Read);
-        let answered = changes.filter(|(call, _)| call.answer.is_some());
-        let longest = answered.map(|(_, span)| span.first_end - span.last_start).max().unwrap_or(0);
-        Self { texts, spans, groups, group_of, ended, longest }
+        groups
     }
 
     /// Returns the ends of the answered writes in order, each with the latest start among the

@@ -24,6 +24,12 @@ impl<'a> Step<'a> {
     fn new(change: u32, string: &'a str) -> Self {
         Self { change, string, readers: Vec::new(), span: NOTHING }
     }
+
+    /// Moves the readers to `waiting`, where they wait for a new explanation.
+    fn evict_readers(&mut self, waiting: &mut Vec<u32>) {
+        waiting.append(&mut self.readers);
+        self.span = NOTHING;
+    }
 }
 
 /// All epochs. An epoch is identified by the index of its first call, or by the index after the
@@ -77,16 +83,20 @@ impl<'a> Epochs<'a> {
             }
             epochs.update(place as u32);
         }
-        // The longest reads have the fewest explanations, so they are added first. `next_waiting`
-        // takes them from the end of this list.
-        let answered = |place: &u32| epochs.is_read(*place) && epochs.changes.is_answered(*place);
-        let mut reads: Vec<u32> = (0..calls.len() as u32).filter(answered).collect();
-        sort::by_keys(&mut reads, |read| {
-            let end = epochs.changes.span(*read).first_end;
-            (epochs.strings[*read as usize].len() as u64, !end)
-        });
-        epochs.waiting = reads;
+        epochs.waiting = epochs.reads_by_length(calls.len() as u32);
         epochs
+    }
+
+    /// Returns the answered reads, shortest first, and at equal lengths latest end first.
+    /// `next_waiting` takes them from the end, because long reads have the fewest explanations.
+    fn reads_by_length(&self, call_count: u32) -> Vec<u32> {
+        let answered = |place: &u32| self.is_read(*place) && self.changes.is_answered(*place);
+        let mut reads: Vec<u32> = (0..call_count).filter(answered).collect();
+        sort::by_keys(&mut reads, |read| {
+            let end = self.changes.span(*read).first_end;
+            (self.strings[*read as usize].len() as u64, !end)
+        });
+        reads
     }
 
     pub(super) fn is_read(&self, call: u32) -> bool {
@@ -167,8 +177,7 @@ impl<'a> Epochs<'a> {
         if keep == 0
             && let Some(first) = steps.first_mut()
         {
-            self.waiting.append(&mut first.readers);
-            first.span = NOTHING;
+            first.evict_readers(&mut self.waiting);
         }
         let mut freed_appends = Vec::new();
         let must_drop_last = |steps: &Vec<Step<'_>>| {
@@ -192,11 +201,12 @@ impl<'a> Epochs<'a> {
     /// dropped steps wait for a new explanation. With `is_cleared`, so do those of the kept steps.
     pub(super) fn adopt(&mut self, read: u32, explanation: Explanation) {
         let Explanation { epoch, keep, is_cleared, appends, at, .. } = explanation;
+        // A read that displaces other reads becomes harder to displace in turn.
         self.weights[read as usize] += u64::from(explanation.rank.displaced > 0);
         // Take the appends away from the other epochs that use them.
         for (append, _) in &appends {
-            if let Some((other, position)) =
-                self.position(*append).filter(|(other, _)| *other != epoch)
+            if let Some((other, position)) = self.position(*append)
+                && other != epoch
             {
                 self.cut(other, position);
             }
@@ -204,12 +214,11 @@ impl<'a> Epochs<'a> {
         let mut dropped = self.steps[epoch as usize].split_off(keep);
         if is_cleared {
             for step in &mut self.steps[epoch as usize] {
-                self.waiting.append(&mut step.readers);
-                step.span = NOTHING;
+                step.evict_readers(&mut self.waiting);
             }
         }
         for step in &mut dropped {
-            self.waiting.append(&mut step.readers);
+            step.evict_readers(&mut self.waiting);
             self.of[step.change as usize] = NONE;
         }
         for (append, length) in appends {

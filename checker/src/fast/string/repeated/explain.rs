@@ -41,6 +41,15 @@ pub(super) struct Explanation {
     zone: Zone,
 }
 
+/// An append that can come next in an explanation.
+struct NextAppend {
+    append: u32,
+    /// The rank of the explanation with this append, not counting conflicts between epochs.
+    rank: Rank,
+    /// The earliest and the latest time at which the append can take effect.
+    period: (u64, u64),
+}
+
 /// The cost of using a call of unknown outcome. A completed call costs 1.
 const COST_OF_UNKNOWN: u64 = 5;
 
@@ -147,11 +156,12 @@ impl Epochs<'_> {
                 readers = join(readers, span);
                 at = Some(place);
             }
-            for span in [self.changes.span(step.change), readers] {
-                if span.first_end < zone.last_start {
+            // The write or append precedes its readers, and both follow all earlier steps.
+            for layer in [self.changes.span(step.change), readers] {
+                if layer.first_end < zone.last_start {
                     return None;
                 }
-                zone = join(zone, span);
+                zone = join(zone, layer);
             }
         }
         let taken = self.weight_of(if is_cleared { steps } else { &steps[keep..] });
@@ -160,9 +170,12 @@ impl Epochs<'_> {
         let displaced = taken + self.displaced(epoch, &[], zone_with_read);
         let rank = Rank { displaced, length: length(zone_with_read), used };
         let appends = Vec::new();
-        let length = if at.is_some() { read_length } else { steps[keep - 1].string.len() };
+        let explained_bytes = if at.is_some() { read_length } else { steps[keep - 1].string.len() };
         let at = at.unwrap_or(0);
-        Some((Explanation { epoch, keep, is_cleared, appends, at, rank, taken, zone }, length))
+        Some((
+            Explanation { epoch, keep, is_cleared, appends, at, rank, taken, zone },
+            explained_bytes,
+        ))
     }
 
     /// Adds an append of this text to each explanation. Tries at most `width` appends for each.
@@ -187,25 +200,12 @@ impl Epochs<'_> {
             .collect();
         for begun in begun {
             budget.spend(1 + appends.len() as u64)?;
-            let mut possible: Vec<(Rank, (u64, u64), u32)> = Vec::new();
+            let mut possible: Vec<NextAppend> = Vec::new();
             for &(append, weight) in &appends {
-                let append_span = self.changes.span(append);
-                if append_span.first_end < begun.zone.last_start || self.has(begun, append) {
-                    continue;
-                }
-                let is_in_same_epoch = self.of[append as usize] == begun.epoch;
-                let displaced = begun.taken + if is_in_same_epoch { 0 } else { weight };
-                let length = length(join(join(begun.zone, append_span), span));
-                let used = begun.rank.used + self.cost(append);
-                let moment = append_span.last_start.max(begun.zone.last_start);
-                possible.push((
-                    Rank { displaced, length, used },
-                    (moment, append_span.first_end),
-                    append,
-                ));
+                possible.extend(self.as_next_append(begun, append, weight, span));
             }
-            narrow(&mut possible, width, |(rank, moment, _)| (*rank, *moment));
-            for (rank, _, append) in possible {
+            narrow(&mut possible, width, |next| (next.rank, next.period));
+            for NextAppend { append, rank, .. } in possible {
                 let zone = join(begun.zone, self.changes.span(append));
                 if span.first_end < zone.last_start {
                     continue;
@@ -218,6 +218,28 @@ impl Epochs<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Ranks `append` as the next append of the explanation `begun`. `weight` is that of the reads
+    /// that show the append now. `None` if the append ended too early or is already used.
+    fn as_next_append(
+        &self,
+        begun: &Explanation,
+        append: u32,
+        weight: u64,
+        read_span: Zone,
+    ) -> Option<NextAppend> {
+        let append_span = self.changes.span(append);
+        if append_span.first_end < begun.zone.last_start || self.has(begun, append) {
+            return None;
+        }
+        let is_in_same_epoch = self.of[append as usize] == begun.epoch;
+        let displaced = begun.taken + if is_in_same_epoch { 0 } else { weight };
+        let length = length(join(join(begun.zone, append_span), read_span));
+        let used = begun.rank.used + self.cost(append);
+        let earliest = append_span.last_start.max(begun.zone.last_start);
+        let period = (earliest, append_span.first_end);
+        Some(NextAppend { append, rank: Rank { displaced, length, used }, period })
     }
 
     fn cost(&self, change: u32) -> u64 {

@@ -53,7 +53,8 @@ impl Epochs<'_> {
     /// displaces the least weight.
     fn replaceable(&self, change: u32, weight: u64) -> Option<u32> {
         let Zone { first_end, last_start } = self.changes.span(change);
-        let mut best: Option<(u64, u32)> = None;
+        let mut best = None;
+        let mut least_displaced = weight;
         for other in self.changes.alike(change, last_start, first_end) {
             let epoch = self.position(other).map_or(other, |(epoch, _)| epoch);
             if other == change || !self.is_shown(epoch) {
@@ -66,17 +67,18 @@ impl Epochs<'_> {
             // double, as in `weight_of_epoch`.
             if self.changes.is_answered(other) {
                 let span = self.changes.span(other);
-                let is_between =
+                let conflicts_with_epoch =
                     zone.first_end < span.last_start && span.first_end < zone.last_start;
-                if is_between || self.timeline.conflicts(span, epoch).next().is_some() {
+                if conflicts_with_epoch || self.timeline.conflicts(span, epoch).next().is_some() {
                     displaced += 2 * self.weight(other);
                 }
             }
-            if displaced < best.map_or(weight, |(least, _)| least) {
-                best = Some((displaced, other));
+            if displaced < least_displaced {
+                least_displaced = displaced;
+                best = Some(other);
             }
         }
-        best.map(|(_, other)| other)
+        best
     }
 
     /// Returns the time constraints of an epoch with `other` replaced by `change`. `None` if the

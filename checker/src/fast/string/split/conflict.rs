@@ -53,8 +53,26 @@ fn wrong_length(
     budget: &mut Budget<'_>,
 ) -> Result<Option<Vec<Span>>, Halt> {
     budget.spend(4 * (appends.len() + reads.len()) as u64)?;
-    // Lists the starts or the ends of the appends in order, each with the total length so far.
-    let running_totals = |time_of: fn(&Span) -> u64| {
+    let begun = AppendedBytes::new(texts, appends, |span| span.start);
+    let ended = AppendedBytes::new(texts, appends, |span| span.end);
+    for read in reads {
+        if read.string.len() < ended.before(read.span.start) {
+            let spans = appends.iter().map(|append| append.span);
+            let earlier = spans.filter(|span| span.end < read.span.start);
+            return Ok(Some(earlier.chain([read.span]).collect()));
+        }
+        if read.string.len() > begun.before(read.span.end.saturating_add(1)) {
+            return Ok(Some(with_appends(appends, &[*read])));
+        }
+    }
+    Ok(None)
+}
+
+/// The starts or the ends of the appends in order, each with the total length so far.
+struct AppendedBytes(Vec<(u64, usize)>);
+
+impl AppendedBytes {
+    fn new(texts: &Texts<'_>, appends: &[Append], time_of: fn(&Span) -> u64) -> Self {
         let answered = appends.iter().filter(|append| time_of(&append.span) < u64::MAX);
         let mut sums: Vec<(u64, usize)> =
             answered.map(|append| (time_of(&append.span), texts.length(append.text))).collect();
@@ -64,26 +82,12 @@ fn wrong_length(
             sum += *length;
             *length = sum;
         }
-        sums
-    };
-    let begun = running_totals(|span| span.start);
-    let ended = running_totals(|span| span.end);
-    let total_of_first =
-        |sums: &[(u64, usize)], count: usize| count.checked_sub(1).map_or(0, |last| sums[last].1);
-    for read in reads {
-        let least =
-            total_of_first(&ended, ended.partition_point(|(end, _)| *end < read.span.start));
-        let most =
-            total_of_first(&begun, begun.partition_point(|(start, _)| *start <= read.span.end));
-        let is_short = read.string.len() < least;
-        if is_short || read.string.len() > most {
-            let is_in_bound = |span: &Span| match is_short {
-                true => span.end < read.span.start,
-                false => span.start <= read.span.end,
-            };
-            let appends = appends.iter().map(|append| append.span).filter(is_in_bound);
-            return Ok(Some(appends.chain([read.span]).collect()));
-        }
+        Self(sums)
     }
-    Ok(None)
+
+    /// Returns the total length of the appends with an earlier time.
+    fn before(&self, time: u64) -> usize {
+        let count = self.0.partition_point(|(other, _)| *other < time);
+        self.0[..count].last().map_or(0, |(_, total)| *total)
+    }
 }

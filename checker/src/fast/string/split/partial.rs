@@ -101,8 +101,8 @@ impl<'a> Sweep<'a> {
         }
     }
 
-    /// Returns a legal order of the calls, if one was found.
-    pub(super) fn run(mut self, budget: &mut Budget<'_>) -> Result<Option<Vec<u32>>, Halt> {
+    /// Returns the starts and ends of all calls with their times, in order.
+    fn events(&self) -> Vec<(u64, Event)> {
         let mut events: Vec<(u64, Event)> = Vec::new();
         for (place, Append { span, .. }) in (0..).zip(self.appends) {
             events.push((span.start, Event::AppendStarts(place)));
@@ -113,29 +113,36 @@ impl<'a> Sweep<'a> {
             events.push((span.end, Event::ReadEnds(place)));
         }
         events.sort_unstable();
-        for (time, event) in events {
+        events
+    }
+
+    /// Returns a legal order of the calls, if one was found.
+    pub(super) fn run(mut self, budget: &mut Budget<'_>) -> Result<Option<Vec<u32>>, Halt> {
+        for (time, event) in self.events() {
             budget.spend(1 + self.partials.len() as u64)?;
             let bytes = BYTES + 2 * self.unknown.len() as u64;
             budget.hold(bytes * self.partials.len() as u64 + 8 * self.steps.len() as u64)?;
-            let goes_on = match event {
-                Event::AppendStarts(append) => self.start(append),
+            match event {
+                Event::AppendStarts(append) => {
+                    let has_slot = self.start(append);
+                    if !has_slot {
+                        return Ok(None);
+                    }
+                }
                 Event::ReadStarts(read) => {
                     let length = self.reads[read as usize].string.len() as u32;
                     self.partials.retain(|partial| partial.length <= length);
-                    true
                 }
                 Event::ReadEnds(read) => {
                     let length = self.reads[read as usize].string.len() as u32;
                     self.advance(length, None, budget)?;
-                    true
                 }
                 Event::AppendEnds(append) => {
                     self.advance(self.places.most_after(time), Some(append), budget)?;
                     self.end(append);
-                    true
                 }
-            };
-            if !goes_on || self.partials.is_empty() {
+            }
+            if self.partials.is_empty() {
                 return Ok(None);
             }
         }
@@ -229,7 +236,7 @@ impl<'a> Sweep<'a> {
         let mut open = self.open[text as usize].iter();
         let new_length = partial.length + length;
         // Use the open append that ends first, or else the next one of unknown outcome.
-        let mut extended = match open.find(|open| !has(&partial.used, open.slot)).copied() {
+        let extended = match open.find(|open| !has(&partial.used, open.slot)).copied() {
             Some(Open { append, .. }) => {
                 let mut extended = self.then(partial, append, new_length);
                 // An append costs more the more places remain at which it could be used instead.
@@ -247,7 +254,6 @@ impl<'a> Sweep<'a> {
                 extended
             }
         };
-        extended.length = new_length;
         // Every open append whose last possible place has been passed must be in use.
         let mut passed = self.deadlines.iter().take_while(|(last, _)| *last < new_length);
         passed.all(|(_, slot)| has(&extended.used, *slot)).then_some(extended)

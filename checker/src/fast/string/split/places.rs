@@ -34,21 +34,8 @@ impl Places {
         reads: &[Read<'_>],
         budget: &mut Budget<'_>,
     ) -> Result<Self, Halt> {
-        // For each start of a read, the length of the shortest read that started then or later.
-        let mut shortest: Vec<(u64, u32)> =
-            reads.iter().map(|read| (read.span.start, read.string.len() as u32)).collect();
-        shortest.sort_unstable();
-        for place in (1..shortest.len()).rev() {
-            shortest[place - 1].1 = shortest[place - 1].1.min(shortest[place].1);
-        }
-        // For each length, the length of the shortest read that is at least that long.
-        let mut next_end = vec![string.len(); string.len() + 1];
-        reads.iter().for_each(|read| next_end[read.string.len()] = read.string.len());
-        for place in (1..=string.len()).rev() {
-            if next_end[place - 1] != place - 1 {
-                next_end[place - 1] = next_end[place];
-            }
-        }
+        let shortest = shortest_later_reads(reads);
+        let next_end = next_read_ends(string, reads);
         let mut places = Self {
             length: string.len() as u32,
             texts: vec![Vec::new(); string.len() + 1],
@@ -66,19 +53,24 @@ impl Places {
                 places.of[text as usize].push(place as u32);
             }
         }
-        // Find the last place of each append: it must fit into every read that started after it
-        // ended.
         for append in appends {
-            let most = places.most_after(append.span.end);
-            let length = texts.length(append.text) as u32;
-            let of = &places.of[append.text as usize];
-            let fits = of.partition_point(|place| place + length <= most);
-            places.last.push(match most {
-                BEYOND => BEYOND,
-                _ => fits.checked_sub(1).map_or(0, |last| of[last]),
-            });
+            let last = places.last_position(append);
+            places.last.push(last);
         }
         Ok(places)
+    }
+
+    /// Returns the last position at which an append can begin, so that it fits into every read that
+    /// started after the append ended. [`BEYOND`] without such a read, and 0 if nothing fits.
+    fn last_position(&self, append: &Append) -> u32 {
+        let most = self.most_after(append.span.end);
+        if most == BEYOND {
+            return BEYOND;
+        }
+        let length = self.length_of(append.text) as u32;
+        let positions = &self.of[append.text as usize];
+        let fitting = positions.partition_point(|place| place + length <= most);
+        positions[..fitting].last().copied().unwrap_or(0)
     }
 
     /// Returns the maximum length of the string at a time: the length of the shortest read that
@@ -99,4 +91,32 @@ impl Places {
         let up_to = |end: u32| of.partition_point(|place| *place <= end);
         up_to(to).saturating_sub(up_to(from)) as u32
     }
+}
+
+/// Returns the starts of the reads, ascending, each with the length of the shortest read that
+/// started then or later.
+fn shortest_later_reads(reads: &[Read<'_>]) -> Vec<(u64, u32)> {
+    let mut shortest: Vec<(u64, u32)> =
+        reads.iter().map(|read| (read.span.start, read.string.len() as u32)).collect();
+    shortest.sort_unstable();
+    let mut least = u32::MAX;
+    for (_, length) in shortest.iter_mut().rev() {
+        least = least.min(*length);
+        *length = least;
+    }
+    shortest
+}
+
+/// Returns, for each position in the longest read `string`, the next position at which a read ends.
+/// Reads of 1 and 3 bytes give `[1, 1, 3, 3]`.
+fn next_read_ends(string: &str, reads: &[Read<'_>]) -> Vec<usize> {
+    let mut next_end = vec![string.len(); string.len() + 1];
+    reads.iter().for_each(|read| next_end[read.string.len()] = read.string.len());
+    for place in (0..string.len()).rev() {
+        let ends_here = next_end[place] == place;
+        if !ends_here {
+            next_end[place] = next_end[place + 1];
+        }
+    }
+    next_end
 }

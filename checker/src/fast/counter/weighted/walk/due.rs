@@ -63,21 +63,31 @@ impl Walk {
             None => vec![vec![*due]],
         };
         let mut extensions = Vec::new();
-        for mut adds in choices {
-            let mut prefix = prefix.clone();
-            let mut calls = Vec::new();
-            while !adds.is_empty() {
-                // Prefer an add that leads to the value of another open read.
-                let explains_a_read = |add: &u32| {
-                    let sum = prefix.sum + self.calls[*add as usize].amount;
-                    prefix.reads.iter().any(|read| self.calls[*read as usize].value == Some(sum))
-                };
-                let add = adds.swap_remove(adds.iter().position(explains_a_read).unwrap_or(0));
-                self.place(add, &mut prefix, &mut calls, budget)?;
-            }
-            extensions.extend(self.finish_step(prefix, calls, budget)?);
+        for adds in choices {
+            extensions.extend(self.after_adds(prefix.clone(), adds, budget)?);
         }
         Ok(extensions)
+    }
+
+    /// Returns `prefix` extended by all `adds` and by the reads that they explain. `None` if some
+    /// read can no longer be explained.
+    fn after_adds(
+        &mut self,
+        mut prefix: LegalPrefix,
+        mut adds: Vec<u32>,
+        budget: &mut Budget<'_>,
+    ) -> Result<Option<LegalPrefix>, Halt> {
+        let mut calls = Vec::new();
+        while !adds.is_empty() {
+            // Prefer an add that leads to the value of another open read.
+            let explains_a_read = |add: &u32| {
+                let sum = prefix.sum + self.calls[*add as usize].amount;
+                prefix.reads.iter().any(|read| self.calls[*read as usize].value == Some(sum))
+            };
+            let add = adds.swap_remove(adds.iter().position(explains_a_read).unwrap_or(0));
+            self.place(add, &mut prefix, &mut calls, budget)?;
+        }
+        self.finish_step(prefix, calls, budget)
     }
 
     /// Returns sets of open adds that change the sum to `value`. Adds that end soon come first.
@@ -95,15 +105,15 @@ impl Walk {
         for add in prefix.adds.iter().chain(&prefix.unknown) {
             let call = &self.calls[*add as usize];
             let price = if call.end == UNENDED { UNKNOWN } else { cost(call.end - end) };
-            sum -= call.amount.min(0);
-            let price = (price * call.amount.signum()) as f32;
-            items.push(Item {
-                add: *add,
-                amount: call.amount.unsigned_abs() as usize,
-                cost: price,
-            });
+            let amount = call.amount.unsigned_abs() as usize;
+            if call.amount > 0 {
+                items.push(Item { add: *add, amount, cost: price as f32 });
+            } else if call.amount < 0 {
+                sum -= call.amount;
+                // Undoing the add saves its price.
+                items.push(Item { add: *add, amount, cost: (-price) as f32 });
+            }
         }
-        items.retain(|item| item.amount > 0);
         let Some(sum) = usize::try_from(sum).ok().filter(|sum| *sum <= MOST_SUM) else {
             return Ok(Vec::new());
         };
