@@ -326,18 +326,18 @@ impl DiskFile for MemoryFile {
         let mut inner = self.disk.inner();
         inner.change()?;
         let start = offset as usize;
-        let more = (start + bytes.len()).saturating_sub(inner.files[self.id].now.len());
-        if more > 0 && inner.files[self.id].grows {
-            inner.space(more as u64)?;
+        let end = start + bytes.len();
+        let added_bytes = end.saturating_sub(inner.files[self.id].now.len());
+        if added_bytes > 0 && inner.files[self.id].grows {
+            inner.space(added_bytes as u64)?;
+            inner.files[self.id].now.resize(end, 0);
         }
         let file = &mut inner.files[self.id];
-        if file.grows && file.now.len() < start + bytes.len() {
-            file.now.resize(start + bytes.len(), 0);
-        }
-        let range = start..start + bytes.len();
-        let target = file.now.get_mut(range.clone());
-        target.ok_or_else(|| io::Error::other("a write past the end"))?.copy_from_slice(bytes);
-        file.dirty.push(range);
+        let Some(target) = file.now.get_mut(start..end) else {
+            return Err(io::Error::other("a write past the end"));
+        };
+        target.copy_from_slice(bytes);
+        file.dirty.push(start..end);
         Ok(())
     }
 

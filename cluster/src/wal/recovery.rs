@@ -107,7 +107,8 @@ pub(crate) fn scan(
     let mut scan = Scan { node, stale, ..Scan::default() };
     let mut report = RecoveryReport { segments: numbers.len() as u64, ..RecoveryReport::default() };
     let oldest = numbers.first().copied().unwrap_or(1);
-    let mut replay = Replay::new(oldest == 1);
+    let has_first_segment = oldest == 1;
+    let mut replay = Replay::new(has_first_segment);
     let mut last_record = None;
     let mut next_sequence = 1;
     for number in numbers.iter().copied() {
@@ -123,6 +124,7 @@ pub(crate) fn scan(
         let first_sequence = header.first;
         let is_last = numbers.last() == Some(&number);
         let segment = Segment { disk, name: &name, bytes: &bytes, header };
+        // The highest log index is tracked for each segment, to know when it can be deleted.
         replay.highest = 0;
         let (end, records) = segment.replay(first_sequence, &mut replay)?;
         report.records += records;
@@ -158,19 +160,31 @@ pub(crate) fn scan(
             }
         }
     }
+    if let Some(tail) = &mut scan.tail {
+        tail.last = last_record;
+    }
+    let log = finish_scan(disk, &mut scan, replay, oldest)?;
+    Ok((scan, log, report))
+}
+
+/// Returns the log after all segments were replayed, and completes `scan` from it. Fails if the
+/// log needs a segment before number `oldest`, the first that was read.
+fn finish_scan(
+    disk: &dyn Disk,
+    scan: &mut Scan,
+    replay: Replay,
+    oldest: u64,
+) -> Result<RecoveredLog, WalError> {
     if oldest > replay.first_segment() {
         let message = format!("this segment is missing, but segment {oldest} exists");
         return Err(damage(disk, &segment_name(oldest - 1), 0, message));
     }
     scan.stale.extend(oldest..replay.first_segment());
-    if let Some(tail) = &mut scan.tail {
-        tail.last = last_record;
-    }
     let oldest = segment_name(oldest);
     let log = replay.finish().map_err(|message| damage(disk, &oldest, 0, message))?;
     scan.last = log.base.index + log.entries.len() as u64;
     scan.hard_state = log.hard_state;
-    Ok((scan, log, report))
+    Ok(log)
 }
 
 /// Returns the segment numbers in the directory in ascending order, split at the last gap.
@@ -231,9 +245,6 @@ struct SegmentEnd {
 impl Segment<'_> {
     /// Passes the records of the segment to `replay`, from sequence number `first` up to the seal
     /// or the first invalid record. Returns where they end and how many there are.
-    ///
-    /// Bytes other than zero after the end count as `dirty`. They are a torn record, unless they
-    /// follow the seal or include an intact record, which is damage.
     fn replay(&self, first: u64, replay: &mut Replay) -> Result<(SegmentEnd, u64), WalError> {
         let mut end = SegmentEnd {
             offset: SEGMENT_HEADER_SIZE,
@@ -261,19 +272,26 @@ impl Segment<'_> {
             end.offset += RECORD_HEADER_SIZE + payload.len();
             end.sequence += 1;
         }
+        end.dirty = self.count_torn_bytes(&end)?;
+        let records = end.sequence - first;
+        Ok((end, records))
+    }
+
+    /// Counts the nonzero bytes after the last valid record. They are a torn record, unless they
+    /// follow the seal or include an intact record, which is damage.
+    fn count_torn_bytes(&self, end: &SegmentEnd) -> Result<u64, WalError> {
         let at = end.offset;
         let salt = self.header.salt;
         if let Some(later) = format::later_record(self.bytes, at, salt, end.sequence) {
             let message = format!("this record is damaged, but the record at {later} is intact");
             return Err(damage(self.disk, self.name, at as u64, message));
         }
-        end.dirty = self.bytes[at..].iter().filter(|byte| **byte != 0).count() as u64;
-        if end.sealed && end.dirty > 0 {
+        let nonzero_bytes = self.bytes[at..].iter().filter(|byte| **byte != 0).count() as u64;
+        if end.sealed && nonzero_bytes > 0 {
             let message = "there are bytes after the end mark of this segment".to_owned();
             return Err(damage(self.disk, self.name, at as u64, message));
         }
-        let records = end.sequence - first;
-        Ok((end, records))
+        Ok(nonzero_bytes)
     }
 
     fn last_record(&self, end: &SegmentEnd) -> Option<LastRecord> {

@@ -166,6 +166,7 @@ impl Segments {
     }
 
     /// Writes the queue in order, until it is empty or the disk is full.
+    /// Advances `durable` to the ticket of the last batch that was written completely.
     ///
     /// # Errors
     /// Returns an error if the disk is broken. The log must not be written again after that.
@@ -192,7 +193,8 @@ impl Segments {
                 self.write_payload(&payload)?;
                 payload.clear();
             }
-            if needs_newer_format || !self.fits(payload.len() + size) {
+            let needs_new_segment = needs_newer_format || !self.fits(payload.len() + size);
+            if needs_new_segment {
                 self.queue.push_front(Queued::Item(item));
                 self.durable = last_ticket;
                 let reaction_to_full_disk = self.start_segment(size)?;
