@@ -144,36 +144,27 @@ impl Call {
         table: &Table,
     ) -> Option<(usize, u64)> {
         // A timer's setting holds its interval, and then its first expiry.
-        const VALUE_OFFSET: u64 = 16;
-        let arguments = registers.arguments();
+        const EXPIRY_OFFSET: u64 = 16;
         let copy = registers.scratch();
-        let id = arguments[0] as i32;
-        let has_abstime_flag = arguments[1] & 1 != 0;
-        let (index, unit, clock, is_absolute) = match registers.call() {
-            TIMERFD_SETTIME => {
-                (2, NANOSECOND, timers::clock_of_descriptor(thread.0, id)?, has_abstime_flag)
-            }
-            TIMER_SETTIME => {
-                (2, NANOSECOND, timers::clock_of_timer(thread.0, id)?, has_abstime_flag)
-            }
-            SETITIMER if id == libc::ITIMER_REAL => (1, MICROSECOND, Clock::STEADY, false),
-            _ => return None,
-        };
-        let clock = if is_absolute { clock } else { Clock::STEADY };
-        let interval = thread.read_time(arguments[index], unit)?;
-        let value =
-            thread.read_time(arguments[index] + VALUE_OFFSET, unit).filter(|value| *value > 0)?;
-        let value = if is_absolute {
-            table.machine_time(clock, value)
+        let TimerSetting { index, unit, clock, is_absolute } = timer_setting(thread, registers)?;
+        let setting = registers.arguments()[index];
+        let interval = thread.read_time(setting, unit)?;
+        let expiry = thread.read_time(setting + EXPIRY_OFFSET, unit)?;
+        let arms_timer = expiry > 0;
+        if !arms_timer {
+            return None;
+        }
+        let expiry = if is_absolute {
+            table.machine_time(clock, expiry)
         } else {
-            table.stretch(clock, value)
+            table.stretch(clock, expiry)
         };
         // Only the interval of a descriptor can be set back after the fault.
         let is_descriptor = registers.call() == TIMERFD_SETTIME;
         let interval = if is_descriptor { table.stretch(clock, interval) } else { interval };
         thread.write_time(copy, interval, unit)?;
-        let rounded_up = value + unit - 1;
-        thread.write_time(copy + VALUE_OFFSET, rounded_up, unit)?;
+        let rounded_up = expiry + unit - 1;
+        thread.write_time(copy + EXPIRY_OFFSET, rounded_up, unit)?;
         Some((index, copy))
     }
 
@@ -196,23 +187,15 @@ impl Call {
         // the call. `lost` is how far it is behind that.
         let due = self.began.node + (now - self.began.machine);
         let lost = due - table.node_time(Clock::STEADY, now);
-        if error == ERESTART_RESTARTBLOCK && lost > 0 && matches!(call, NANOSLEEP | CLOCK_NANOSLEEP)
-        {
-            // After a signal, the program sleeps for the rest that the kernel reports.
-            let rest_address = arguments[if call == NANOSLEEP { 1 } else { 3 }];
-            if let Some(time) = thread.read_time(rest_address, NANOSECOND) {
-                thread.write_time(rest_address, time + lost, NANOSECOND);
-            }
+        let is_interrupted_sleep =
+            error == ERESTART_RESTARTBLOCK && matches!(call, NANOSLEEP | CLOCK_NANOSLEEP);
+        if is_interrupted_sleep && lost > 0 {
+            self.extend_remaining_sleep(thread, lost);
         }
         if restart(thread, registers) {
             return Exit::Restart;
         }
-        let is_sleep = matches!(
-            call,
-            NANOSLEEP | CLOCK_NANOSLEEP | EPOLL_WAIT | EPOLL_PWAIT | RESTART_SYSCALL
-        );
-        let has_timed_out =
-            error == ETIMEDOUT || (error == 0 && (is_sleep || POLLS.contains(&call)));
+        let has_timed_out = is_timeout(call, error);
         match self.deadline {
             Some((clock, deadline))
                 if has_timed_out && table.node_time(clock, clock.now()) < deadline =>
@@ -226,10 +209,56 @@ impl Call {
             _ => Exit::Return,
         }
     }
+
+    /// Adds `lost` to the remaining time that an interrupted sleep reports. After a signal, the
+    /// program sleeps for that time.
+    fn extend_remaining_sleep(&self, thread: Thread, lost: Nanos) {
+        let remaining_argument = if self.entry.call() == NANOSLEEP { 1 } else { 3 };
+        let address = self.entry.arguments()[remaining_argument];
+        if let Some(remaining) = thread.read_time(address, NANOSECOND) {
+            thread.write_time(address, remaining + lost, NANOSECOND);
+        }
+    }
 }
 
 pub(super) fn sets_alarm(registers: &Registers) -> bool {
     matches!(registers.call(), ALARM | SETITIMER | TIMER_SETTIME)
+}
+
+/// Returns whether `call` has timed out if it ends with `error`. Sleeps and polls then return 0.
+fn is_timeout(call: i64, error: i32) -> bool {
+    let is_sleep =
+        matches!(call, NANOSLEEP | CLOCK_NANOSLEEP | EPOLL_WAIT | EPOLL_PWAIT | RESTART_SYSCALL);
+    error == ETIMEDOUT || (error == 0 && (is_sleep || POLLS.contains(&call)))
+}
+
+/// Where a call has the setting of a timer, and how to read it.
+struct TimerSetting {
+    /// Which argument points to the setting.
+    index: usize,
+    /// The unit of the fractions of a second.
+    unit: Nanos,
+    clock: Clock,
+    /// Whether the expiry is a time on `clock`, and not a duration.
+    is_absolute: bool,
+}
+
+/// Returns `None` unless the call sets a timer on a clock that can be off.
+fn timer_setting(thread: Thread, registers: &Registers) -> Option<TimerSetting> {
+    let [timer, flags, ..] = registers.arguments();
+    let timer = timer as i32;
+    let timer_clock = match registers.call() {
+        TIMERFD_SETTIME => timers::clock_of_descriptor(thread.0, timer)?,
+        TIMER_SETTIME => timers::clock_of_timer(thread.0, timer)?,
+        SETITIMER if timer == libc::ITIMER_REAL => {
+            let clock = Clock::STEADY;
+            return Some(TimerSetting { index: 1, unit: MICROSECOND, clock, is_absolute: false });
+        }
+        _ => return None,
+    };
+    let is_absolute = (flags as i32) & libc::TIMER_ABSTIME != 0;
+    let clock = if is_absolute { timer_clock } else { Clock::STEADY };
+    Some(TimerSetting { index: 2, unit: NANOSECOND, clock, is_absolute })
 }
 
 /// Returns which argument of a call points to a deadline, and on which clock.
@@ -240,10 +269,10 @@ fn deadline_argument(registers: &Registers) -> Option<(usize, Clock)> {
         CLOCK_NANOSLEEP if flags & libc::TIMER_ABSTIME != 0 => (2, Clock::new(arguments[0])?),
         FUTEX => match flags & libc::FUTEX_CMD_MASK {
             libc::FUTEX_LOCK_PI => (3, Clock::WALL),
-            libc::FUTEX_WAIT_BITSET | libc::FUTEX_WAIT_REQUEUE_PI | libc::FUTEX_LOCK_PI2 => (
-                3,
-                if flags & libc::FUTEX_CLOCK_REALTIME == 0 { Clock::STEADY } else { Clock::WALL },
-            ),
+            libc::FUTEX_WAIT_BITSET | libc::FUTEX_WAIT_REQUEUE_PI | libc::FUTEX_LOCK_PI2 => {
+                let is_realtime = flags & libc::FUTEX_CLOCK_REALTIME != 0;
+                (3, if is_realtime { Clock::WALL } else { Clock::STEADY })
+            }
             _ => return None,
         },
         FUTEX_WAITV => (3, Clock::new(arguments[4])?),
@@ -251,7 +280,8 @@ fn deadline_argument(registers: &Registers) -> Option<(usize, Clock)> {
         MQ_TIMEDSEND | MQ_TIMEDRECEIVE => (4, Clock::WALL),
         _ => return None,
     };
-    (arguments[index] != 0).then_some((index, clock))
+    let has_deadline = arguments[index] != 0;
+    has_deadline.then_some((index, clock))
 }
 
 /// Returns whether a call was interrupted, and if so, makes the kernel start it again.

@@ -126,10 +126,7 @@ fn keep_scanning(shared: &Weak<Mutex<ClockState>>) {
         let _ = state.scan();
         last_scan = Instant::now();
         let is_skew_over = state.skew == Skew::default() && state.changed.elapsed() >= LINGER;
-        let try_release = |tracer: &Tracer| {
-            tracer.run(&(state.list)(), |tracees| tracees.release()).unwrap_or(true)
-        };
-        if is_skew_over && state.tracer.as_ref().is_none_or(try_release) {
+        if is_skew_over && state.try_release() {
             state.has_scanner = false;
             return;
         }
@@ -148,12 +145,12 @@ impl ClockState {
         let skew = self.skew;
         let is_healed = self.skew == Skew::default();
         let mut pids = Vec::new();
-        let mut found_new = Ok(true);
+        let mut adoption = Ok(true);
         for _ in 0..MAX_LISTS {
             pids = (self.list)();
             let listed = pids.clone();
-            found_new = tracer.run(&pids, move |tracees| tracees.adopt(&listed, skew))?;
-            let must_list_again = match &found_new {
+            adoption = tracer.run(&pids, move |tracees| tracees.adopt(&listed, skew))?;
+            let must_list_again = match &adoption {
                 Ok(has_new) => *has_new,
                 Err(error) => is_temporary(error),
             };
@@ -161,18 +158,26 @@ impl ClockState {
                 break;
             }
         }
-        let can_change = is_healed || found_new.is_ok();
+        let are_all_traced = adoption.is_ok();
+        let can_set_skew = is_healed || are_all_traced;
         self.has_processes = !pids.is_empty();
         (self.reading, self.has_fixed_timers) = tracer.run(&pids, move |tracees| {
-            if can_change {
+            if can_set_skew {
                 tracees.set(skew);
             }
             (tracees.reading(), tracees.has_fixed_timers)
         })?;
-        match found_new {
+        match adoption {
             Err(error) if !is_healed && !is_temporary(&error) => Err(error),
             _ => Ok(()),
         }
+    }
+
+    /// Tries to end the tracing, and returns whether it has ended. A failed tracer counts as ended.
+    fn try_release(&self) -> bool {
+        let Some(tracer) = &self.tracer else { return true };
+        let pids = (self.list)();
+        tracer.run(&pids, |tracees| tracees.release()).unwrap_or(true)
     }
 }
 

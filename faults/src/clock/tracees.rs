@@ -5,7 +5,7 @@
 use super::calls::{self, Call, Exit};
 use super::process::Process;
 use super::table::{Clock, MILLION, Nanos, Table};
-use super::thread::{Request, Thread, has_ended, numbers_in};
+use super::thread::{Registers, Request, Thread, has_ended, numbers_in};
 use super::timers::{self, Timer};
 use super::vdso::Vdso;
 use super::{ClockReading, Skew};
@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 pub(super) const STOP_LIMIT: Duration = Duration::from_millis(500);
 /// The status of a thread that enters or leaves a system call.
 const CALL_STOP: i32 = SIGTRAP | 0x80;
+const NO_SIGNAL: i32 = 0;
 
 /// What a thread was doing at its last stop.
 #[derive(Clone, Copy, Default)]
@@ -62,6 +63,37 @@ pub(super) struct Tracees {
 /// Returns whether a thread with this status was stopped by SIGSTOP or the like.
 pub(super) fn is_pause(status: i32) -> bool {
     status >> 8 == libc::PTRACE_EVENT_STOP && status & 0xff != SIGTRAP
+}
+
+/// Lets a thread go on as if it were not traced: a paused thread stays paused, and a signal is
+/// passed on.
+fn continue_after_stop(thread: Thread, status: i32) -> nix::Result<()> {
+    if is_pause(status) {
+        return thread.control(Request::Listen, NO_SIGNAL);
+    }
+    let is_signal = status < CALL_STOP;
+    thread.control(Request::Resume, if is_signal { status } else { NO_SIGNAL })
+}
+
+/// If the ending call reads a clock, gives it the node's time and counts it in `reading`. If that
+/// was a wrong steady time, also adds the drift since `drift_counted_until`.
+fn answer_reading(
+    thread: Thread,
+    registers: &mut Registers,
+    table: &Table,
+    reading: &mut ClockReading,
+    drift_counted_until: &mut Nanos,
+) {
+    let drifted_readings_before = reading.steady_off;
+    if calls::answer(thread, registers, table, reading).is_some() {
+        reading.pid = thread.0.unsigned_abs().into();
+    }
+    if reading.steady_off != drifted_readings_before {
+        let now = Clock::STEADY.now();
+        let gained = (now - *drift_counted_until) * Nanos::from(table.skew.rate_ppm) / MILLION;
+        reading.steady_ahead_ns += gained as i64;
+        *drift_counted_until = now;
+    }
 }
 
 impl Tracees {
@@ -260,16 +292,24 @@ impl Tracees {
     /// system call. The thread's activity tells these two apart.
     pub(super) fn on_stop(&mut self, thread: Thread, status: i32) -> nix::Result<()> {
         let original_registers = thread.registers()?;
-        let is_alarm = status == libc::SIGALRM
-            || (status == CALL_STOP && calls::sets_alarm(&original_registers));
-        let alarm_delay = if is_alarm { self.mark_alarm(thread, status != CALL_STOP) } else { 0 };
+        let is_alarm_signal = status == libc::SIGALRM;
+        let sets_alarm = status == CALL_STOP && calls::sets_alarm(&original_registers);
+        let alarm_delay = if is_alarm_signal || sets_alarm {
+            self.mark_alarm(thread, is_alarm_signal)
+        } else {
+            0
+        };
         let tracee = self.threads.entry(thread).or_default();
         let mut registers = original_registers;
         let table = &self.table;
         let mut must_detach = false;
-        tracee.is_reading &= status != CALL_STOP;
+        if status == CALL_STOP {
+            tracee.is_reading = false;
+        }
+        let is_exec = status >> 8 == libc::PTRACE_EVENT_EXEC;
         tracee.activity = match (tracee.activity, status) {
-            _ if status >> 8 == libc::PTRACE_EVENT_EXEC => {
+            // A new program gets a new vDSO, which must be patched again.
+            _ if is_exec => {
                 let patch = || {
                     Process::open(self.vdso, thread.0, self.has_drift)?.patch(std::iter::empty())
                 };
@@ -278,19 +318,10 @@ impl Tracees {
             }
             // The exit of a call.
             (Activity::Calling(call), CALL_STOP) => {
-                let drifted_readings_before = self.reading.steady_off;
-                if calls::answer(thread, &mut registers, table, &mut self.reading).is_some() {
-                    self.reading.pid = thread.0.unsigned_abs().into();
-                }
-                if self.reading.steady_off != drifted_readings_before {
-                    let since = std::mem::replace(&mut self.drifted, Clock::STEADY.now());
-                    let gained =
-                        (self.drifted - since) * Nanos::from(table.skew.rate_ppm) / MILLION;
-                    self.reading.steady_ahead_ns += gained as i64;
-                }
+                answer_reading(thread, &mut registers, table, &mut self.reading, &mut self.drifted);
                 match call.exit(thread, &mut registers, table) {
                     Exit::Restart => Activity::Restarting(call),
-                    Exit::ReturnAt(due) => Activity::Held(due, 0),
+                    Exit::ReturnAt(due) => Activity::Held(due, NO_SIGNAL),
                     Exit::Return => {
                         must_detach = !self.is_active;
                         Activity::Running
@@ -307,10 +338,10 @@ impl Tracees {
                 self.has_fixed_timers |= self.has_drift && call.may_use_fixed_timer();
                 Activity::Calling(call)
             }
-            (_, libc::SIGALRM) if alarm_delay > 0 => Activity::Held(
-                table.node_time(Clock::STEADY, Clock::STEADY.now()) + alarm_delay,
-                status,
-            ),
+            (_, libc::SIGALRM) if alarm_delay > 0 => {
+                let node_now = table.node_time(Clock::STEADY, Clock::STEADY.now());
+                Activity::Held(node_now + alarm_delay, libc::SIGALRM)
+            }
             // The call began when the thread had the machine's time.
             (Activity::Unknown, _) if calls::restart(thread, &mut registers) => {
                 Activity::Restarting(Call::new(&registers, &Table::default()))
@@ -321,12 +352,14 @@ impl Tracees {
         if registers != original_registers {
             thread.set_registers(&registers)?;
         }
-        match tracee.activity {
-            Activity::Held(..) => Ok(()),
-            _ if must_detach => thread.control(Request::Detach, 0).map(|()| self.on_end(thread)),
-            _ if is_pause(status) => thread.control(Request::Listen, 0),
-            // A status below `CALL_STOP` is a signal, which is passed on.
-            _ => thread.control(Request::Resume, if status < CALL_STOP { status } else { 0 }),
+        if matches!(tracee.activity, Activity::Held(..)) {
+            return Ok(());
         }
+        if must_detach {
+            thread.control(Request::Detach, NO_SIGNAL)?;
+            self.on_end(thread);
+            return Ok(());
+        }
+        continue_after_stop(thread, status)
     }
 }

@@ -81,17 +81,20 @@ impl Vdso {
         }
         let clock_gettime = entries[0];
         let bypass = bypass(&original, clock_gettime, code);
-        let mut patched = [&original[..code], bypass.as_deref().unwrap_or_default()].concat();
+        let mut patched = original[..code].to_vec();
+        if let Some(bypass) = &bypass {
+            patched.extend_from_slice(bypass);
+        }
         patched.resize(calls, 0);
         for (&entry, (_, call)) in entries.iter().zip(FUNCTIONS) {
-            let jump = jump(entry, patched.len());
-            patched[entry..][..JUMP_BYTES].copy_from_slice(&jump);
+            let call_place = patched.len();
+            write_jump(&mut patched, entry, call_place);
             // mov eax, call; syscall; ret
             patched.extend([0xb8, call as u8, 0, 0, 0, 0x0f, 0x05, 0xc3]);
         }
         let mut bypassed = patched.clone();
         let target = if bypass.is_some() { code } else { calls };
-        bypassed[clock_gettime..][..JUMP_BYTES].copy_from_slice(&jump(clock_gettime, target));
+        write_jump(&mut bypassed, clock_gettime, target);
         Ok(Self { original, patched, bypassed, entries, code, calls })
     }
 }
@@ -100,6 +103,11 @@ impl Vdso {
 fn jump(from: usize, to: usize) -> [u8; JUMP_BYTES] {
     let [a, b, c, d, ..] = to.wrapping_sub(from + JUMP_BYTES).to_le_bytes();
     [0xe9, a, b, c, d]
+}
+
+/// Overwrites the code at offset `from` with a jump to offset `to`.
+fn write_jump(image: &mut [u8], from: usize, to: usize) {
+    image[from..][..JUMP_BYTES].copy_from_slice(&jump(from, to));
 }
 
 /// Returns the machine code of the bypass, to be stored at offset `place`.
@@ -159,19 +167,30 @@ fn loaded_bytes(elf: &[u8]) -> Option<usize> {
 
 /// Returns the place of a function that is long enough for a jump.
 fn function(elf: &[u8], name: &str) -> Option<usize> {
-    let first = number(elf, E_SHOFF, 8)?;
-    let count = number(elf, E_SHNUM, 2)?;
-    let mut headers = (0..count).map(|index| first + SECTION_HEADER_BYTES * index);
-    let header = headers.find(|at| number(elf, at + SH_TYPE, 4) == Some(SECTION_SYMBOLS))?;
-    let names_section = number(elf, header + SH_LINK, 4)?;
-    let names = number(elf, first + SECTION_HEADER_BYTES * names_section + SH_OFFSET, 8)?;
-    let start = number(elf, header + SH_OFFSET, 8)?;
-    let size = number(elf, header + SH_SIZE, 8)?;
-    let name_of = |at| elf.get(names + number(elf, at, 4)?..)?.split(|byte| *byte == 0).next();
-    let symbol = (start..start + size)
-        .step_by(SYMBOL_BYTES)
-        .find(|at| name_of(*at) == Some(name.as_bytes()))?;
+    let symbol = find_symbol(elf, name)?;
     let place = number(elf, symbol + ST_VALUE, 8)?;
     let length = number(elf, symbol + ST_SIZE, 8)?;
-    (length >= JUMP_BYTES && place + length <= loaded_bytes(elf)?).then_some(place)
+    let can_hold_jump = length >= JUMP_BYTES && place + length <= loaded_bytes(elf)?;
+    can_hold_jump.then_some(place)
+}
+
+/// Returns the offset of the entry for `name` in the table of dynamic symbols.
+fn find_symbol(elf: &[u8], name: &str) -> Option<usize> {
+    let first_header = number(elf, E_SHOFF, 8)?;
+    let section_count = number(elf, E_SHNUM, 2)?;
+    let header_of = |section: usize| first_header + SECTION_HEADER_BYTES * section;
+    let holds_symbols = |header: &usize| number(elf, header + SH_TYPE, 4) == Some(SECTION_SYMBOLS);
+    let symbols_header = (0..section_count).map(header_of).find(holds_symbols)?;
+    let symbols_start = number(elf, symbols_header + SH_OFFSET, 8)?;
+    let symbols_end = symbols_start + number(elf, symbols_header + SH_SIZE, 8)?;
+
+    // A symbol begins with the offset of its name in a linked section of NUL-terminated strings.
+    let names_section = number(elf, symbols_header + SH_LINK, 4)?;
+    let names_start = number(elf, header_of(names_section) + SH_OFFSET, 8)?;
+    let name_of = |symbol: usize| {
+        let name_start = names_start + number(elf, symbol, 4)?;
+        elf.get(name_start..)?.split(|byte| *byte == 0).next()
+    };
+    let mut symbols = (symbols_start..symbols_end).step_by(SYMBOL_BYTES);
+    symbols.find(|symbol| name_of(*symbol) == Some(name.as_bytes()))
 }

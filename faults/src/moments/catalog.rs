@@ -31,6 +31,28 @@ pub(crate) struct WantedMoment {
     pub(crate) is_rare: bool,
 }
 
+/// Chooses the least tried moment of a step, or `None` if no moment was seen. `seen` counts the
+/// whole step, and `most_seen` the most frequent moment of the catalog.
+fn next_of_step(
+    step: &[Candidate<'_>],
+    seen: u128,
+    most_seen: u128,
+    in_restart: bool,
+) -> Option<WantedMoment> {
+    let next = step
+        .iter()
+        .filter(|candidate| candidate.seen > 0)
+        .min_by_key(|candidate| (candidate.tries, Reverse(candidate.seen), candidate.moment))?;
+    let moment = next.moment;
+    let is_seldom = seen * RARITY <= most_seen || (!moment.is_on_disk() && seen <= RARITY);
+    let is_rare = !in_restart && (is_seldom || moment.follows_layout_change());
+    let step_tries: u128 = step.iter().map(|candidate| candidate.tries).sum();
+    // A try at a common step counts several times, so rare steps get more turns.
+    let weighted_tries = if is_rare { step_tries } else { step_tries * RARE_STRIKES };
+    let tries = weighted_tries.min(u32::MAX.into()) as u64;
+    Some(WantedMoment { moment: moment.clone(), tries, is_rare })
+}
+
 /// What is known about one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -136,22 +158,12 @@ impl Catalog {
         let most_seen = u128::from(self.0.values().map(|record| record.seen).max().unwrap_or(0));
         let mut ranked = Vec::new();
         for step in steps.values() {
-            let next_in_turn =
-                step.iter().filter(|candidate| candidate.seen > 0).min_by_key(|candidate| {
-                    (candidate.tries, Reverse(candidate.seen), candidate.moment)
-                });
-            let Some(&Candidate { moment, .. }) = next_in_turn else { continue };
-            let tries: u128 = step.iter().map(|candidate| candidate.tries).sum();
             let seen: u128 = step.iter().map(|candidate| candidate.seen).sum();
-            let is_seldom = seen * RARITY <= most_seen || (!moment.is_on_disk() && seen <= RARITY);
-            let is_rare = !in_restart && (is_seldom || moment.follows_layout_change());
-            // A try at a common step counts several times, so rare steps get more turns.
-            let tries = if is_rare { tries } else { tries * RARE_STRIKES };
-            let tries = tries.min(u32::MAX.into()) as u64;
+            let Some(wanted) = next_of_step(step, seen, most_seen, in_restart) else { continue };
             // Among equally tried steps, torn writes go first, however frequent writes are. The rest go
             // by their order of magnitude, and the shuffle breaks ties.
-            let rank = (tries, !is_torn(moment), seen.ilog2());
-            ranked.push((rank, WantedMoment { moment: moment.clone(), tries, is_rare }));
+            let rank = (wanted.tries, !is_torn(&wanted.moment), seen.ilog2());
+            ranked.push((rank, wanted));
         }
         random.shuffle(&mut ranked);
         ranked.sort_by_key(|(rank, _)| *rank);

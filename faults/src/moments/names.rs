@@ -43,16 +43,13 @@ pub(crate) fn path_kind(path: &str) -> String {
         let is_temporary = rest.starts_with("tmp");
         // A word is a run of letters and digits, or any other single character.
         let is_in_word = |c: char| c.is_ascii_alphanumeric() || (is_temporary && c == '_');
-        let end = rest.find(|c| !is_in_word(c)).unwrap_or(rest.len()).max(first.len_utf8());
-        let word;
-        (word, rest) = rest.split_at(end);
+        let run_length = rest.find(|c| !is_in_word(c)).unwrap_or(rest.len());
+        let word = &rest[..run_length.max(first.len_utf8())];
+        rest = &rest[word.len()..];
         let stem = word.trim_end_matches(|c: char| c.is_ascii_digit());
         if is_temporary && word.len() >= "tmp".len() + RANDOM_LETTERS {
             kind += "tmpN";
-        } else if is_random(word)
-            || has_digit(stem)
-            || (is_hex(word) && (has_digit(word) || word.len() >= 4))
-        {
+        } else if is_id(word, stem) {
             // Numbers that hyphens join become a single `N`.
             if kind.ends_with("N-") {
                 kind.pop();
@@ -70,6 +67,13 @@ pub(crate) fn path_kind(path: &str) -> String {
         }
     }
     kind.chars().take(KIND_LIMIT).collect()
+}
+
+/// Returns whether a whole word is a number or an id, like `17`, `beef` or `x7y`, but unlike
+/// `log7`. `stem` is the word without its trailing digits.
+fn is_id(word: &str, stem: &str) -> bool {
+    let is_hex_number = is_hex(word) && (has_digit(word) || word.len() >= 4);
+    is_hex_number || is_random(word) || has_digit(stem)
 }
 
 /// Returns the first words of a log line, without punctuation, colours, dates, numbers, ids and the folders of paths.

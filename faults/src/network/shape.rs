@@ -181,17 +181,19 @@ fn no_majority(
 }
 
 /// Arranges the nodes in a shuffled ring in which each node hears only the majority around it.
+/// Returns the links to cut. Of five nodes, each hears itself and its two neighbours.
 fn ring(nodes: &[NodeId], random: &mut Random) -> BTreeSet<Link> {
     let mut order = nodes.to_vec();
     random.shuffle(&mut order);
     let count = order.len();
     let majority = count / 2 + 1;
-    let behind = (majority - 1) / 2;
-    let ahead = majority / 2;
+    let heard_behind = (majority - 1) / 2;
+    let heard_ahead = majority / 2;
     let mut links = BTreeSet::new();
     for (place, &hearer) in order.iter().enumerate() {
-        for steps in ahead + 1..count - behind {
-            links.insert(Link::new(order[(place + steps) % count], hearer));
+        for steps in heard_ahead + 1..count - heard_behind {
+            let unheard = order[(place + steps) % count];
+            links.insert(Link::new(unheard, hearer));
         }
     }
     links
@@ -230,10 +232,14 @@ pub(crate) fn splits(nodes: usize, count: usize, random: &mut Random) -> Vec<Vec
         return (0..count).map(|_| draw_side()).collect();
     }
     // Each bit pattern stands for one subset of the nodes.
-    let sides = (1_usize..1 << nodes).map(|bits| {
-        (0..nodes).filter(|index| bits >> index & 1 == 1).map(node_at).collect::<Vec<_>>()
-    });
-    let mut sides: Vec<Vec<NodeId>> = sides.filter(|side| side.len() <= largest_minority).collect();
+    let mut sides = Vec::new();
+    for subset in 1_usize..(1 << nodes) {
+        let is_in_subset = |index: &usize| (subset >> *index) & 1 == 1;
+        let side: Vec<NodeId> = (0..nodes).filter(is_in_subset).map(node_at).collect();
+        if side.len() <= largest_minority {
+            sides.push(side);
+        }
+    }
     random.shuffle(&mut sides);
     sides
 }

@@ -77,13 +77,19 @@ impl Lane {
             return false;
         }
         self.busy_until = self.busy_until.max(now) + self.sending_time(parcel.packet.payload_bytes);
-        let rule_age = self.busy_until.saturating_duration_since(self.since);
-        let slot = rule_age.as_millis() / SLOT.as_millis();
-        let link_number = u32::from(parcel.link.from.0) << 16 | u32::from(parcel.link.to.0);
-        let extra = self.rule.pace.extra(link_number, u64::try_from(slot).unwrap_or(u64::MAX));
+        let extra = self.extra_delay(&parcel);
         self.queued_bytes += parcel.frame.len();
         self.queue.push_back((self.busy_until + self.rule.delay + extra, parcel));
         true
+    }
+
+    /// Returns the random delay of a packet that is sent at `busy_until`. It depends only on the
+    /// rule, the link and the time slot.
+    fn extra_delay(&self, parcel: &Parcel) -> Duration {
+        let rule_age = self.busy_until.saturating_duration_since(self.since);
+        let slot = rule_age.as_millis() / SLOT.as_millis();
+        let link_number = u32::from(parcel.link.from.0) << 16 | u32::from(parcel.link.to.0);
+        self.rule.pace.extra(link_number, u64::try_from(slot).unwrap_or(u64::MAX))
     }
 
     /// Takes the first packet, if it may leave.

@@ -351,30 +351,23 @@ impl Drop for PacketNetwork {
 /// then sleeps until a frame arrives, a timer is due, or another thread writes to `wake_ups`.
 fn carry(shared: &Shared, socket: &PacketSocket, mut ring: Ring, mut wake_ups: &UnixStream) {
     let trunk_socket = shared.switch().ports.trunk.as_ref().map(|trunk| Arc::clone(&trunk.socket));
-    let sources = [wake_ups.as_fd(), socket.as_fd()]
-        .into_iter()
-        .chain(trunk_socket.as_ref().map(AsFd::as_fd));
-    let mut sources = Vec::from_iter(sources.map(|source| PollFd::new(source, PollFlags::POLLIN)));
+    let mut sources = vec![
+        PollFd::new(wake_ups.as_fd(), PollFlags::POLLIN),
+        PollFd::new(socket.as_fd(), PollFlags::POLLIN),
+    ];
+    // The trunk leads to the switches of other machines.
+    if let Some(trunk_socket) = &trunk_socket {
+        sources.push(PollFd::new(trunk_socket.as_fd(), PollFlags::POLLIN));
+    }
     loop {
         let mut switch = shared.switch();
         let now = Instant::now();
         switch.advance(now);
-        let mut pass_to_switch = |device, frame: &[u8]| {
-            let sender = devices::port(device).and_then(|port| switch.ports.receive(port, frame));
-            if let Some(sender) = sender {
-                switch.receive(sender, frame, now);
-            }
-        };
-        for _ in 0..BATCH {
-            if !ring.receive(&mut pass_to_switch) {
-                break;
-            }
-        }
+        receive_batch(&mut switch, &mut ring, now);
         let next_greeting = serve_trunk(&mut switch, now);
-        let due = [switch.ports.ask(now), switch.next_due(now), next_greeting]
-            .into_iter()
-            .flatten()
-            .min();
+        let next_address_request = switch.ports.ask(now);
+        let timers = [next_address_request, switch.next_due(now), next_greeting];
+        let due = timers.into_iter().flatten().min();
         let timeout = due.map(|due| due.saturating_duration_since(Instant::now()));
         drop(switch);
         // An interrupted wait only causes one more turn.
@@ -384,6 +377,21 @@ fn carry(shared: &Shared, socket: &PacketSocket, mut ring: Ring, mut wake_ups: &
         // The stream ends when the network is dropped.
         if is_woken && wake_ups.read(&mut [0; 64]).is_ok_and(|bytes| bytes == 0) {
             return;
+        }
+    }
+}
+
+/// Passes up to [`BATCH`] waiting frames to the switch.
+fn receive_batch(switch: &mut Switch<Ethernet<Arc<PacketSocket>>>, ring: &mut Ring, now: Instant) {
+    let mut pass_to_switch = |device, frame: &[u8]| {
+        let sender = devices::port(device).and_then(|port| switch.ports.receive(port, frame));
+        if let Some(sender) = sender {
+            switch.receive(sender, frame, now);
+        }
+    };
+    for _ in 0..BATCH {
+        if !ring.receive(&mut pass_to_switch) {
+            break;
         }
     }
 }

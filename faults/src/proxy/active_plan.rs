@@ -196,21 +196,25 @@ impl ActivePlan {
     /// Records when the seeds of new rules took effect, and forgets the seeds that the plan no longer contains.
     fn track_seeds(&self, plan: &NetworkPlan, now: Instant) {
         let old = self.0.since.take();
-        let draws = |rule: &LinkRule| rule.is_slow() || rule.flap.is_some();
-        let seeds = scopes(plan).filter(|(_, rule)| draws(rule)).map(|(_, rule)| rule.pace.seed);
-        let since = seeds.map(|seed| (seed, old.get(&seed).copied().unwrap_or(now))).collect();
+        let mut since = BTreeMap::new();
+        for (_, rule) in scopes(plan) {
+            let uses_seed = rule.is_slow() || rule.flap.is_some();
+            if uses_seed {
+                let seed = rule.pace.seed;
+                since.insert(seed, old.get(&seed).copied().unwrap_or(now));
+            }
+        }
         self.0.since.replace(since);
-        if scopes(plan).all(|(_, rule)| rule.pace.bytes_per_second == 0) {
+        let has_rate_limit = scopes(plan).any(|(_, rule)| rule.pace.bytes_per_second != 0);
+        if !has_rate_limit {
             self.0.busy_until.borrow_mut().clear();
         }
     }
 
     /// Releases every flapping link that is in its delivering phase, and computes the time of the next transition.
-    /// Also counts the holds, and the bytes that leaked during each: `flapped` has the forwarded bytes of each held
-    /// link at the start of its hold.
+    /// Also counts the holds, and the bytes that leaked during each.
     fn apply_flaps(&self, plan: &mut NetworkPlan, now: Instant) {
         let since = self.0.since.borrow();
-        let mut flapped = self.0.flapped.borrow_mut();
         let mut next: Option<Instant> = None;
         for (&link, rule) in &mut plan.rules {
             let mut is_held_by_flap = false;
@@ -226,19 +230,31 @@ impl ActivePlan {
                     rule.mode = crate::network::link::LinkMode::Deliver;
                 }
             }
-            let Some(counters) = self.0.shared.link_counters(link) else { continue };
-            let passed = counters.forwarded.load(Relaxed);
-            if is_held_by_flap {
-                flapped.entry(link).or_insert_with(|| {
-                    count(&counters.flaps);
-                    passed
-                });
-            } else if let Some(before) = flapped.remove(&link) {
-                add(&counters.leaked, usize::try_from(passed - before).unwrap_or(usize::MAX));
-            }
+            self.track_hold(link, is_held_by_flap);
         }
-        // For links that have left the plan, count the bytes that leaked during their last hold.
-        flapped.retain(|&link, before| {
+        self.end_holds_outside(plan);
+        self.0.next_flap.set(next);
+    }
+
+    /// Counts a flap when a hold of `link` begins. When the hold ends, counts the bytes that were
+    /// forwarded meanwhile as leaked.
+    fn track_hold(&self, link: Link, is_held: bool) {
+        let Some(counters) = self.0.shared.link_counters(link) else { return };
+        let forwarded = counters.forwarded.load(Relaxed);
+        let mut forwarded_at_hold = self.0.flapped.borrow_mut();
+        if is_held {
+            forwarded_at_hold.entry(link).or_insert_with(|| {
+                count(&counters.flaps);
+                forwarded
+            });
+        } else if let Some(before) = forwarded_at_hold.remove(&link) {
+            add(&counters.leaked, usize::try_from(forwarded - before).unwrap_or(usize::MAX));
+        }
+    }
+
+    /// Forgets the held links that have left the plan, and counts what leaked in their last hold.
+    fn end_holds_outside(&self, plan: &NetworkPlan) {
+        self.0.flapped.borrow_mut().retain(|&link, before| {
             if plan.rules.contains_key(&link) {
                 return true;
             }
@@ -247,7 +263,6 @@ impl ActivePlan {
             add(&counters.leaked, usize::try_from(passed).unwrap_or(usize::MAX));
             false
         });
-        self.0.next_flap.set(next);
     }
 
     /// Counts a reset for each link or client whose hold has just ended, if the rule heals by reset.

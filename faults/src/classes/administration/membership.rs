@@ -176,35 +176,46 @@ fn may_leave(
 fn prove(seen: &Value, replaced: &[ObservedProcess], after_admission: &Members) -> Evidence {
     let after_removal: Members = parse(seen, "without").unwrap_or_default();
     let gone: Vec<ObservedProcess> = parse(seen, "gone").unwrap_or_default();
-    let prove_one = |new: &ObservedProcess| {
-        let node = new.node;
-        if after_removal.voters.is_empty() {
-            return Err("its removal was not observed".to_owned());
-        }
-        let Some(old) = gone.iter().find(|old| old.node == node) else {
-            return Err(format!("the old process of {node} was not seen to end"));
-        };
-        if old.state != ProcessState::Gone || old.pid == new.pid {
-            return Err(format!("process {} of {node} was still there", old.pid));
-        }
-        if after_removal.voter(node).is_some() {
-            return Err(format!("{node} still voted after its removal"));
-        }
-        match after_admission.voter(node) {
-            Some(member) if after_admission.index > after_removal.index => Ok(format!(
-                "{node} left as of entry {}; {member} votes as of entry {}",
-                after_removal.index, after_admission.index
-            )),
-            _ => Err(format!("{node} was not seen to vote again")),
-        }
-    };
-    let reasons: Result<Vec<String>, String> = replaced.iter().map(prove_one).collect();
+    let reasons: Result<Vec<String>, String> = replaced
+        .iter()
+        .map(|new| prove_replacement(new, &gone, &after_removal, after_admission))
+        .collect();
     Evidence {
         effective: reasons.is_ok(),
         reason: reasons.map_or_else(|why| why, |all| all.join("; ")),
         evidence: json!({
             "without": after_removal, "gone": gone, "replaced": replaced, "with": after_admission
         }),
+    }
+}
+
+/// Says how the process `new` has replaced its predecessor in `gone`, or else which step was not
+/// observed.
+fn prove_replacement(
+    new: &ObservedProcess,
+    gone: &[ObservedProcess],
+    after_removal: &Members,
+    after_admission: &Members,
+) -> Result<String, String> {
+    let node = new.node;
+    if after_removal.voters.is_empty() {
+        return Err("its removal was not observed".to_owned());
+    }
+    let Some(old) = gone.iter().find(|old| old.node == node) else {
+        return Err(format!("the old process of {node} was not seen to end"));
+    };
+    if old.state != ProcessState::Gone || old.pid == new.pid {
+        return Err(format!("process {} of {node} was still there", old.pid));
+    }
+    if after_removal.voter(node).is_some() {
+        return Err(format!("{node} still voted after its removal"));
+    }
+    match after_admission.voter(node) {
+        Some(member) if after_admission.index > after_removal.index => Ok(format!(
+            "{node} left as of entry {}; {member} votes as of entry {}",
+            after_removal.index, after_admission.index
+        )),
+        _ => Err(format!("{node} was not seen to vote again")),
     }
 }
 

@@ -338,12 +338,7 @@ async fn await_crash_points(
 /// The fault is effective if all processes died, each disk reads back what should have survived,
 /// something was lost or the fault aimed at a disk operation, and all nodes run again.
 fn prove(context: &Context<'_>, seen: &SeenAtPowerLoss, restarted: &[ObservedProcess]) -> Evidence {
-    let mut total = LostData::default();
-    for lost in seen.lost.iter().filter_map(|reply| reply.answer.lost) {
-        total.bytes += lost.bytes;
-        total.torn_bytes += lost.torn_bytes;
-        total.names += lost.names;
-    }
+    let total = total_lost(seen);
     let alive = seen.killed.iter().find(|process| process.state != ProcessState::Gone);
     let mismatched_disk = seen.lost.iter().find(|reply| {
         reply.answer.digest.is_none() || reply.answer.digest != reply.answer.read_back
@@ -359,21 +354,33 @@ fn prove(context: &Context<'_>, seen: &SeenAtPowerLoss, restarted: &[ObservedPro
     } else if let Some(node) = first_not_running(context.nodes, restarted) {
         (false, format!("{node} was not seen running again"))
     } else {
-        let LostData { bytes, names, torn_bytes } = total;
-        let files = seen
-            .files
-            .iter()
-            .map(|(node, files)| format!("; {node} lost data in {}", files.join(", ")));
-        let files: String = files.collect();
-        (
-            true,
-            format!(
-                "{bytes} bytes and {names} names were lost, {torn_bytes} unsynced bytes survived, and the disk reads back as expected{files}"
-            ),
-        )
+        (true, describe_loss(total, &seen.files))
     };
     let evidence = json!({ "killed": seen.killed, "lost": seen.lost, "files": seen.files, "crash_points": seen.crash_points, "restarted": restarted });
     Evidence { effective, reason, evidence }
+}
+
+/// Returns the reason of an effective power loss: the totals, and the files that lost data.
+fn describe_loss(total: LostData, files: &BTreeMap<NodeId, Vec<String>>) -> String {
+    let LostData { bytes, names, torn_bytes } = total;
+    let mut text = format!(
+        "{bytes} bytes and {names} names were lost, {torn_bytes} unsynced bytes survived, and the disk reads back as expected"
+    );
+    for (node, paths) in files {
+        text += &format!("; {node} lost data in {}", paths.join(", "));
+    }
+    text
+}
+
+/// Adds up what the disks of all nodes have lost.
+fn total_lost(seen: &SeenAtPowerLoss) -> LostData {
+    let mut total = LostData::default();
+    for lost in seen.lost.iter().filter_map(|reply| reply.answer.lost) {
+        total.bytes += lost.bytes;
+        total.torn_bytes += lost.torn_bytes;
+        total.names += lost.names;
+    }
+    total
 }
 
 #[cfg(test)]

@@ -83,17 +83,21 @@ impl Fault for Message {
 /// election are rare.
 fn draw_rule(random: &mut Random) -> MessageRule {
     let max_delay_ms = random.weighted(&[(20, 0), (30, 40), (30, 100), (20, 200)]).unwrap_or(100);
-    let mut draw_share = |chance: u64, percents: [u32; 3]| {
-        let happens = random.chance(chance);
-        let choices = percents.map(|percent| (1, percent));
-        let percent = random.weighted(&choices).unwrap_or(0);
-        if happens { f64::from(percent) / 100.0 } else { 0.0 }
-    };
-    let drop_request = draw_share(60, [1, 5, 15]);
-    let drop_reply = draw_share(40, [5, 10, 20]);
-    let duplicate = draw_share(80, [5, 20, 50]);
-    let replay = random.chance(60) || (max_delay_ms == 0 && duplicate == 0.0);
+    let drop_request = draw_share(random, 60, [1, 5, 15]);
+    let drop_reply = draw_share(random, 40, [5, 10, 20]);
+    let duplicate = draw_share(random, 80, [5, 20, 50]);
+    let keeps_order = max_delay_ms == 0 && duplicate == 0.0;
+    let replay = random.chance(60) || keeps_order;
     MessageRule { drop_request, drop_reply, duplicate, delay_ms: [0, max_delay_ms], replay }
+}
+
+/// Draws a share of the messages, from 0 to 1. With a chance of `chance_percent` it is any of
+/// `percents`, and otherwise zero.
+fn draw_share(random: &mut Random, chance_percent: u64, percents: [u32; 3]) -> f64 {
+    let happens = random.chance(chance_percent);
+    let equally_weighted = percents.map(|percent| (1, percent));
+    let percent = random.weighted(&equally_weighted).unwrap_or(0);
+    if happens { f64::from(percent) / 100.0 } else { 0.0 }
 }
 
 fn rule(entry: &Entry) -> Result<MessageRule, String> {

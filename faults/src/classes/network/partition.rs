@@ -70,6 +70,22 @@ fn survives_no_majority(nodes: usize, budget: &Budget) -> bool {
     budget.down >= Budget::majority(nodes).down
 }
 
+/// Checks that the nodes of `side` exist, and that the smaller side of the split fits the budget.
+fn check_split(side: &[NodeId], nodes: usize, budget: &Budget) -> Result<(), String> {
+    if let Some(node) = side.iter().find(|node| !(1..=nodes).contains(&usize::from(node.0))) {
+        return Err(format!("there is no {node} among {nodes} nodes"));
+    }
+    let named = side.iter().collect::<std::collections::BTreeSet<_>>().len();
+    let smaller_side = named.min(nodes - named);
+    let most = budget.down;
+    if smaller_side == 0 || smaller_side > most {
+        return Err(format!(
+            "the smaller side of a split has 1 to {most} nodes here, not {smaller_side}"
+        ));
+    }
+    Ok(())
+}
+
 /// The options of a partition, from the `how` of a schedule entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -236,18 +252,7 @@ impl Fault for Partition {
         if is_split != has_side {
             return Err("a split, and only a split, names one `side` in its `how`".to_owned());
         }
-        if let Some(node) = side.iter().find(|node| !(1..=nodes).contains(&usize::from(node.0))) {
-            return Err(format!("there is no {node} among {nodes} nodes"));
-        }
-        let named = side.iter().collect::<std::collections::BTreeSet<_>>().len();
-        let smaller_side = named.min(nodes - named);
-        let most = budget.down;
-        if is_split && (smaller_side == 0 || smaller_side > most) {
-            return Err(format!(
-                "the smaller side of a split has 1 to {most} nodes here, not {smaller_side}"
-            ));
-        }
-        Ok(())
+        if is_split { check_split(&side, nodes, budget) } else { Ok(()) }
     }
 
     fn several_at_once(&self) -> bool {

@@ -167,9 +167,10 @@ fn prove(accept: AcceptPolicy, deltas: &[TrafficDelta]) -> Evidence {
     let opened = traffic::total(deltas, |counters| counters.opened);
     let unanswered = traffic::total(deltas, |counters| counters.unanswered);
     let refused = traffic::total(deltas, |counters| counters.refused);
-    let taken = traffic::total(deltas, |counters| counters.taken);
+    let accepted_to_identify = traffic::total(deltas, |counters| counters.taken);
     let reset = traffic::total(deltas, |counters| counters.reset);
-    // The proxy tests each port at the beginning and at the end of the fault.
+    // The proxy tests each port at the beginning and at the end of the fault, and `closed`
+    // counts the probes that were refused.
     let refused_both_probes = deltas.iter().all(|delta| delta.counters.closed >= 2);
     let is_portless = |delta: &TrafficDelta| delta.counters.closed == 0;
     let evidence = json!({ "wires": deltas });
@@ -179,12 +180,12 @@ fn prove(accept: AcceptPolicy, deltas: &[TrafficDelta]) -> Evidence {
         AcceptPolicy::Hang if unanswered > 0 => {
             (true, format!("{unanswered} calls stayed unanswered, none got through"))
         }
-        AcceptPolicy::Hang | AcceptPolicy::Refuse if taken > 0 => {
+        AcceptPolicy::Hang | AcceptPolicy::Refuse if accepted_to_identify > 0 => {
             let fate = if accept == AcceptPolicy::Hang { "left waiting" } else { "reset at once" };
             (
                 true,
                 format!(
-                    "{taken} calls were accepted to identify the caller and then {fate}, none got through"
+                    "{accepted_to_identify} calls were accepted to identify the caller and then {fate}, none got through"
                 ),
             )
         }

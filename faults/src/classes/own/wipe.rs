@@ -56,9 +56,10 @@ impl Player<'_> {
     /// wiped and start anew, and others are only restarted. The fault is effective if the injection
     /// succeeded and each node had data to lose.
     pub(super) async fn rebuild(&self, seen: &Value) -> Result<Evidence, EnvironmentError> {
+        let was_injected = !seen.is_null();
         // A failed removal may have taken effect. If it cannot be completed either, the nodes keep their data.
-        let mut are_taken_out = !seen.is_null();
-        if !are_taken_out && self.changes_members() && self.take_out().await.is_ok() {
+        let mut are_taken_out = was_injected;
+        if !was_injected && self.changes_members() && self.take_out().await.is_ok() {
             self.kill_removed().await;
             are_taken_out = true;
         }
@@ -88,7 +89,7 @@ impl Player<'_> {
             // The field tells the receipt that a failed injection was a failed command.
             evidence["commands"] = json!([]);
         }
-        let effective = !seen.is_null() && why_ineffective.is_none();
+        let effective = was_injected && why_ineffective.is_none();
         Ok(Evidence {
             effective,
             reason: why_ineffective.unwrap_or_else(|| reasons.join("; ")),

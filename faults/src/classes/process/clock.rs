@@ -320,11 +320,12 @@ fn prove(how: ClockOptions, seen: &Value, after: &[NodeClock]) -> Evidence {
     let differences: Vec<Difference> =
         before.iter().zip(after).map(|(first, last)| Difference::between(first, last)).collect();
     let wrong_wall_reads: u64 = differences.iter().map(|difference| difference.wall_off).sum();
-    let drifted = differences.iter().filter(|difference| {
-        difference.steady_off > 0
-            && difference.steady_gained_us.signum() == i64::from(how.rate_ppm.signum())
-    });
-    let drifted = drifted.count();
+    let has_drifted = |difference: &&Difference| {
+        let has_read_wrong_time = difference.steady_off > 0;
+        let requested_direction = i64::from(how.rate_ppm.signum());
+        has_read_wrong_time && difference.steady_gained_us.signum() == requested_direction
+    };
+    let drifted = differences.iter().filter(has_drifted).count();
     let (effective, reason) = if differences.is_empty() {
         (false, "it never took effect".to_owned())
     } else if how.step_ms != 0 && wrong_wall_reads == 0 {

@@ -139,18 +139,19 @@ impl Fault for Crash {
         ];
         let kind = random.weighted(&kinds).unwrap_or(CrashPattern::Loop);
         let targets_leader = random.chance(60);
-        let times = 2 + u32::try_from(random.below(4)).unwrap_or(0);
+        let kills_in_loop = 2 + u32::try_from(random.below(4)).unwrap_or(0);
         let base_duration = random.between(Duration::from_millis(300), Duration::from_secs(1));
-        let (target, times, duration) = match kind {
-            CrashPattern::Together => (Target::All, None, base_duration * 2),
-            CrashPattern::Rolling => {
-                (Target::All, None, base_duration * u32::try_from(nodes).unwrap_or(1))
-            }
-            CrashPattern::Loop if targets_leader => {
-                (Target::Leader, Some(times), base_duration * 3)
-            }
-            CrashPattern::Loop => (Target::One, Some(times), base_duration * 3),
+        let target = match kind {
+            CrashPattern::Together | CrashPattern::Rolling => Target::All,
+            CrashPattern::Loop if targets_leader => Target::Leader,
+            CrashPattern::Loop => Target::One,
         };
+        let duration = match kind {
+            CrashPattern::Together => base_duration * 2,
+            CrashPattern::Rolling => base_duration * u32::try_from(nodes).unwrap_or(1),
+            CrashPattern::Loop => base_duration * 3,
+        };
+        let times = matches!(kind, CrashPattern::Loop).then_some(kills_in_loop);
         let how = CrashOptions { kind, times };
         let load = how.load(target.size(nodes), budget);
         Draft { target, shape: None, heal: None, duration, load, how: json!(how) }

@@ -221,7 +221,9 @@ async fn resume_all(context: &Context<'_>) -> Result<Vec<ObservedProcess>, Envir
     context.for_each_node(|node| context.environment.resume(node)).await
 }
 
-fn prove(seen: &Value, resumed: &[ObservedProcess], crossed: Option<Evidence>) -> Evidence {
+/// The fault is effective if each process was seen stopped, and then running. If links were held
+/// too, `partition` is their evidence, which must also be effective.
+fn prove(seen: &Value, resumed: &[ObservedProcess], partition: Option<Evidence>) -> Evidence {
     let paused = SeenAtInjection::deserialize(seen).unwrap_or_default().paused;
     let (effective, reason) = if paused.is_empty() {
         (false, "no node was paused".to_owned())
@@ -234,8 +236,8 @@ fn prove(seen: &Value, resumed: &[ObservedProcess], crossed: Option<Evidence>) -
     };
     let mut evidence =
         json!({ "paused": paused, "paused_until": seen["paused_until"], "resumed": resumed });
-    let Some(crossed) = crossed else { return Evidence { effective, reason, evidence } };
-    evidence["links"] = crossed.evidence["links"].clone();
-    let reason = if effective { format!("{reason}; {}", crossed.reason) } else { reason };
-    Evidence { effective: effective && crossed.effective, reason, evidence }
+    let Some(partition) = partition else { return Evidence { effective, reason, evidence } };
+    evidence["links"] = partition.evidence["links"].clone();
+    let reason = if effective { format!("{reason}; {}", partition.reason) } else { reason };
+    Evidence { effective: effective && partition.effective, reason, evidence }
 }

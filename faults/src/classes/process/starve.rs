@@ -184,14 +184,13 @@ fn prove(how: StarveOptions, seen: &Value) -> Evidence {
     let watched = Vec::<ObservedNode>::deserialize(seen).unwrap_or_default();
     let wanted = 100 - how.run_percent;
     let stopped_percent = |observed: &ObservedNode| 100 * observed.stopped / observed.looks.max(1);
+    let rarely_sampled = watched.iter().find(|observed| observed.looks < MIN_OBSERVATIONS);
+    let rarely_stopped = watched.iter().find(|observed| stopped_percent(observed) < wanted / 2);
     let (effective, reason) = if watched.is_empty() {
         (false, "no node was starved".to_owned())
-    } else if let Some(observed) = watched.iter().find(|observed| observed.looks < MIN_OBSERVATIONS)
-    {
+    } else if let Some(observed) = rarely_sampled {
         (false, format!("{} was sampled only {} times", observed.node, observed.looks))
-    } else if let Some(observed) =
-        watched.iter().find(|observed| stopped_percent(observed) < wanted / 2)
-    {
+    } else if let Some(observed) = rarely_stopped {
         let seen = stopped_percent(observed);
         (false, format!("{} was seen stopped {seen} % of the time, not {wanted} %", observed.node))
     } else {

@@ -185,15 +185,17 @@ impl Confined {
     /// If a folder cannot be read.
     pub fn walk(&self) -> Result<Vec<(PathBuf, Result<Metadata>)>> {
         let mut found = Vec::new();
-        let mut next = vec![PathBuf::new()];
-        while let Some(folder) = next.pop() {
+        let mut unread_folders = vec![PathBuf::new()];
+        while let Some(folder) = unread_folders.pop() {
             for name in ignore(ErrorKind::NotFound, self.join(&folder).names())? {
                 let path = folder.join(name);
-                let about = self.join(&path).open(LOOK).and_then(|file| file.metadata());
-                next.extend(about.as_ref().is_ok_and(Metadata::is_dir).then(|| path.clone()));
-                if !about.as_ref().is_err_and(|error| error.kind() == ErrorKind::NotFound) {
-                    found.push((path, about));
+                let metadata = self.join(&path).open(LOOK).and_then(|file| file.metadata());
+                match &metadata {
+                    Err(error) if error.kind() == ErrorKind::NotFound => continue,
+                    Ok(entry) if entry.is_dir() => unread_folders.push(path.clone()),
+                    _ => {}
                 }
+                found.push((path, metadata));
             }
         }
         Ok(found)

@@ -170,10 +170,17 @@ pub(crate) fn set_attributes(
     let _padding_and_handle = fields.bytes(12)?;
     let size = fields.u64()?;
     let _lock_owner = fields.u64()?;
-    // The times come in the order of access, modification and change.
-    let seconds = [fields.u64()?, fields.u64()?, fields.u64()?];
-    let nanoseconds = [fields.u32()?, fields.u32()?, fields.u32()?];
-    let [mode, _, user, group] = [fields.u32()?, fields.u32()?, fields.u32()?, fields.u32()?];
+    let accessed_seconds = fields.u64()?;
+    let modified_seconds = fields.u64()?;
+    let _changed_seconds = fields.u64()?;
+    let accessed_nanos = fields.u32()?;
+    let modified_nanos = fields.u32()?;
+    let _changed_nanos = fields.u32()?;
+    let mode = fields.u32()?;
+    let _padding = fields.u32()?;
+    let user = fields.u32()?;
+    let group = fields.u32()?;
+
     if mask & SIZE != 0 {
         tree.resize(inode, size)?;
         touch(tree, inode)?;
@@ -195,12 +202,12 @@ pub(crate) fn set_attributes(
     if mask & GROUP != 0 {
         metadata.group = group;
     }
-    let time = |at: usize| Duration::new(seconds[at], nanoseconds[at].min(999_999_999));
+    let time = |seconds: u64, nanos: u32| Duration::new(seconds, nanos.min(999_999_999));
     if mask & ACCESSED != 0 {
-        metadata.times.accessed = time(0);
+        metadata.times.accessed = time(accessed_seconds, accessed_nanos);
     }
     if mask & MODIFIED != 0 {
-        metadata.times.modified = time(1);
+        metadata.times.modified = time(modified_seconds, modified_nanos);
     }
     touch_inode(tree, inode)?;
     tree.stat(inode).map(fuse::attributes_reply)

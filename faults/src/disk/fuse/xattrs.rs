@@ -3,6 +3,7 @@
 use super::requests;
 use crate::disk::fuse::{self, Arguments, Header, op};
 use crate::disk::model::Tree;
+use crate::disk::model::metadata::Xattrs;
 use nix::errno::Errno;
 use nix::libc::{XATTR_CREATE, XATTR_REPLACE};
 
@@ -51,25 +52,33 @@ pub(crate) fn change(
             return if is_access_list(name) { Ok(()) } else { Err(why_missing(name)) };
         }
     } else {
-        let size = fields.u32()?;
-        let flags = fields.u32()?.cast_signed();
-        let name = fields.name()?;
-        let name_bytes = without_namespace(name)?.len().next_multiple_of(4);
-        let value_bytes = (size as usize).next_multiple_of(4);
-        if name_bytes + value_bytes > SINGLE_LIMIT_BYTES {
-            return Err(Errno::ENOSPC);
-        }
-        match xattrs.insert(name.to_owned(), fields.bytes(size as usize)?.to_vec()) {
-            Some(_) if flags & XATTR_CREATE != 0 => return Err(Errno::EEXIST),
-            None if flags & XATTR_REPLACE != 0 => return Err(Errno::ENODATA),
-            _ => {}
-        }
+        set(&mut xattrs, fields)?;
     }
-    if xattrs.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > LIMIT_BYTES {
+    let total_bytes: usize = xattrs.iter().map(|(name, value)| name.len() + value.len()).sum();
+    if total_bytes > LIMIT_BYTES {
         return Err(Errno::ENOSPC);
     }
     tree.set_xattrs(header.inode, xattrs)?;
     requests::touch_inode(tree, header.inode)
+}
+
+/// Decodes `SETXATTR` and applies it to `xattrs`, which the caller must discard after an error.
+fn set(xattrs: &mut Xattrs, fields: &mut Arguments<'_>) -> nix::Result<()> {
+    let size = fields.u32()?;
+    let flags = fields.u32()?.cast_signed();
+    let name = fields.name()?;
+    let name_bytes = without_namespace(name)?.len().next_multiple_of(4);
+    let value_bytes = (size as usize).next_multiple_of(4);
+    if name_bytes + value_bytes > SINGLE_LIMIT_BYTES {
+        return Err(Errno::ENOSPC);
+    }
+    let value = fields.bytes(size as usize)?.to_vec();
+    let old_value = xattrs.insert(name.to_owned(), value);
+    match old_value {
+        Some(_) if flags & XATTR_CREATE != 0 => Err(Errno::EEXIST),
+        None if flags & XATTR_REPLACE != 0 => Err(Errno::ENODATA),
+        _ => Ok(()),
+    }
 }
 
 /// Returns whether a `SETXATTR` sets an access control list that `chmod` cannot replace.

@@ -211,22 +211,28 @@ impl SyncListener {
     }
 
     /// Takes new listeners and calls, without waiting. `has_news` says whether a descriptor is readable.
+    /// New syncs stay suspended until `due`.
     pub(super) fn receive(&mut self, has_news: bool, due: Instant) -> Result<Vec<Event>> {
         if has_news && let Some((_, listener)) = receive_descriptor(self.inbox.as_fd())? {
             let is_latched = self.latch.arm(self.next_key, listener.as_fd());
             self.filters.insert(self.next_key, Filter { listener, is_latched, last_id: None });
             self.next_key += 1;
         }
-        self.filters.retain(|_, filter| !(has_news && filter.has(PollFlags::POLLHUP)));
-        let mut keys = self.latch.take();
+        if has_news {
+            self.filters.retain(|_, filter| !filter.has(PollFlags::POLLHUP));
+        }
+        // The latch reports the calls of the filters that it watches. The others must be polled.
+        let mut filters_with_call = self.latch.take();
+        for (key, filter) in &self.filters {
+            if has_news && !filter.is_latched && filter.has(PollFlags::POLLIN) {
+                filters_with_call.push(*key);
+            }
+        }
         let mut events = Vec::new();
-        let unlatched = self.filters.iter().filter(|(_, filter)| has_news && !filter.is_latched);
-        keys.extend(
-            unlatched.filter(|(_, filter)| filter.has(PollFlags::POLLIN)).map(|(key, _)| key),
-        );
-        for key in keys {
-            let id = self.take_call(key, &mut events);
-            self.calls.extend(id.map(|id| WaitingSync { filter: key, id, due }));
+        for key in filters_with_call {
+            if let Some(id) = self.take_call(key, &mut events) {
+                self.calls.push(WaitingSync { filter: key, id, due });
+            }
         }
         Ok(events)
     }
@@ -236,12 +242,13 @@ impl SyncListener {
     /// A sync that may concern this disk stays suspended, and its ID is returned. Other calls are
     /// resumed at once. An `ioctl` or `fallocate` on this disk is reported as a limitation.
     fn take_call(&mut self, key: u64, events: &mut Vec<Event>) -> Option<u64> {
-        let received = self.filters.get_mut(&key).and_then(|filter| {
-            let call = filter.receive();
-            filter.is_latched = self.latch.arm(key, filter.listener.as_fd());
-            Some((call?, filter))
-        });
-        let Some((libc::seccomp_notif { id, pid, data, .. }, filter)) = received else {
+        let Some(filter) = self.filters.get_mut(&key) else {
+            events.push(Event::Missed);
+            return None;
+        };
+        let call = filter.receive();
+        filter.is_latched = self.latch.arm(key, filter.listener.as_fd());
+        let Some(libc::seccomp_notif { id, pid, data, .. }) = call else {
             events.push(Event::Missed);
             return None;
         };
@@ -249,10 +256,14 @@ impl SyncListener {
         if filter.last_id.replace(id).is_some_and(|last| last.wrapping_add(1) != id) {
             events.push(Event::Missed);
         }
-        let (_, sync, syncfs) = CALLS.into_iter().find(|(arch, ..)| *arch == data.arch)?;
+        let (_, sync_number, syncfs_number) =
+            CALLS.into_iter().find(|(arch, ..)| *arch == data.arch)?;
         let number = data.nr.cast_unsigned();
+        let is_sync = number == sync_number;
+        let is_syncfs = number == syncfs_number;
+        // All calls but `sync` have a descriptor as their first argument.
         let descriptor = PathBuf::from(format!("/proc/{pid}/fd/{}", data.args[0] as i32));
-        if number != sync && is_bad(&descriptor) {
+        if !is_sync && is_bad(&descriptor) {
             filter.resume(id);
             return None;
         }
@@ -260,19 +271,16 @@ impl SyncListener {
         let [disk_device, _] = self.devices;
         let is_on_disk = device == disk_device;
         let may_concern_disk = device.is_none() || self.devices.contains(&device);
-        if number == sync || (number == syncfs && may_concern_disk) {
-            if number == syncfs && !is_on_disk {
+        if is_sync || (is_syncfs && may_concern_disk) {
+            if is_syncfs && !is_on_disk {
                 events.push(Event::Limited(Limitation::UnknownRange));
             }
             events.push(Event::Sync);
             return Some(id);
         }
-        let limitation = if number == libc::SYS_ioctl as u32 {
-            Limitation::Ioctl
-        } else {
-            Limitation::Fallocate
-        };
         if is_on_disk {
+            let is_ioctl = number == libc::SYS_ioctl as u32;
+            let limitation = if is_ioctl { Limitation::Ioctl } else { Limitation::Fallocate };
             events.push(Event::Limited(limitation));
         }
         filter.resume(id);

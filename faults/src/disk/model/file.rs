@@ -276,32 +276,31 @@ impl File {
     }
 
     /// Returns what the disk holds after the kernel has written some of the unsynced data.
+    ///
+    /// The power interrupts the writeback of one version, of which `torn` chooses the sectors that
+    /// arrive. A complete writeback of an earlier version may precede it.
     fn draw_survivor(&self, torn: Torn, cut: Cut<'_>, random: &mut Random) -> Content {
-        // The power interrupts the writeback of the version at `last`. A complete writeback of the
-        // version at `earlier` may precede it.
-        let mut older = self.draw_change_before(u64::MAX, random);
-        if older.is_some() && random.chance(LATEST_VERSION_PERCENT) {
-            older = None;
-        }
-        let last = older.or(self.changes.back().map(|change| change.time)).unwrap_or(u64::MAX);
-        let mut earlier = self.draw_change_before(last, random);
-        if earlier.is_some() && !random.chance(EARLIER_WRITEBACK_PERCENT) {
-            earlier = None;
-        }
+        let interrupted = self.draw_interrupted_version(random);
+        let completed = self.draw_completed_version(interrupted, random);
         let mut disk = self.durable.clone();
         let mut size = 0;
-        for time in earlier.into_iter().chain([last]) {
+        for time in completed.into_iter().chain([interrupted]) {
             let sectors = self.unsynced(time, cut, &disk);
-            let kept =
-                if time == last { torn.keep(&sectors, random) } else { vec![true; sectors.len()] };
+            let kept = if time == interrupted {
+                torn.keep(&sectors, random)
+            } else {
+                vec![true; sectors.len()]
+            };
             let mut kept_end = 0;
             let mut size_limit = self.version(time.min(cut.time), None).size();
             for ((sector, bytes), is_kept) in sectors.into_iter().zip(kept) {
                 let start = sector_offset(sector);
+                let end = start + SECTOR as u64;
                 if is_kept {
                     disk.write(start, bytes);
-                    kept_end = start + SECTOR as u64;
-                } else if cut.has_data_first && start + SECTOR as u64 > self.durable.size() {
+                    kept_end = end;
+                } else if cut.has_data_first && end > self.durable.size() {
+                    // The file cannot grow past a lost sector.
                     size_limit = size_limit.min(start);
                 }
             }
@@ -310,6 +309,19 @@ impl File {
         let size = self.draw_length(size, cut, random);
         disk.resize(size.max(self.durable.size()));
         disk
+    }
+
+    /// Draws the time of the version that is being written back when the power fails.
+    fn draw_interrupted_version(&self, random: &mut Random) -> u64 {
+        let latest = self.changes.back().map_or(u64::MAX, |change| change.time);
+        let Some(older) = self.draw_change_before(u64::MAX, random) else { return latest };
+        if random.chance(LATEST_VERSION_PERCENT) { latest } else { older }
+    }
+
+    /// Draws the time of a version before `interrupted` that was written back completely, if any.
+    fn draw_completed_version(&self, interrupted: u64, random: &mut Random) -> Option<u64> {
+        let earlier = self.draw_change_before(interrupted, random)?;
+        random.chance(EARLIER_WRITEBACK_PERCENT).then_some(earlier)
     }
 
     /// Draws the time of one of the changes before `end`, if there are any.

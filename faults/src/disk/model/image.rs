@@ -76,34 +76,44 @@ impl Image {
     /// Returns a 64-bit hash of the image (FNV-1a). Collisions are very unlikely.
     #[must_use]
     pub fn digest(&self) -> u64 {
-        // The prime and the offset basis of FNV-1a.
-        const PRIME: u64 = 0x0100_0000_01b3;
-        let mut digest = 0xcbf2_9ce4_8422_2325_u64;
-        let mut hash_zeros_then_bytes = |zeros: u64, bytes: &[u8]| {
-            // A zero byte only multiplies the digest. The count is split because an exponent has 32 bits.
-            let high_factor = PRIME.wrapping_pow(1 << 16).wrapping_pow((zeros >> 16) as u32);
-            let low_factor = PRIME.wrapping_pow(zeros as u32 & 0xffff);
-            digest = digest.wrapping_mul(high_factor).wrapping_mul(low_factor);
-            for &byte in bytes {
-                digest = (digest ^ u64::from(byte)).wrapping_mul(PRIME);
-            }
-        };
+        let mut hash = Fnv1a(Fnv1a::OFFSET_BASIS);
         for (path, content) in &self.0 {
-            hash_zeros_then_bytes(0, path.as_bytes());
+            hash.add_bytes(path.as_bytes());
             // A directory has no content, and `u64::MAX` stands for its size.
-            hash_zeros_then_bytes(
-                0,
-                &content.as_ref().map_or(u64::MAX, Content::size).to_le_bytes(),
-            );
+            let size = content.as_ref().map_or(u64::MAX, Content::size);
+            hash.add_bytes(&size.to_le_bytes());
             let Some(content) = content else { continue };
             let mut end = 0;
             for (offset, bytes) in blocks(content) {
-                hash_zeros_then_bytes(offset - end, &bytes);
+                hash.add_zeros(offset - end);
+                hash.add_bytes(&bytes);
                 end = offset + bytes.len() as u64;
             }
-            hash_zeros_then_bytes(content.size() - end, &[]);
+            hash.add_zeros(size - end);
         }
-        digest
+        hash.0
+    }
+}
+
+/// A 64-bit FNV-1a hash that takes long runs of zeros quickly.
+struct Fnv1a(u64);
+
+impl Fnv1a {
+    const OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+    const PRIME: u64 = 0x0100_0000_01b3;
+
+    fn add_bytes(&mut self, bytes: &[u8]) {
+        for &byte in bytes {
+            self.0 = (self.0 ^ u64::from(byte)).wrapping_mul(Self::PRIME);
+        }
+    }
+
+    /// A zero byte only multiplies the hash by the prime, so many zeros multiply it by a power.
+    fn add_zeros(&mut self, count: u64) {
+        // The count is split because an exponent has 32 bits.
+        let high_factor = Self::PRIME.wrapping_pow(1 << 16).wrapping_pow((count >> 16) as u32);
+        let low_factor = Self::PRIME.wrapping_pow(count as u32 & 0xffff);
+        self.0 = self.0.wrapping_mul(high_factor).wrapping_mul(low_factor);
     }
 }
 

@@ -64,6 +64,10 @@ impl Record {
             Change::Shape(file, _) | Change::Xattrs(file, _) => vec![(*file, "")],
         }
     }
+
+    fn touches_any(&self, inodes: &BTreeSet<u64>) -> bool {
+        self.places().iter().any(|(inode, _)| inodes.contains(inode))
+    }
 }
 
 impl Tree {
@@ -202,21 +206,25 @@ impl Tree {
             let synced = &self.inodes[&inode];
             return self.commit_until(if only_data { synced.data_changed } else { synced.changed });
         }
+        let linked = self.linked_inodes(inode);
+        self.commit(|record| record.touches_any(&linked));
+    }
+
+    /// Returns `inode` and all directories that records link to it, directly or through others. A
+    /// rename from `a/` to `b/` links these two directories.
+    fn linked_inodes(&self, inode: u64) -> BTreeSet<u64> {
         let mut linked = BTreeSet::from([inode]);
-        let touches = |linked: &BTreeSet<u64>, record: &Record| {
-            record.places().iter().any(|(inode, _)| linked.contains(inode))
-        };
-        // Add the directories of all records that touch the set, until it stops growing.
-        let mut before = 0;
-        while before < linked.len() {
-            before = linked.len();
+        loop {
+            let count_before = linked.len();
             for record in &self.journal {
-                if touches(&linked, record) {
+                if record.touches_any(&linked) {
                     linked.extend(record.namings().iter().map(|(directory, ..)| directory));
                 }
             }
+            if linked.len() == count_before {
+                return linked;
+            }
         }
-        self.commit(|record| touches(&linked, record));
     }
 
     /// Makes the content and the length of a file durable, like `fsync`.
@@ -301,13 +309,14 @@ impl Tree {
     /// survive, and returns that time. On ext4 all of them survive; under strict POSIX some may
     /// not.
     fn commit_survivors(&mut self, random: &mut Random) -> u64 {
-        let end = if random.chance(LATEST_CUT_PERCENT) {
+        let cut_time = if random.chance(LATEST_CUT_PERCENT) {
             self.clock
         } else {
             self.committed + random.below(self.clock - self.committed + 1)
         };
         let is_ordered = self.promises == Promises::Ext4 || random.chance(50);
-        let mut lost = BTreeSet::new();
+        // A place is what a record changes: a name in a directory, or an inode itself.
+        let mut lost_places = BTreeSet::new();
         let mut has_lost_directory = false;
         // The changes of one name or file keep their order. So do all changes around one of a directory, because files
         // could otherwise move into a directory that does not exist.
@@ -315,18 +324,18 @@ impl Tree {
             let places = record.places().into_iter().map(|(inode, name)| (inode, name.to_owned()));
             let is_directory = matches!(record.change, Change::Names { has_directory: true, .. });
             let depends_on_lost_record = has_lost_directory
-                || (is_directory && !lost.is_empty())
-                || places.clone().any(|place| lost.contains(&place));
-            let survives = record.time <= end
+                || (is_directory && !lost_places.is_empty())
+                || places.clone().any(|place| lost_places.contains(&place));
+            let survives = record.time <= cut_time
                 && !depends_on_lost_record
                 && (is_ordered || random.chance(UNORDERED_SURVIVAL_PERCENT));
             if !survives {
-                lost.extend(places);
+                lost_places.extend(places);
                 has_lost_directory |= is_directory;
             }
             survives
         });
-        end
+        cut_time
     }
 
     /// Simulates a power loss. With [`Torn::Nothing`], only what is durable survives. Otherwise some unsynced changes of
@@ -371,22 +380,19 @@ impl Tree {
     /// Simulates a power loss: cuts the journal, and resets each inode to what survives. Returns
     /// the totals of what was lost, and the files that lost bytes.
     fn lose_inodes(&mut self, torn: Torn, random: &mut Random) -> (LostData, BTreeSet<u64>) {
-        let mut files = BTreeSet::new();
+        let mut files_with_loss = BTreeSet::new();
         let journal_end =
             if torn == Torn::Nothing { self.committed } else { self.commit_survivors(random) };
-        let mut lost_shapes = BTreeMap::<u64, Vec<_>>::new();
-        for Record { time, change } in std::mem::take(&mut self.journal) {
-            if let Change::Shape(inode, reshape) = change {
-                lost_shapes.entry(inode).or_default().push((time, reshape));
-            }
-        }
-        let mut lost = LostData::default();
+        let lost_shapes = self.discard_journal();
+        let mut total = LostData::default();
         let is_ext4 = self.promises == Promises::Ext4;
         for (number, inode) in &mut self.inodes {
             // Data of an inode that the program has removed does not count as lost.
             let mut ignored = LostData::default();
-            let lost = if inode.links.is_removed { &mut ignored } else { &mut lost };
-            lost.names += u64::from(inode.metadata.xattrs != inode.metadata.durable_xattrs);
+            let lost = if inode.links.is_removed { &mut ignored } else { &mut total };
+            if inode.metadata.xattrs != inode.metadata.durable_xattrs {
+                lost.names += 1;
+            }
             inode.metadata.xattrs.clone_from(&inode.metadata.durable_xattrs);
             match &mut inode.kind {
                 Kind::File(file) => {
@@ -398,7 +404,7 @@ impl Tree {
                     let bytes_before = lost.bytes;
                     file.lose(torn, Cut { time, lost: shapes, has_data_first }, random, lost);
                     if lost.bytes > bytes_before {
-                        files.insert(*number);
+                        files_with_loss.insert(*number);
                     }
                 }
                 Kind::Directory { live, durable } => {
@@ -411,9 +417,22 @@ impl Tree {
             }
         }
         self.committed = self.clock;
-        self.fill(false);
+        let is_full = false;
+        self.fill(is_full);
         self.recount();
-        (lost, files)
+        (total, files_with_loss)
+    }
+
+    /// Empties the journal. Returns the resizes and holes that it had for each inode, with their
+    /// times, oldest first.
+    fn discard_journal(&mut self) -> BTreeMap<u64, Vec<(u64, Reshape)>> {
+        let mut lost_shapes = BTreeMap::<u64, Vec<_>>::new();
+        for Record { time, change } in std::mem::take(&mut self.journal) {
+            if let Change::Shape(inode, reshape) = change {
+                lost_shapes.entry(inode).or_default().push((time, reshape));
+            }
+        }
+        lost_shapes
     }
 }
 

@@ -270,8 +270,7 @@ impl Mount {
         }
     }
 
-    /// Shows a request to the watch and the crash point, either of which may stop the disk. Then
-    /// answers the request, or queues it if a fault holds or delays it. A queued request without a
+    /// Answers a request, or queues it if a fault holds or delays it. A queued request without a
     /// due time waits until the disk runs again.
     fn handle_request(&mut self, request: &[u8]) {
         let Ok((header, arguments)) = Header::parse(request) else { return };
@@ -280,7 +279,34 @@ impl Mount {
             return self.send(header.unique, reply);
         }
         let is_sync = matches!(header.operation, op::FSYNC | op::FSYNCDIR);
+        self.observe_request(header, arguments, is_sync);
+        let kind = requests::kind(header, arguments);
+        if let Some(set_up) = &mut self.set_up
+            && matches!(kind, Some(OperationKind::Write | OperationKind::Name))
+        {
+            set_up.note(header.thread, header.inode);
+        }
+        let due = if self.is_stopped() && can_hang(header, arguments) {
+            self.figures.held += 1;
+            None
+        } else if kind.is_some() && kind == self.late_operation {
+            self.late_operation = None;
+            self.figures.held += 1;
+            Some(Instant::now() + UNTIL_HEALED)
+        } else if is_sync && !self.sync_delay.is_zero() {
+            self.figures.slow_syncs += 1;
+            Some(Instant::now() + self.sync_delay)
+        } else {
+            self.answer_request(header, arguments);
+            return;
+        };
+        self.pending.push(PendingRequest { request: request.to_vec(), header, due });
+    }
+
+    /// Shows a request to the watch and the crash point, either of which may stop the disk.
+    fn observe_request(&mut self, header: Header, arguments: Arguments<'_>, is_sync: bool) {
         if !self.is_stopped() {
+            // In these cases, a node may learn that data is durable before the tree says so.
             self.watch.snapshots.is_behind = self.tripwire.is_some()
                 || self.synced_all.is_some_and(|at| at.elapsed() < syncs::MAPPED_WRITES_LIMIT);
             self.watch.observe(&self.tree, header, arguments);
@@ -292,28 +318,11 @@ impl Mount {
         {
             file.is_syncing = true;
         }
-        self.hangs |=
-            self.crash_point.as_mut().is_some_and(|point| point.is_reached_by(header.operation));
-        let kind = requests::kind(header, arguments);
-        if let Some(set_up) = &mut self.set_up
-            && matches!(kind, Some(OperationKind::Write | OperationKind::Name))
+        if let Some(crash_point) = &mut self.crash_point
+            && crash_point.is_reached_by(header.operation)
         {
-            set_up.note(header.thread, header.inode);
+            self.hangs = true;
         }
-        let due = if self.is_stopped() && can_hang(header, arguments) {
-            self.figures.held += 1;
-            None
-        } else if self.late_operation.take_if(|late| Some(*late) == kind).is_some() {
-            self.figures.held += 1;
-            Some(Instant::now() + UNTIL_HEALED)
-        } else if is_sync && !self.sync_delay.is_zero() {
-            self.figures.slow_syncs += 1;
-            Some(Instant::now() + self.sync_delay)
-        } else {
-            self.answer_request(header, arguments);
-            return;
-        };
-        self.pending.push(PendingRequest { request: request.to_vec(), header, due });
     }
 
     /// Does the deferred work that is due: closes, sync calls, writeback and pending requests. A
@@ -335,18 +344,16 @@ impl Mount {
             self.next_writeback = now + WRITEBACK_INTERVAL;
             self.tree.finish_writeback();
         }
+        self.answer_pending(now);
+    }
+
+    /// Discards, answers or keeps each queued request.
+    fn answer_pending(&mut self, now: Instant) {
         for pending in std::mem::take(&mut self.pending) {
             let is_due = !self.is_stopped() && pending.due.is_none_or(|due| due <= now);
             // A power loss must not wait for a command that runs beside the node, such as a probe.
             if self.power_loss.is_some() || caller::is_dying(pending.header.thread) {
-                // A discarded request fails, except for `SETATTR`, which pretends to succeed. A process that
-                // ends sets the times of its mapped files, and the kernel would keep an error for the next
-                // process that syncs such a file.
-                let reply = match pending.header.operation {
-                    op::SETATTR => self.tree.stat(pending.header.inode).map(fuse::attributes_reply),
-                    _ => Err(Errno::EIO),
-                };
-                self.send(pending.header.unique, reply);
+                self.discard_request(pending.header);
             } else if is_due {
                 if let Ok((header, arguments)) = Header::parse(&pending.request) {
                     self.answer_request(header, arguments);
@@ -355,6 +362,17 @@ impl Mount {
                 self.pending.push(pending);
             }
         }
+    }
+
+    /// Fails a request without carrying it out. Only `SETATTR` pretends to succeed: a process that
+    /// ends sets the times of its mapped files, and the kernel would keep an error for the next
+    /// process that syncs such a file.
+    fn discard_request(&mut self, header: Header) {
+        let reply = match header.operation {
+            op::SETATTR => self.tree.stat(header.inode).map(fuse::attributes_reply),
+            _ => Err(Errno::EIO),
+        };
+        self.send(header.unique, reply);
     }
 
     fn answer_request(&mut self, header: Header, arguments: Arguments<'_>) {

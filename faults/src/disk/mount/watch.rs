@@ -6,7 +6,7 @@
 use crate::disk::fuse::{Arguments, Header, op, requests};
 use crate::disk::model::content::{PAGE, SECTOR};
 use crate::disk::model::{Kind, ROOT, Tree};
-use crate::disk::states::Snapshots;
+use crate::disk::states::{DividedWrite, Snapshots};
 use crate::disk::{LostData, Promises, Sightings, Torn, WatchCommand};
 use crate::moments::Moment;
 use crate::moments::names::{matches, path_kind};
@@ -164,47 +164,57 @@ impl Watch {
         if self.is_controller(header.thread) {
             return;
         }
-        let path = self.paths.entry(header.inode).or_insert_with(|| find_path(tree, header.inode));
-        let Some(path) = path else { return };
-        let path = if path.is_empty() && name.is_empty() {
-            "./".to_owned()
-        } else {
-            path_kind(&format!("{path}{name}"))
-        };
+        let Some(path) = self.path_kind_of(tree, header.inode, name) else { return };
         if matches!(verb, "rename" | "remove") || self.paths.len() > MEMORY_LIMIT {
             self.paths.clear();
         }
         let operation = format!("{verb} {path}");
-        let divided_write = self.cut(tree, header, fields);
-        let now = Instant::now();
+        let divided_write = self.divide_write(tree, header, fields);
         let tearable_path = divided_write.map(|_| path.as_str());
-        self.sightings.reached = None;
-        for (place, wanted) in self.wanted.iter_mut().enumerate() {
+        self.sightings.reached = self.advance_wanted(&operation, tearable_path);
+        let previous_operation = self.predecessor(header.thread, &operation, &path);
+        if let Some(DividedWrite { inode, offset, kept, lost }) = divided_write {
+            let stops_in_write =
+                matches!(self.sightings.reached, Some((_, Moment::DuringWrite(_))));
+            if stops_in_write {
+                let lost_bytes = lost.len() as u64;
+                self.tear = Some(Tear { inode, offset, kept: kept.to_vec(), lost_bytes });
+            }
+            self.count_moment(tree, Moment::DuringWrite(path), divided_write);
+        }
+        self.count_moment(tree, Moment::Between(previous_operation, operation), divided_write);
+    }
+
+    /// Returns the path of `name` in the directory `inode`, with `N` in place of numbers. An empty
+    /// name stands for the inode itself. Returns `None` if the inode has no path.
+    fn path_kind_of(&mut self, tree: &Tree, inode: u64, name: &str) -> Option<String> {
+        let path = self.paths.entry(inode).or_insert_with(|| find_path(tree, inode)).as_ref()?;
+        let is_root = path.is_empty() && name.is_empty();
+        Some(if is_root { "./".to_owned() } else { path_kind(&format!("{path}{name}")) })
+    }
+
+    /// Shows an operation to the wanted moments. Returns the first that it reaches, with its index.
+    fn advance_wanted(
+        &mut self,
+        operation: &str,
+        tearable_path: Option<&str>,
+    ) -> Option<(usize, Moment)> {
+        let now = Instant::now();
+        for (index, wanted) in self.wanted.iter_mut().enumerate() {
             if wanted.from <= now
-                && let Some(moment) = wanted.advance(&operation, tearable_path)
+                && let Some(moment) = wanted.advance(operation, tearable_path)
             {
-                self.sightings.reached = Some((place, moment));
-                break;
+                return Some((index, moment));
             }
         }
-        if let (Some((_, Moment::DuringWrite(_))), Some((offset, kept, lost))) =
-            (&self.sightings.reached, divided_write)
-        {
-            self.tear = Some(Tear {
-                inode: header.inode,
-                offset,
-                kept: kept.to_vec(),
-                lost_bytes: lost.len() as u64,
-            });
-        }
-        let between =
-            Moment::Between(self.predecessor(header.thread, &operation, &path), operation);
-        for moment in divided_write.map(|_| Moment::DuringWrite(path)).into_iter().chain([between])
-        {
-            self.snapshots.observe(tree, &moment, divided_write.map(|parts| (header.inode, parts)));
-            if self.sightings.seen.len() < SEEN_LIMIT || self.sightings.seen.contains_key(&moment) {
-                *self.sightings.seen.entry(moment).or_default() += 1;
-            }
+        None
+    }
+
+    /// Offers a moment to the snapshots, and counts it as seen.
+    fn count_moment(&mut self, tree: &Tree, moment: Moment, write: Option<DividedWrite<'_>>) {
+        self.snapshots.observe(tree, &moment, write);
+        if self.sightings.seen.len() < SEEN_LIMIT || self.sightings.seen.contains_key(&moment) {
+            *self.sightings.seen.entry(moment).or_default() += 1;
         }
     }
 
@@ -235,14 +245,13 @@ impl Watch {
     }
 
     /// Divides a write where a power loss could tear it: between sectors, or between pages if it
-    /// extends a file on ext4. Returns its offset, the part that is kept and the part that is lost.
-    /// Returns `None` for other requests, and for a write that cannot tear.
-    fn cut<'a>(
+    /// extends a file on ext4. Returns `None` for other requests, and for a write that cannot tear.
+    fn divide_write<'a>(
         &mut self,
         tree: &Tree,
         header: Header,
         mut fields: Arguments<'a>,
-    ) -> Option<(u64, &'a [u8], &'a [u8])> {
+    ) -> Option<DividedWrite<'a>> {
         let filled_page = self.filled_page.take();
         if header.operation != op::WRITE {
             return None;
@@ -251,18 +260,22 @@ impl Watch {
         let end = offset.checked_add(bytes.len() as u64)?;
         // The kernel may pass on one write in two requests, which meet at the border of a page.
         if filled_page == Some((header.inode, offset)) {
-            return Some((offset, &[], bytes));
+            return Some(DividedWrite { inode: header.inode, offset, kept: &[], lost: bytes });
         }
-        let [starts_page, ends_page] = [offset, end].map(|at| at.is_multiple_of(PAGE as u64));
-        self.filled_page = (ends_page && !starts_page).then_some((header.inode, end));
+        let fills_rest_of_page =
+            end.is_multiple_of(PAGE as u64) && !offset.is_multiple_of(PAGE as u64);
+        self.filled_page = fills_rest_of_page.then_some((header.inode, end));
         let extends = end > tree.attributes(header.inode).ok()?.size;
         let unit =
             if extends && tree.promises == Promises::Ext4 { PAGE as u64 } else { SECTOR as u64 };
         // The seed chooses one of the borders inside the write. Without any, it cannot tear.
-        let borders = (end.checked_sub(1)? / unit).checked_sub(offset / unit)?;
-        let border = (offset / unit + 1 + self.seed.checked_rem(borders)?) * unit;
+        let first_unit = offset / unit;
+        let last_unit = end.checked_sub(1)? / unit;
+        let border_count = last_unit.checked_sub(first_unit)?;
+        let kept_units = 1 + self.seed.checked_rem(border_count)?;
+        let border = (first_unit + kept_units) * unit;
         let (kept, lost) = bytes.split_at((border - offset) as usize);
-        Some((offset, kept, lost))
+        Some(DividedWrite { inode: header.inode, offset, kept, lost })
     }
 }
 

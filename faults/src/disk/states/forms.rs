@@ -64,23 +64,35 @@ impl Snapshot {
     fn describe_differences(&self, survivor: &Tree) -> String {
         let before = listing(&self.tree);
         let after = listing(survivor);
-        let zeros = after.iter().filter_map(|(path, &(inode, length))| {
-            let surviving_end = end(survivor, inode, length)?;
-            let written_end = end(&self.tree, inode, length)?;
-            let trailing_zeros = surviving_end.iter().rev().take_while(|byte| **byte == 0).count();
-            let is_lost = written_end.iter().rev().take(trailing_zeros).any(|byte| *byte != 0);
-            is_lost.then(|| format!("; `{path}` ends with zeros in place of data"))
-        });
-        let changed = before.iter().filter_map(|(path, (inode, length))| match after.get(path) {
-            None => Some(format!("; `{path}` is missing")),
-            Some((other, _)) if other != inode => Some(format!("; `{path}` is an older file")),
-            Some((_, left)) => {
-                (left != length).then(|| format!("; `{path}` has {left} bytes instead of {length}"))
+        let changed = before.iter().filter_map(|(path, (inode, length))| {
+            let Some((surviving_inode, surviving_length)) = after.get(path) else {
+                return Some(format!("; `{path}` is missing"));
+            };
+            if surviving_inode != inode {
+                Some(format!("; `{path}` is an older file"))
+            } else if surviving_length != length {
+                Some(format!("; `{path}` has {surviving_length} bytes instead of {length}"))
+            } else {
+                None
             }
         });
-        let back = after.keys().filter(|path| !before.contains_key(*path));
-        let files = changed.chain(back.map(|path| format!("; `{path}` is back"))).chain(zeros);
-        files.take(NAMED_LIMIT).collect()
+        let restored = after
+            .keys()
+            .filter(|path| !before.contains_key(*path))
+            .map(|path| format!("; `{path}` is back"));
+        let zeroed = after
+            .iter()
+            .filter(|(_, (inode, length))| self.has_zeroed_end(survivor, *inode, *length))
+            .map(|(path, _)| format!("; `{path}` ends with zeros in place of data"));
+        changed.chain(restored).chain(zeroed).take(NAMED_LIMIT).collect()
+    }
+
+    /// Returns whether a file of `survivor` ends with zeros where the snapshot has data.
+    fn has_zeroed_end(&self, survivor: &Tree, inode: u64, length: u64) -> bool {
+        let Some(surviving_end) = end(survivor, inode, length) else { return false };
+        let Some(written_end) = end(&self.tree, inode, length) else { return false };
+        let trailing_zeros = surviving_end.iter().rev().take_while(|byte| **byte == 0).count();
+        written_end.iter().rev().take(trailing_zeros).any(|byte| *byte != 0)
     }
 
     fn lose(&self, form: Form) -> (Tree, LostData) {
@@ -96,34 +108,18 @@ impl Snapshot {
     /// Returns the form in which nothing unsynced survives. If anything is unsynced, the form in
     /// which everything survives follows, and then drawn ones.
     ///
-    /// A form is a kind of tear with its seed, or `None` for no loss. Drawn forms are left out if
-    /// they look like one of the first two, or like each other.
+    /// A form is a kind of tear with its seed, or `None` for no loss.
     fn choose_forms(&self) -> Vec<Form> {
-        let mut forms = vec![Some((Torn::Nothing, 0))];
-        let (tree, unsynced) = self.lose(forms[0]);
+        let only_synced: Form = Some((Torn::Nothing, 0));
+        let mut forms = vec![only_synced];
+        let (tree, unsynced) = self.lose(only_synced);
         let synced_files = listing(&tree);
         let live_files = listing(&self.tree);
         if unsynced.bytes + unsynced.names == 0 && synced_files == live_files {
             return forms;
         }
         forms.push(None);
-        let mut random = Random::new(self.seed, 0);
-        let began = Instant::now();
-        let mut drawn: Vec<DrawnState> = Vec::new();
-        for (count, torn) in TEARS.into_iter().cycle().take(DRAW_LIMIT).enumerate() {
-            if count >= TEARS.len() && began.elapsed() > DRAW_TIME {
-                break;
-            }
-            let form = Some((torn, random.draw()));
-            let (tree, LostData { torn_bytes: survived, bytes: lost, .. }) = self.lose(form);
-            let files = listing(&tree);
-            let is_extreme =
-                (survived == 0 && files == synced_files) || (lost == 0 && files == live_files);
-            let is_same = |state: &DrawnState| state.files == files && state.survived == survived;
-            if !is_extreme && !drawn.iter().any(is_same) {
-                drawn.push(DrawnState { form, files, survived });
-            }
-        }
+        let drawn = self.draw_states(&synced_files, &live_files);
         // Data without its names and lengths, and the reverse, are rare by chance and break most assumptions.
         let mut preferred: Vec<&DrawnState> = Vec::new();
         if synced_files != live_files {
@@ -138,6 +134,29 @@ impl Snapshot {
             }
         }
         forms
+    }
+
+    /// Simulates random power losses for a short time, and returns the distinct states. Leaves out
+    /// the two extremes, in which nothing unsynced survives or everything does.
+    fn draw_states(&self, synced_files: &Listing, live_files: &Listing) -> Vec<DrawnState> {
+        let mut random = Random::new(self.seed, 0);
+        let began = Instant::now();
+        let mut drawn: Vec<DrawnState> = Vec::new();
+        for (count, torn) in TEARS.into_iter().cycle().take(DRAW_LIMIT).enumerate() {
+            if count >= TEARS.len() && began.elapsed() > DRAW_TIME {
+                break;
+            }
+            let form = Some((torn, random.draw()));
+            let (tree, LostData { torn_bytes: survived, bytes: lost, .. }) = self.lose(form);
+            let files = listing(&tree);
+            let is_extreme =
+                (survived == 0 && files == *synced_files) || (lost == 0 && files == *live_files);
+            let is_same = |state: &DrawnState| state.files == files && state.survived == survived;
+            if !is_extreme && !drawn.iter().any(is_same) {
+                drawn.push(DrawnState { form, files, survived });
+            }
+        }
+        drawn
     }
 }
 

@@ -18,6 +18,7 @@ use forms::Snapshot;
 use nix::time::{ClockId, clock_gettime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -44,8 +45,17 @@ const RARE_CHANGE: u64 = 2;
 type LastChange = Option<(String, u8)>;
 /// A moment with what came before. A common sync is rare if it is the first after a file has grown.
 type Situation = (Moment, LastChange);
-/// A write that a power loss can divide: its inode, its offset, and both parts.
-type DividedWrite<'a> = (u64, (u64, &'a [u8], &'a [u8]));
+
+/// A write, divided where a power loss could tear it.
+#[derive(Clone, Copy)]
+pub(super) struct DividedWrite<'a> {
+    pub(super) inode: u64,
+    pub(super) offset: u64,
+    /// The first part of the data.
+    pub(super) kept: &'a [u8],
+    /// The rest of the data.
+    pub(super) lost: &'a [u8],
+}
 
 /// The order in which snapshots are tried. The least is best.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -104,34 +114,50 @@ impl Snapshots {
             }
             StateCommand::KeepBaseline => self.baseline.clone_from(&self.current),
             StateCommand::Tried(moment) => {
-                if self.tried.len() >= SITUATION_LIMIT {
-                    return StateReply::Nothing;
+                if self.tried.len() < SITUATION_LIMIT {
+                    self.tried.insert(moment);
                 }
-                self.tried.insert(moment);
             }
             StateCommand::Write { is_baseline, form, folder } => {
                 let snapshot = if is_baseline { &self.baseline } else { &self.current };
                 let Some(snapshot) = snapshot.clone() else { return StateReply::Nothing };
-                let write = move || match snapshot.state(form) {
-                    Some((tree, survived)) => export::write(&tree, &folder)
-                        .map_or_else(failed, |()| StateReply::Complete(survived)),
-                    None => StateReply::Nothing,
-                };
-                return match std::thread::Builder::new().spawn(write) {
-                    Ok(writer) => {
-                        *self.writer = Some(writer);
-                        StateReply::Writing
-                    }
-                    Err(error) => failed(error),
-                };
+                return self.start_writer(snapshot, form, folder);
             }
-            StateCommand::Poll => match self.writer.take_if(|writer| writer.is_finished()) {
-                Some(writer) => return writer.join().unwrap_or_else(|_| failed("a panic")),
-                None if self.writer.is_some() => return StateReply::Writing,
-                None => {}
-            },
+            StateCommand::Poll => return self.poll_writer(),
         }
         StateReply::Nothing
+    }
+
+    /// Starts a thread that writes state number `form` of a snapshot to `folder`.
+    fn start_writer(
+        &mut self,
+        snapshot: Arc<Snapshot>,
+        form: usize,
+        folder: PathBuf,
+    ) -> StateReply {
+        let write = move || {
+            let Some((tree, survived)) = snapshot.state(form) else { return StateReply::Nothing };
+            match export::write(&tree, &folder) {
+                Ok(()) => StateReply::Complete(survived),
+                Err(error) => failed(error),
+            }
+        };
+        match std::thread::Builder::new().spawn(write) {
+            Ok(writer) => {
+                *self.writer = Some(writer);
+                StateReply::Writing
+            }
+            Err(error) => failed(error),
+        }
+    }
+
+    /// Returns the result of the writing thread if it has ended, without waiting.
+    fn poll_writer(&mut self) -> StateReply {
+        match self.writer.take_if(|writer| writer.is_finished()) {
+            Some(writer) => writer.join().unwrap_or_else(|_| failed("a panic")),
+            None if self.writer.is_some() => StateReply::Writing,
+            None => StateReply::Nothing,
+        }
     }
 
     /// Makes the waiting snapshot with the best rank the current one, and counts its turn.
@@ -188,25 +214,31 @@ impl Snapshots {
             return;
         }
         if self.seen.len().max(self.turns.len()) >= SITUATION_LIMIT {
-            (self.seen, self.turns) = Default::default();
+            self.seen.clear();
+            self.turns.clear();
         }
         *self.seen.entry(operation(moment)).or_default() += 1;
         let situation = (moment.clone(), self.last_change.clone());
         let Moment::Between(_, operation) = moment else {
+            // In the middle of a write, the snapshot gets the first part of the data.
             self.keep(tree, situation, write);
             return;
         };
         self.keep(tree, situation, None);
         match verb(moment) {
             Some("write") => {
-                let length = write.map_or(0, |(_, (_, kept, lost))| kept.len() + lost.len());
+                let length = write.map_or(0, |write| write.kept.len() + write.lost.len());
                 self.written += length.max(PAGE) as u64;
                 self.waiting
                     .retain(|_, snapshot| self.written - snapshot.written < WRITTEN_LIMIT_BYTES);
             }
             Some("sync") => {
-                let counted = self.last_change.take().map(|(change, syncs)| (change, syncs + 1));
-                self.last_change = counted.filter(|(_, syncs)| *syncs < SYNCS_AFTER_CHANGE);
+                if let Some((_, syncs)) = &mut self.last_change {
+                    *syncs += 1;
+                    if *syncs >= SYNCS_AFTER_CHANGE {
+                        self.last_change = None;
+                    }
+                }
             }
             _ => self.last_change = Some((operation.clone(), 0)),
         }
@@ -215,9 +247,8 @@ impl Snapshots {
     /// Stores a clone of the tree as the snapshot of `situation`, with the first part of `write`
     /// applied. Returns `None` if nothing was stored.
     ///
-    /// Time and memory are limited. Each clone moves `rested` ahead by [`TIME_PARTS`] times its
-    /// cost, and cloning pauses while that is too far ahead; a new situation gets more leeway. If
-    /// too many snapshots wait, the worst (highest) rank gives way to a better one.
+    /// Cloning gets a limited share of the time. Each clone moves `rested` ahead by [`TIME_PARTS`]
+    /// times its cost, and cloning pauses while that is too far ahead.
     fn keep(
         &mut self,
         tree: &Tree,
@@ -234,7 +265,8 @@ impl Snapshots {
             None => 1,
         };
         let rested = self.rested.map_or(began, |rested| rested.max(began));
-        let burst = if !rank.is_tried && occurrences == 1 { BURST } else { BURST / 10 };
+        let is_new_situation = !rank.is_tried && occurrences == 1;
+        let burst = if is_new_situation { BURST } else { BURST / 10 };
         // Each occurrence has the same chance to be the one that is tried.
         let is_drawn = self.random.as_mut()?.below(occurrences) == 0;
         let is_out_of_time = rested > began + burst * TIME_PARTS;
@@ -242,6 +274,21 @@ impl Snapshots {
             return None;
         }
         self.waiting.remove(&situation);
+        self.make_room(tree, rank)?;
+        let mut tree = tree.clone();
+        let written = self.written;
+        if let Some(DividedWrite { inode, offset, kept, .. }) = write {
+            tree.write(inode, offset, kept).ok()?;
+        }
+        let time = clock_gettime(ClockId::CLOCK_MONOTONIC).ok()?.into();
+        self.waiting.insert(situation, WaitingSnapshot { tree, time, rank, written, occurrences });
+        self.rested = Some(rested + began.elapsed() * TIME_PARTS);
+        Some(())
+    }
+
+    /// Drops the snapshots with the worst (highest) ranks until a clone of `tree` fits in memory.
+    /// Returns `None` if that would take a snapshot that is no worse than `rank`.
+    fn make_room(&mut self, tree: &Tree, rank: Rank) -> Option<()> {
         let limit = (FILES_LIMIT_BYTES / tree.taken().max(1)).clamp(1, SNAPSHOT_LIMIT);
         while self.waiting.len() as u64 >= limit {
             let (worst, snapshot) = self.waiting.iter().max_by_key(|(_, waiting)| waiting.rank)?;
@@ -251,14 +298,6 @@ impl Snapshots {
             let worst = worst.clone();
             self.waiting.remove(&worst);
         }
-        let mut tree = tree.clone();
-        let written = self.written;
-        if let Some((inode, (offset, kept, _))) = write {
-            tree.write(inode, offset, kept).ok()?;
-        }
-        let time = clock_gettime(ClockId::CLOCK_MONOTONIC).ok()?.into();
-        self.waiting.insert(situation, WaitingSnapshot { tree, time, rank, written, occurrences });
-        self.rested = Some(rested + began.elapsed() * TIME_PARTS);
         Some(())
     }
 }

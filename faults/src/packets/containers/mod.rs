@@ -183,20 +183,25 @@ fn address_table(subnets: &[Subnet], containers: &[Container]) -> Result<Table, 
 /// node and each of our hosts then adds its usual name, unless that is taken.
 fn host_names(table: &Table, containers: &[Container]) -> Vec<(Ipv4Addr, String)> {
     let fits_hosts_file = |name: &&String| !name.contains(|c: char| c.is_whitespace() || c == '#');
-    let mut all = Vec::new();
+    let mut all: Vec<(Ipv4Addr, String)> = Vec::new();
     for (address, names) in containers.iter().flat_map(|container| &container.addresses) {
         all.extend(names.iter().filter(fits_hosts_file).map(|name| (*address, name.clone())));
     }
-    let nodes = containers.iter().filter(|container| table.nodes.contains(&container.host));
-    let nodes = nodes.filter_map(|node| {
-        node.addresses.first().map(|(address, _)| (*address, node.host.to_string()))
-    });
-    let own = OWN_HOSTS.into_iter().filter_map(|(host, name)| {
-        table.behind(Port::Host(host)).next().map(|(address, _)| (address, name.to_owned()))
-    });
-    for (address, name) in nodes.chain(own) {
+    let mut add_unless_taken = |address: Ipv4Addr, name: String| {
         if all.iter().all(|(_, taken)| *taken != name) {
             all.push((address, name));
+        }
+    };
+    for Container { host, addresses } in containers {
+        if table.nodes.contains(host)
+            && let Some((address, _)) = addresses.first()
+        {
+            add_unless_taken(*address, host.to_string());
+        }
+    }
+    for (host, name) in OWN_HOSTS {
+        if let Some((address, _)) = table.behind(Port::Host(host)).next() {
+            add_unless_taken(address, name.to_owned());
         }
     }
     all

@@ -173,27 +173,36 @@ impl<P: Ports> Switch<P> {
     /// Lets time pass: holds and releases flapping links, and delivers the packets that are due.
     pub(super) fn advance(&mut self, now: Instant) {
         self.monitor.now = now;
-        let flapped = self.lanes.iter().filter(|(_, lane)| {
+        let mut flapped = Vec::new();
+        for (key, lane) in &self.lanes {
             let (should_hold, _) = lane.phase(now);
-            should_hold != lane.is_held
-        });
-        let flapped: Vec<_> = flapped.map(|(key, lane)| (*key, lane.rule)).collect();
+            if should_hold != lane.is_held {
+                flapped.push((*key, lane.rule));
+            }
+        }
         // All heals come first. Otherwise a connection would deliver in one direction what its reset loses in the other.
         for (key, rule) in flapped {
             self.follow(key, rule, now);
         }
+        self.deliver_due(now);
+        self.lanes.retain(|_, lane| lane.rule != LinkRule::default());
+        while let Some(Parcel { link, packet, frame, .. }) = self.disturbances.pop(now) {
+            self.admit(link, &packet, &frame, now);
+        }
+    }
+
+    /// Takes the packets that are due out of all lanes, and delivers them.
+    fn deliver_due(&mut self, now: Instant) {
         let mut due = Vec::new();
         for lane in self.lanes.values_mut() {
             let is_slow = lane.rule.is_slow();
-            due.extend(std::iter::from_fn(|| lane.pop(now)).map(|parcel| (parcel, is_slow)));
+            while let Some(parcel) = lane.pop(now) {
+                due.push((parcel, is_slow));
+            }
         }
         for (Parcel { link, packet, frame, held, .. }, is_slow) in due {
             self.counters(link).slowed += u64::from(is_slow && packet.payload_bytes > 0);
             self.deliver(link, &packet, &frame, held.map_or(Fate::Delivered, Fate::Released));
-        }
-        self.lanes.retain(|_, lane| lane.rule != LinkRule::default());
-        while let Some(Parcel { link, packet, frame, .. }) = self.disturbances.pop(now) {
-            self.admit(link, &packet, &frame, now);
         }
     }
 
@@ -260,13 +269,12 @@ impl<P: Ports> Switch<P> {
         if packet.is_call() && !self.accepts_call(link, packet, frame) {
             return;
         }
-        let connection =
-            self.connections.sent(link, packet).map(|tracked| (tracked.id, tracked.is_reset));
-        if connection.is_some_and(|(_, is_reset)| is_reset) {
+        let tracked = self.connections.sent(link, packet);
+        let connection = tracked.map(|tracked| tracked.id);
+        if tracked.is_some_and(|tracked| tracked.is_reset) {
             self.monitor.leave(link, frame, Fate::Dropped("its connection was reset"));
             return self.answer_with_reset(packet);
         }
-        let connection = connection.map(|(id, _)| id);
         let counters = self.counters.entry(link).or_default();
         counters.read_bytes += packet.payload_bytes;
         // The lane of a single connection takes precedence over that of its link.
@@ -411,8 +419,8 @@ impl<P: Ports> Switch<P> {
         let mut resets = Vec::new();
         for connection in self.connections.living() {
             let id = connection.id;
-            if connection.uses(link) && lane_connection.is_none_or(|only| only == id) && is_cut(id)
-            {
+            let is_in_lane = connection.uses(link) && lane_connection.is_none_or(|only| only == id);
+            if is_in_lane && is_cut(id) {
                 cut.insert(id);
                 resets.extend(connection.reset());
             }
@@ -421,15 +429,18 @@ impl<P: Ports> Switch<P> {
         for link in [link, link.reversed()] {
             self.counters(link).reset += cut.len() as u64;
         }
+        self.lose_queued((link, lane_connection), &cut, rule);
+    }
+
+    /// Drops the packets of the `cut` connections from all lanes. Packets without a connection are
+    /// dropped only from `healed_lane`: all for [`Heal::Cut`], and else each with a chance of 50%.
+    fn lose_queued(&mut self, healed_lane: LaneKey, cut: &BTreeSet<u64>, rule: LinkRule) {
         let mut random = Random::new(rule.pace.seed, 0);
         for (key, lane) in &mut self.lanes {
             lane.lose(|parcel| {
                 let is_lost = match parcel.connection {
                     Some(id) => cut.contains(&id),
-                    None => {
-                        *key == (link, lane_connection)
-                            && (rule.heal == Heal::Cut || random.chance(50))
-                    }
+                    None => *key == healed_lane && (rule.heal == Heal::Cut || random.chance(50)),
                 };
                 if is_lost {
                     self.monitor.leave(
