@@ -20,7 +20,9 @@ This page lists every command with its flags, and its arguments in their order. 
 fn describe(command: &mut Command, inherited: &[Arg], page: &mut String) {
     let name = command.get_bin_name().unwrap_or("harness");
     *page += &format!("\n## {name}\n\n{}.\n", command.get_about().unwrap());
-    page.extend(command.get_before_help().map(|examples| format!("\n```text\n{examples}\n```\n")));
+    if let Some(examples) = command.get_before_help() {
+        *page += &format!("\n```text\n{examples}\n```\n");
+    }
     let arguments: Vec<Arg> = command.get_arguments().cloned().collect();
     let is_own =
         |argument: &&Arg| !inherited.iter().any(|global| global.get_id() == argument.get_id());

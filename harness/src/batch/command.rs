@@ -24,6 +24,14 @@ pub(crate) struct RunCommand {
     pub(crate) arguments: Vec<String>,
 }
 
+fn to_utf8(value: &OsStr) -> Result<String, Failure> {
+    let Some(text) = value.to_str() else {
+        let message = format!("`--jobs` needs arguments in UTF-8, not {}", value.display());
+        return Err(Failure::usage(message));
+    };
+    Ok(text.to_owned())
+}
+
 impl RunCommand {
     /// Returns the command for each run of a series: the arguments that the user typed, without the flags that
     /// control the series itself.
@@ -32,13 +40,6 @@ impl RunCommand {
         let typed = matches.as_ref().and_then(|matches| matches.subcommand_matches("run"));
         let typed =
             typed.ok_or_else(|| Failure::usage("`--jobs` needs the command `harness run`"))?;
-        let to_utf8 = |value: &OsStr| match value.to_str() {
-            Some(text) => Ok(text.to_owned()),
-            None => Err(Failure::usage(format!(
-                "`--jobs` needs arguments in UTF-8, not {}",
-                value.display()
-            ))),
-        };
         let mut command = Self::default();
         for flag in RunArgs::augment_args(clap::Command::new("run")).get_arguments() {
             let id = flag.get_id().as_str();
@@ -53,6 +54,7 @@ impl RunCommand {
                     command.with(name, values.join(","))
                 }
                 Some(name) => command.with_switch(name, true),
+                // Only the positional arguments have no long name.
                 None => Self { arguments: values, ..command },
             };
         }

@@ -57,16 +57,19 @@ pub(super) fn compare(original: &Original, folder: &RunFolder, record: &mut Reco
             replayed: new.to_string(),
         });
     }
-    // A run that was cut short proves something only if both histories have an event: a whole line after the header.
-    let has_event = |folder: &RunFolder| {
-        read(folder, history_name(folder))
-            .is_some_and(|text| text.split(|byte| *byte == b'\n').count() > 2)
-    };
     let are_both_complete = record.is_complete && original.record.is_complete;
     let has_ended_as_asked = record.is_complete || record.stop.is_some();
+    // A run that was cut short proves something only if both histories have an event.
     let is_compared = are_both_complete
         || (has_ended_as_asked && has_event(folder) && has_event(&original.folder));
     replay.is_exact = replay.difference.is_none() && is_compared;
+}
+
+/// Returns whether the history of a run has a whole line after its header.
+fn has_event(folder: &RunFolder) -> bool {
+    let history = read(folder, history_name(folder)).unwrap_or_default();
+    let whole_lines = history.iter().filter(|byte| **byte == b'\n').count();
+    whole_lines > 1
 }
 
 /// Returns the first difference between a replay with these `outputs` and its original. `is_complete` says whether
@@ -88,8 +91,10 @@ fn difference(
     if recorded.is_empty() {
         return by_digests("the original has left nothing to compare".to_owned(), &names[0]);
     }
-    let all = names.iter().chain(recorded.keys());
-    all.filter(|name| recorded.get(*name) != outputs.get(*name)).find_map(|name| {
+    for name in names.iter().chain(recorded.keys()) {
+        if recorded.get(name) == outputs.get(name) {
+            continue;
+        }
         let old = if recorded.contains_key(name) { read(&original.folder, name) } else { None };
         let is_original_intact = old.as_ref().map(digest).as_ref() == recorded.get(name);
         if !is_original_intact {
@@ -102,30 +107,44 @@ fn difference(
         let new = read(replay, name).unwrap_or_default();
         let is_replay_cut = !is_complete && old.starts_with(&new);
         let is_original_cut = !was_complete && new.starts_with(&old);
-        if is_replay_cut || is_original_cut { None } else { first_line(name, &old, &new) }
-    })
+        if is_replay_cut || is_original_cut {
+            continue;
+        }
+        if let Some(difference) = first_line(name, &old, &new) {
+            return Some(difference);
+        }
+    }
+    None
 }
 
 /// Returns the first line in which two versions of the file `name` differ.
 fn first_line(name: &str, old: &[u8], new: &[u8]) -> Option<Difference> {
-    let [mut old, mut new] = [old, new].map(|bytes| bytes.split_inclusive(|byte| *byte == b'\n'));
-    let pairs = (1..).map(|number: u64| (number, old.next(), new.next()));
-    let pairs = pairs.take_while(|(_, old, new)| old.is_some() || new.is_some());
-    let mut different = pairs.filter(|(_, old, new)| old != new);
-    let first = different.next()?;
-    let (first_number, ..) = first;
-    // The header of a record is no event, and differs by the start time after any change.
-    let is_header = first_number == 1 && name.ends_with(".jsonl");
-    let (number, old, new) = if is_header { different.next().unwrap_or(first) } else { first };
     let show = |line: Option<&[u8]>| match line {
         Some(line) => label(String::from_utf8_lossy(line).trim_end(), SHOWN_CHARACTERS),
         None => "the end of the file".to_owned(),
     };
-    Some(Difference {
-        place: format!("line {number} of {name}"),
-        recorded: show(old),
-        replayed: show(new),
-    })
+    let mut old_lines = old.split_inclusive(|byte| *byte == b'\n');
+    let mut new_lines = new.split_inclusive(|byte| *byte == b'\n');
+    let mut difference = None;
+    for number in 1_u64.. {
+        let old_line = old_lines.next();
+        let new_line = new_lines.next();
+        if old_line.is_none() && new_line.is_none() {
+            break;
+        }
+        if old_line == new_line {
+            continue;
+        }
+        let place = format!("line {number} of {name}");
+        difference = Some(Difference { place, recorded: show(old_line), replayed: show(new_line) });
+        // The header of a record is no event, and differs by the start time after any change. It is
+        // reported only if no later line differs.
+        let is_header = number == 1 && name.ends_with(".jsonl");
+        if !is_header {
+            break;
+        }
+    }
+    difference
 }
 
 /// Says what an exact replay has in common with its original.

@@ -249,20 +249,11 @@ fn watch(
             clock_advanced_at = Instant::now();
         }
         screen.refresh(guest_clock);
-        let broken =
-            |what: &str, limit| Some(Ending::Broken(format!("{what} {}", duration::text(limit))));
         let ending = if signals.any() {
             Some(Ending::Interrupted)
-        } else if clock_advanced_at.elapsed() > limits.silence {
-            broken("has hung for", limits.silence)
-        } else if guest_clock > limits.inside {
-            broken("has not ended its run within", limits.inside)
-        } else if start.elapsed() > limits.outside {
-            broken("has not ended within", limits.outside)
-        } else if console.is_full() {
-            Some(Ending::Broken("floods its console".to_owned()))
         } else {
-            None
+            exceeded_limit(limits, start, guest_clock, clock_advanced_at, console)
+                .map(Ending::Broken)
         };
         if let Some(ending) = ending
             && abandoned.is_none()
@@ -272,6 +263,27 @@ fn watch(
             abandoned = Some((ending, Instant::now()));
         }
         std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
+/// Says which limit the machine has exceeded, if any, as the end of a sentence.
+fn exceeded_limit(
+    limits: Limits,
+    start: Instant,
+    guest_clock: Duration,
+    clock_advanced_at: Instant,
+    console: &Console,
+) -> Option<String> {
+    if clock_advanced_at.elapsed() > limits.silence {
+        Some(format!("has hung for {}", duration::text(limits.silence)))
+    } else if guest_clock > limits.inside {
+        Some(format!("has not ended its run within {}", duration::text(limits.inside)))
+    } else if start.elapsed() > limits.outside {
+        Some(format!("has not ended within {}", duration::text(limits.outside)))
+    } else if console.is_full() {
+        Some("floods its console".to_owned())
+    } else {
+        None
     }
 }
 

@@ -30,22 +30,14 @@ impl Kernel {
         if let Some(path) = named {
             return Self::read(path);
         }
-        let list =
-            |folder| fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-        let in_boot =
-            list("/boot").filter(|path| path.to_string_lossy().starts_with("/boot/vmlinuz-"));
-        let beside_modules = list("/lib/modules").map(|folder| folder.join("vmlinuz"));
-        let mut paths: Vec<PathBuf> =
-            in_boot.chain(beside_modules.filter(|path| path.exists())).collect();
-        paths.sort_by_cached_key(|path| std::cmp::Reverse(rank(path)));
-        let mut failure = None;
-        for path in paths {
+        let mut first_failure = None;
+        for path in installed_kernels() {
             match Self::read(&path) {
                 Ok(kernel) => return Ok(kernel),
-                Err(error) => failure = failure.or(Some(error)),
+                Err(error) => first_failure = first_failure.or(Some(error)),
             }
         }
-        Err(failure.unwrap_or_else(|| {
+        Err(first_failure.unwrap_or_else(|| {
             Failure::usage("`--exact` needs a Linux kernel, and /boot has none")
                 .hint(INSTALL)
                 .hint("or name one with `--kernel FILE`")
@@ -110,6 +102,18 @@ fn version(image: &[u8]) -> Option<String> {
     String::from_utf8(text.to_vec()).ok()
 }
 
+/// Returns the paths of the kernels of this machine, the best first.
+fn installed_kernels() -> Vec<PathBuf> {
+    let list =
+        |folder| fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+    let in_boot = list("/boot").filter(|path| path.to_string_lossy().starts_with("/boot/vmlinuz-"));
+    let beside_modules = list("/lib/modules").map(|folder| folder.join("vmlinuz"));
+    let mut paths: Vec<PathBuf> =
+        in_boot.chain(beside_modules.filter(|path| path.exists())).collect();
+    paths.sort_by_cached_key(|path| std::cmp::Reverse(rank(path)));
+    paths
+}
+
 /// Reads the module at `path`, or unpacks a compressed one beside it.
 fn read_module(path: &Path) -> io::Result<Vec<u8>> {
     let compressed = COMPRESSIONS
@@ -118,7 +122,6 @@ fn read_module(path: &Path) -> io::Result<Vec<u8>> {
         return fs::read(path);
     };
     let mut output = memory_file()?;
-    let mut content = Vec::new();
     let ended = call::run(
         Command::new(program).arg("-dc").arg(path).stdout(output.try_clone()?),
         UNPACK_LIMIT,
@@ -128,7 +131,10 @@ fn read_module(path: &Path) -> io::Result<Vec<u8>> {
             "it is compressed, and `{program}` is missing or has failed"
         )));
     }
-    output.rewind().and_then(|()| output.read_to_end(&mut content)).map(|_| content)
+    output.rewind()?;
+    let mut content = Vec::new();
+    output.read_to_end(&mut content)?;
+    Ok(content)
 }
 
 #[cfg(test)]

@@ -48,7 +48,8 @@ fn hints(folder: &RunFolder, record: &Record, texts: &[&str]) -> Vec<String> {
     let logs: Vec<String> =
         logs.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).collect();
     let mut hints = BTreeSet::new();
-    for line in texts.iter().copied().chain(logs.iter().map(String::as_str)).flat_map(str::lines) {
+    let all_texts = texts.iter().copied().chain(logs.iter().map(String::as_str));
+    for line in all_texts.flat_map(str::lines) {
         let lower = line.to_lowercase();
         if LIBRARY_SIGNS.iter().any(|sign| lower.contains(sign)) {
             let line = records::values::text::label(line.trim(), 200);
@@ -56,10 +57,10 @@ fn hints(folder: &RunFolder, record: &Record, texts: &[&str]) -> Vec<String> {
                 "the machine may lack a library ({line}); name its folder with `--exact-files`"
             ));
         } else if SIGNS.iter().any(|sign| lower.contains(sign)) {
-            hints.extend(words(line).filter_map(|word| lacking(word, line, record)).map(|path| {
+            for path in words(line).filter_map(|word| lacking(word, line, record)) {
                 let path = shell_path(&path.to_string_lossy());
-                format!("the machine lacks {path}; add `--exact-files {path}`")
-            }));
+                hints.insert(format!("the machine lacks {path}; add `--exact-files {path}`"));
+            }
         }
     }
     hints.into_iter().take(MAX_HINTS).collect()

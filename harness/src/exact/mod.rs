@@ -109,12 +109,11 @@ fn emulate(
     let boot = emulator::Boot { kernel: &kernel.path, image, timing: record.setup.timing, plan };
     let outcome = emulator.run(&boot, &channel, folder, screen, signals)?;
     if channel.is_done() {
-        channel.archive().and_then(|bytes| archive::unpack(&bytes[..], folder)).map_err(
-            |error| {
-                Failure::environment(format!("cannot unpack the run from the machine: {error}"))
-                    .hint("`--results DIR` puts run folders elsewhere")
-            },
-        )?;
+        let unpacked = channel.archive().and_then(|bytes| archive::unpack(&bytes[..], folder));
+        unpacked.map_err(|error| {
+            Failure::environment(format!("cannot unpack the run from the machine: {error}"))
+                .hint("`--results DIR` puts run folders elsewhere")
+        })?;
     }
     record.outputs = comparison::digests(folder);
     record.exit = match outcome {
@@ -210,19 +209,21 @@ pub(crate) fn show_comparison(folder: &RunFolder, is_quiet: bool) {
 
 /// Returns what a run that `--stop-at` has stopped shows in place of a verdict.
 pub(crate) fn stop_summary(folder: &RunFolder, style: &Style) -> Option<String> {
-    let stop = Record::read(folder).ok()??.stop?;
+    let Ok(Some(record)) = Record::read(folder) else { return None };
+    let stop = record.stop?;
     let path = |path: &std::path::Path| shell_path(&path.to_string_lossy());
-    let mut text =
-        style.labelled("Stopped", &format!("at {}", text::duration(stop.time_ns))) + "\n";
     let data = path(&folder.node_data(history::NodeId(1)));
-    text += &(style.labelled("Data", &format!("{data}, and so on for each node")) + "\n");
+    let mut lines = vec![
+        style.labelled("Stopped", &format!("at {}", text::duration(stop.time_ns))),
+        style.labelled("Data", &format!("{data}, and so on for each node")),
+    ];
     for core in &stop.cores {
         let is_harness = core.program.as_os_str() == channel::INIT;
-        let own = if is_harness { std::env::current_exe().ok() } else { None };
-        let program = path(own.as_ref().unwrap_or(&core.program));
+        let harness_on_host = if is_harness { std::env::current_exe().ok() } else { None };
+        let program = path(harness_on_host.as_ref().unwrap_or(&core.program));
         let command = format!("gdb {program} {}", path(&folder.node_core(core.node, core.pid)));
-        text += &(style.command(&core.node.to_string(), &command) + "\n");
+        lines.push(style.command(&core.node.to_string(), &command));
     }
-    text.extend(stop.notes.iter().map(|note| style.labelled("Warning", note) + "\n"));
-    Some(text)
+    lines.extend(stop.notes.iter().map(|note| style.labelled("Warning", note)));
+    Some(lines.join("\n") + "\n")
 }

@@ -13,6 +13,7 @@ use records::values::seed::Seed;
 use records::values::text::and_more;
 use runner::plans::Plan;
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 /// The name of the input that says where programs are looked up.
 const SEARCH_PATHS: &str = "the working folder or PATH";
@@ -33,35 +34,8 @@ pub(super) fn prepare(
     let named: BTreeSet<_> =
         absolute.chain(original.into_iter().flat_map(|record| record.named.clone())).collect();
     let base = Image::base(&kernel)?;
-    // A replay takes exactly the recorded files if they are unchanged. A new search might add files that have
-    // appeared beside them since.
-    let mut unchanged = None;
-    if let Some(original) = original
-        && original.named == named
-    {
-        let image = base.clone().with_recorded(&original.files);
-        if image.digests() == original.files {
-            unchanged = Some((original.setup.clone(), image));
-        }
-    }
-    let (setup, image) = match unchanged {
-        Some(found) => found,
-        None => {
-            let timing = match original {
-                Some(record) => record.setup.timing,
-                None => timing(args, plan)?,
-            };
-            let Needs { image, directory, environment, inherited, .. } = Needs::of(plan, &named)?;
-            let setup = Setup { timing, options: args.options, directory, environment, inherited };
-            (setup, image.over(base))
-        }
-    };
-    let mut inputs = emulator.digests()?;
-    inputs.insert("the kernel".to_owned(), kernel.digest.clone());
-    inputs.insert("the plan".to_owned(), digest(json(plan)));
-    inputs.insert(SEARCH_PATHS.to_owned(), digest(json(&(&setup.directory, &setup.environment))));
-    let set = setup.inherited.iter().filter(|name| std::env::var_os(name).is_some());
-    inputs.extend(set.map(|name| (format!("the variable {name}"), "set".to_owned())));
+    let (setup, image) = setup_and_image(args, plan, &named, base)?;
+    let inputs = input_digests(emulator, &kernel, plan, &setup)?;
     let files = image.digests();
     let replay = args.original.as_ref().map(|original| Replay {
         of: original.folder.root().to_owned(),
@@ -85,6 +59,51 @@ pub(super) fn prepare(
         files,
     };
     Ok((record, kernel, image))
+}
+
+/// Returns the setup of the machine, and `base` with the files that the run needs. `named` are the
+/// paths that the user has asked for.
+fn setup_and_image(
+    args: &Args,
+    plan: &Plan,
+    named: &BTreeSet<PathBuf>,
+    base: Image,
+) -> Result<(Setup, Image), Failure> {
+    let original = args.original.as_ref().map(|original| &original.record);
+    // A replay takes exactly the recorded files if they are unchanged. A new search might add files that have
+    // appeared beside them since.
+    if let Some(original) = original
+        && original.named == *named
+    {
+        let image = base.clone().with_recorded(&original.files);
+        if image.digests() == original.files {
+            return Ok((original.setup.clone(), image));
+        }
+    }
+    let timing = match original {
+        Some(record) => record.setup.timing,
+        None => timing(args, plan)?,
+    };
+    let Needs { image, directory, environment, inherited, .. } = Needs::of(plan, named)?;
+    let setup = Setup { timing, options: args.options, directory, environment, inherited };
+    Ok((setup, image.over(base)))
+}
+
+/// Returns the digests of all inputs other than the image. Of an inherited variable, only the
+/// fact that it is set is recorded.
+fn input_digests(
+    emulator: &Emulator,
+    kernel: &Kernel,
+    plan: &Plan,
+    setup: &Setup,
+) -> Result<Digests, Failure> {
+    let mut inputs = emulator.digests()?;
+    inputs.insert("the kernel".to_owned(), kernel.digest.clone());
+    inputs.insert("the plan".to_owned(), digest(json(plan)));
+    inputs.insert(SEARCH_PATHS.to_owned(), digest(json(&(&setup.directory, &setup.environment))));
+    let set = setup.inherited.iter().filter(|name| std::env::var_os(name).is_some());
+    inputs.extend(set.map(|name| (format!("the variable {name}"), "set".to_owned())));
+    Ok(inputs)
 }
 
 /// A new run is a function of its seed. Only a search for a failure of one plan draws its timings.

@@ -101,22 +101,8 @@ pub(super) fn group<'a>(
     earlier: &[Causes<'a>],
     current: &BTreeSet<&'a Symptom>,
 ) -> Causes<'a> {
-    let mut by_symptom: BTreeMap<String, (&Symptom, Vec<&RunRecord>)> = BTreeMap::new();
-    for run in &night.runs {
-        // A run that is not invalid counts only under its first symptom.
-        let limit = if run.verdict == Verdict::Invalid { usize::MAX } else { 1 };
-        for mut symptom in run.symptoms.iter().take(limit) {
-            if symptom.reason.is_none() && !current.contains(symptom) {
-                symptom =
-                    current.iter().copied().find(|new| new.is_same(symptom)).unwrap_or(symptom);
-            }
-            let hash = hash(run, symptom, night.command(run));
-            let (_, runs) = by_symptom.entry(hash).or_insert((symptom, Vec::new()));
-            runs.push(run);
-        }
-    }
     let mut causes = Causes::new();
-    for (hash, (symptom, mut ungrouped)) in by_symptom {
+    for (hash, (symptom, mut ungrouped)) in runs_by_symptom(night, current) {
         let id = |fault: Option<&str>| format!("{hash}-{}", fault.unwrap_or("none"));
         let familiarity = |fault: &str| match id(Some(fault)) {
             id if night.header.plan.known.contains_key(&id) => Familiarity::Listed,
@@ -131,6 +117,28 @@ pub(super) fn group<'a>(
         }
     }
     causes
+}
+
+/// Returns each symptom of a night with the runs that show it, keyed by its hash.
+fn runs_by_symptom<'a>(
+    night: &'a NightJournal,
+    current: &BTreeSet<&'a Symptom>,
+) -> BTreeMap<String, (&'a Symptom, Vec<&'a RunRecord>)> {
+    let mut by_symptom: BTreeMap<String, (&Symptom, Vec<&RunRecord>)> = BTreeMap::new();
+    for run in &night.runs {
+        // A run that is not invalid counts only under its first symptom.
+        let limit = if run.verdict == Verdict::Invalid { usize::MAX } else { 1 };
+        for mut symptom in run.symptoms.iter().take(limit) {
+            if symptom.reason.is_none() && !current.contains(symptom) {
+                symptom =
+                    current.iter().copied().find(|new| new.is_same(symptom)).unwrap_or(symptom);
+            }
+            let hash = hash(run, symptom, night.command(run));
+            let (_, runs) = by_symptom.entry(hash).or_insert((symptom, Vec::new()));
+            runs.push(run);
+        }
+    }
+    by_symptom
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

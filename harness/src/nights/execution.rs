@@ -5,7 +5,7 @@ use super::journal::{FORMAT, JournalLine, JournalWriter, NightHeader, NightJourn
 use super::plan::{Combination, NightPlan, RunId};
 use super::record::RunRecord;
 use crate::args::{NightArgs, Shard};
-use crate::batch::RunPool;
+use crate::batch::{RunCommand, RunPool};
 use crate::engine::Signals;
 use reader::output::terminal::{announce, status::count};
 use reader::verdicts::Verdict;
@@ -48,19 +48,7 @@ pub(crate) fn run(
     if !plan.known.is_empty() && plan.combinations.iter().any(fails_fast) {
         announce(quiet, "Ignoring", "`fail-fast`, so that no known failure ends a run early");
     }
-    let started = format!("{:.3}", jiff::Timestamp::now());
-    let mut writer = open(
-        NightHeader {
-            night: FORMAT,
-            started,
-            seed: args.seed,
-            shard,
-            programs: programs(&plan),
-            commit: commit::current(),
-            plan: plan.without_secrets(),
-        },
-        args,
-    )?;
+    let mut writer = open(new_header(&plan, shard, args), args)?;
     let done: BTreeSet<RunId> = writer.journal.runs.iter().map(|run| run.id).collect();
     waiting.retain(|run| !done.contains(run));
     // Runs that are impossible here are skipped, and the journal gets their reasons as gaps.
@@ -76,6 +64,20 @@ pub(crate) fn run(
     Ok(writer.journal)
 }
 
+/// Returns the header of a night that starts now.
+fn new_header(plan: &NightPlan, shard: Shard, args: &NightArgs) -> NightHeader {
+    let started = format!("{:.3}", jiff::Timestamp::now());
+    NightHeader {
+        night: FORMAT,
+        started,
+        seed: args.seed,
+        shard,
+        programs: programs(plan),
+        commit: commit::current(),
+        plan: plan.without_secrets(),
+    }
+}
+
 /// Returns the reason for each combination that cannot run on this machine, keyed by index. Fails if a name is
 /// misspelled or nothing can run.
 fn impossible(plan: &NightPlan, args: &NightArgs) -> Result<BTreeMap<usize, String>, Failure> {
@@ -88,8 +90,8 @@ fn impossible(plan: &NightPlan, args: &NightArgs) -> Result<BTreeMap<usize, Stri
             Ok(_) if plan.budget.is_some_and(|budget| budget <= *time) => {
                 Failure::usage("it takes longer than the `budget`")
             }
-            Ok(plan) => {
-                shared_network = shared_network.or(plan.record.shared_network);
+            Ok(run_plan) => {
+                shared_network = shared_network.or(run_plan.record.shared_network);
                 continue;
             }
         };
@@ -101,7 +103,9 @@ fn impossible(plan: &NightPlan, args: &NightArgs) -> Result<BTreeMap<usize, Stri
         }
         reasons.insert(position, masked(&failure.message));
     }
-    shared_network.into_iter().for_each(reader::output::terminal::announce_shared_network);
+    if let Some(shared_network) = shared_network {
+        reader::output::terminal::announce_shared_network(shared_network);
+    }
     Ok(reasons)
 }
 
@@ -170,14 +174,6 @@ fn execute(
     let spent_before = writer.journal.spent;
     let total = writer.journal.runs.len() + waiting.len();
     let duration_of = |run: RunId| plan.combinations[run.combination].time;
-    let command = |run: RunId| {
-        let mut command = plan.combinations[run.combination].command.clone();
-        if !plan.known.is_empty() {
-            // A known failure must not end a run early.
-            command = command.with_switch("fail-fast", false);
-        }
-        command.with("seed", args.seed.nth(run.repetition))
-    };
     let fits_budget = |run: &RunId| {
         plan.budget
             .is_none_or(|budget| spent_before + start.elapsed() + duration_of(*run) <= budget)
@@ -188,7 +184,7 @@ fn execute(
         while pool.has_room()
             && let Some(run) = waiting.next()
         {
-            let mut command = command(run);
+            let mut command = command_of(plan, run, args);
             // Runs share the moments that they learn, except with a seeded bug: those measure how fast one run finds it.
             if command.value("moments").is_none() && command.value("bug").is_none() {
                 command =
@@ -197,15 +193,31 @@ fn execute(
             pool.add(run, command, duration_of(run));
         }
         let Some((run, document)) = pool.wait() else { return Ok(()) };
-        let shown = command(run).without_secrets();
+        let shown = command_of(plan, run, args).without_secrets();
         let record = RunRecord::new(run, &shown, &document, &runs_folder);
-        let mut line =
-            format!("{:<7} {}", record.verdict.to_string(), shown.words()[1..].join(" "));
-        if record.verdict != Verdict::Valid {
-            line += &format!(": {}", record.headline);
-        }
+        let line = result_line(&record, &shown);
         writer.append(JournalLine::Run(Box::new(record)))?;
         writer.append(JournalLine::Spent(spent_before + start.elapsed()))?;
         announce(args.output.quiet, &format!("{}/{total}", writer.journal.runs.len()), &line);
     }
+}
+
+/// Returns the command of a run: that of its combination, with the seed of its repetition.
+fn command_of(plan: &NightPlan, run: RunId, args: &NightArgs) -> RunCommand {
+    let mut command = plan.combinations[run.combination].command.clone();
+    if !plan.known.is_empty() {
+        // A known failure must not end a run early.
+        command = command.with_switch("fail-fast", false);
+    }
+    command.with("seed", args.seed.nth(run.repetition))
+}
+
+/// Returns the line that announces a finished run: its verdict, its arguments, and what failed.
+fn result_line(record: &RunRecord, command: &RunCommand) -> String {
+    let arguments = command.words()[1..].join(" ");
+    let mut line = format!("{:<7} {arguments}", record.verdict.to_string());
+    if record.verdict != Verdict::Valid {
+        line += &format!(": {}", record.headline);
+    }
+    line
 }

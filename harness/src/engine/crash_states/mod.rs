@@ -54,21 +54,15 @@ pub(super) async fn try_during(
     }
     let cancellation = Cancellation(Arc::default());
     let records = Arc::new(crash_states::start(run.folder)?);
-    let settings = TrialSettings {
-        plan: run.plan.clone(),
-        workload: run.workload,
-        header: run.header.clone(),
-        recorder: Arc::clone(&run.worker_context.recorder),
-        new_client: run.host.client(),
-        cancelled: Arc::clone(&cancellation.0),
-    };
-    let (stage, mut stages) = watch::channel(SearchStage::Trying);
+    let settings = trial_settings(run, &cancellation);
+    let (stage, mut stage_receiver) = watch::channel(SearchStage::Trying);
     let generator = run.load.generator();
     let moments = Arc::clone(&moments.log);
     let links = SearchLinks { generator, moments, records: Arc::clone(&records), stage };
     let folder = run.folder.clone();
     let is_embedded = run.host.is_test();
     let failure_limit = if run.options.fail_fast { 1 } else { FAILURE_LIMIT };
+    // The search runs on its own thread, and takes a new sandbox after each confirmed failure.
     let search = run.deployment.spawn_blocking(move |live| {
         let root = std::path::absolute(folder.root())?;
         let new_sandbox = |earlier_failures| {
@@ -78,14 +72,15 @@ pub(super) async fn try_during(
         let spare_sandboxes = (1..failure_limit).map(new_sandbox);
         live.tested_system().own_classes().sync_scope(|| search.run(&nodes, spare_sandboxes))
     });
-    let failed = async { stages.wait_for(|stage| *stage == SearchStage::Failed).await.is_ok() };
+    let failed =
+        async { stage_receiver.wait_for(|stage| *stage == SearchStage::Failed).await.is_ok() };
     let ending = tokio::select! {
         ending = work => ending,
         true = failed, if run.options.fail_fast => Ok(EndReason::Violated),
     };
     // A failure that is being confirmed gets some more time, unless a signal arrives.
     if ending == Ok(EndReason::Complete) {
-        let decided = stages.wait_for(|stage| *stage != SearchStage::Confirming);
+        let decided = stage_receiver.wait_for(|stage| *stage != SearchStage::Confirming);
         tokio::select! {
             _ = tokio::time::timeout(CONFIRMATION_LIMIT, decided) => {}
             () = run.signals.reached(1) => {}
@@ -99,6 +94,17 @@ pub(super) async fn try_during(
     match records.failure() {
         Some(why) => Err(Failure::environment(format!("the run folder cannot be written: {why}"))),
         None => ending,
+    }
+}
+
+fn trial_settings(run: &RunContext<'_>, cancellation: &Cancellation) -> TrialSettings {
+    TrialSettings {
+        plan: run.plan.clone(),
+        workload: run.workload,
+        header: run.header.clone(),
+        recorder: Arc::clone(&run.worker_context.recorder),
+        new_client: run.host.client(),
+        cancelled: Arc::clone(&cancellation.0),
     }
 }
 

@@ -88,17 +88,7 @@ impl Past {
         if class.damages_files() {
             self.damaged.extend(nodes);
         } else if class.power() == Capability::Membership && !class.is_own() {
-            // The harness replaces members. Both a start and an end close their open replacements.
-            for Replacement { node, period } in &mut self.replacements {
-                if nodes.contains(node) {
-                    period.end = period.end.min(event.time);
-                }
-            }
-            if is_start {
-                for node in nodes {
-                    self.replacements.push(Replacement { node, period: event.time..NEVER });
-                }
-            }
+            self.note_replacement(nodes, event.time, is_start);
         } else if (class.is_own() && class.takes_down())
             || class.power() == Capability::Membership
             || class.name() == faults::Upgrade.name()
@@ -106,6 +96,21 @@ impl Past {
             // Until the fault ends, no state of these nodes counts as undisturbed.
             let since = if is_start { NEVER } else { event.time };
             self.undisturbed_since.extend(nodes.into_iter().map(|node| (node, since)));
+        }
+    }
+
+    /// Notes that the harness starts or ends a replacement of `nodes`. Either closes the
+    /// replacements of these nodes that are still open.
+    fn note_replacement(&mut self, nodes: Vec<NodeId>, time: Nanos, is_start: bool) {
+        for Replacement { node, period } in &mut self.replacements {
+            if nodes.contains(node) {
+                period.end = period.end.min(time);
+            }
+        }
+        if is_start {
+            for node in nodes {
+                self.replacements.push(Replacement { node, period: time..NEVER });
+            }
         }
     }
 
@@ -168,34 +173,48 @@ impl Past {
         if self.forgotten.contains(&None) {
             return None;
         }
-        let earlier_events = |key: &Option<String>| {
-            let events = self.keys.get(key).map_or(&[][..], |history| &history.events);
-            &events[..events.partition_point(|event| event.time <= time)]
-        };
         let mut keys = BTreeSet::from_iter(self.keys.keys().cloned());
         let needs_all_keys = keys.contains(&None) || reads.iter().any(|read| read.key.is_none());
         if needs_all_keys {
             if !self.forgotten.is_empty() {
                 return None;
             }
-            reads.drain(..reads.len().saturating_sub(READ_LIMIT));
+            let surplus = reads.len().saturating_sub(READ_LIMIT);
+            reads.drain(..surplus);
         } else {
-            // Reads the keys that were changed last, and a few others at random.
-            let is_change = |event: &&Event| {
-                event.kind == Kind::Ok && !properties.reads.contains(&event.f.as_str())
-            };
-            reads.retain(|read| !earlier_events(&read.key).is_empty());
-            reads.sort_by_cached_key(|read| {
-                Reverse(earlier_events(&read.key).iter().rfind(is_change).map(|event| event.time))
-            });
-            random.shuffle(reads.get_mut(RECENT_KEYS..).unwrap_or_default());
-            reads.truncate(RECENT_KEYS + OTHER_KEYS);
+            self.sample_reads(&mut reads, time, properties, random);
             keys = reads.iter().map(|read| read.key.clone()).collect();
         }
-        let mut events = Vec::from_iter(keys.iter().flat_map(earlier_events));
+        let mut events = Vec::from_iter(keys.iter().flat_map(|key| self.events_until(key, time)));
         events.sort_by_key(|event| event.index);
         let events = events.into_iter().cloned().collect();
         (!reads.is_empty()).then_some(Expectation { reads, events })
+    }
+
+    /// Keeps the reads of the keys that were changed last before `time`, and a few others at random.
+    fn sample_reads(
+        &self,
+        reads: &mut Vec<Invocation>,
+        time: Nanos,
+        properties: &Properties,
+        random: &mut Random,
+    ) {
+        let is_change = |event: &&Event| {
+            event.kind == Kind::Ok && !properties.reads.contains(&event.f.as_str())
+        };
+        reads.retain(|read| !self.events_until(&read.key, time).is_empty());
+        reads.sort_by_cached_key(|read| {
+            let last_change = self.events_until(&read.key, time).iter().rfind(is_change);
+            Reverse(last_change.map(|event| event.time))
+        });
+        random.shuffle(reads.get_mut(RECENT_KEYS..).unwrap_or_default());
+        reads.truncate(RECENT_KEYS + OTHER_KEYS);
+    }
+
+    /// Returns the events of `key` up to and including `time`.
+    fn events_until(&self, key: &Option<String>, time: Nanos) -> &[Event] {
+        let Some(KeyEvents { events, .. }) = self.keys.get(key) else { return &[] };
+        &events[..events.partition_point(|event| event.time <= time)]
     }
 }
 

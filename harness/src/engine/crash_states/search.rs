@@ -74,6 +74,26 @@ struct Case {
     doubt: Option<String>,
 }
 
+/// The syncs before which a snapshot was tried, such as `sync wal/N.log`, for each node.
+#[derive(Default)]
+struct TriedSyncs(BTreeMap<NodeId, BTreeSet<String>>);
+
+impl TriedSyncs {
+    /// Notes the sync that `moment` precedes, if any. Returns whether that added a new sync.
+    fn insert(&mut self, node: NodeId, moment: &Moment) -> bool {
+        match moment {
+            Moment::Between(_, sync) if moment.precedes_sync() => {
+                self.0.entry(node).or_default().insert(sync.clone())
+            }
+            _ => false,
+        }
+    }
+
+    fn has_any(&self, node: NodeId) -> bool {
+        self.0.contains_key(&node)
+    }
+}
+
 pub(super) struct Search<'a> {
     settings: &'a TrialSettings,
     sandbox: Sandbox,
@@ -165,8 +185,7 @@ impl<'a> Search<'a> {
         self.tell_all(nodes, &StateCommand::Start(seed))?;
         // No moment is repeated until all nodes in a row have had nothing new.
         let mut empty_turns = 0;
-        let mut nodes_that_sync = BTreeSet::new();
-        let mut tried_syncs = BTreeSet::new();
+        let mut tried_syncs = TriedSyncs::default();
         while let Some(&node) = nodes.first()
             && !self.is_over()
         {
@@ -179,26 +198,18 @@ impl<'a> Search<'a> {
             if let Some(case) = self.next_case(node, command)? {
                 empty_turns = 0;
                 self.tell_all(nodes, &StateCommand::Tried(case.state.moment.clone()))?;
+                // A state that passes resets this count.
                 *self.vain_snapshots.entry(node).or_default() += 1;
                 let is_single_node = self.settings.plan.nodes == 1;
-                let precedes_sync = case.state.moment.precedes_sync();
-                if precedes_sync {
-                    nodes_that_sync.insert(node);
-                }
+                let is_new_sync = tried_syncs.insert(node, &case.state.moment);
                 // Beside a cluster there is time for few trials. A power loss before a file's sync can leave most of
                 // the torn states of other moments too, so these can wait until they are repeated.
-                let is_first_sync = match &case.state.moment {
-                    Moment::Between(_, sync) if precedes_sync => {
-                        tried_syncs.insert((node, sync.clone()))
-                    }
-                    _ => false,
-                };
-                let can_torn_states_wait = nodes_that_sync.contains(&node) && !is_first_sync;
+                let can_torn_states_wait = tried_syncs.has_any(node) && !is_new_sync;
                 let is_brief = wants_new_moment && !is_single_node && can_torn_states_wait;
                 self.try_snapshot(case, is_brief)?;
                 rest = if is_single_node { Duration::ZERO } else { began.elapsed() / REST_PARTS };
             }
-            if self.vain_snapshots.get(&node) >= Some(&VAIN_LIMIT) {
+            if self.vain_snapshots.get(&node).is_some_and(|count| *count >= VAIN_LIMIT) {
                 let why =
                     format!("{node} did not pass on any state of {VAIN_LIMIT} moments in a row");
                 self.links.records.append(&StateRecord::GivenUp { why });
@@ -269,15 +280,19 @@ impl<'a> Search<'a> {
         let node = case.state.node;
         let mut passed = None;
         let mut failed = None;
-        let extremes = if is_brief { [CrashState::WHOLE, 0] } else { [0, CrashState::WHOLE] };
-        for form in extremes.into_iter().chain(2..) {
+        let only_synced = 0;
+        let extremes = if is_brief {
+            [CrashState::WHOLE, only_synced]
+        } else {
+            [only_synced, CrashState::WHOLE]
+        };
+        let torn_forms = 2..;
+        for form in extremes.into_iter().chain(torn_forms) {
             if passed.is_some() && (is_brief || failed.is_some()) {
                 break;
             }
             case.state.form = form;
-            let usual = self.slowest.get(&node).map(|took| LEAST_LIMIT.max(*took * SLOWNESS_LIMIT));
-            let patience =
-                Patience { limit: usual.unwrap_or(self.full_limit()), rest: Duration::ZERO };
+            let patience = self.first_patience(node);
             let began = Instant::now();
             let mut result = self.attempt(&mut case, patience)?;
             if result.is_some() && self.is_over() {
@@ -296,7 +311,7 @@ impl<'a> Search<'a> {
                 Some(result @ (TrialResult::Unknown(_) | TrialResult::Unconfirmed(_))) => {
                     self.record(&case, result)
                 }
-                Some(result) => {
+                Some(result @ (TrialResult::Started | TrialResult::Valid)) => {
                     self.record(&case, result);
                     self.note_pass(&case, began.elapsed())?;
                     passed = Some(case.clone());
@@ -305,6 +320,16 @@ impl<'a> Search<'a> {
         }
         let Some((case, failure, took)) = failed else { return Ok(()) };
         self.decide(case, failure, took, passed)
+    }
+
+    /// Returns the patience for the first trial of a state: a multiple of the node's slowest pass,
+    /// or the full limit until a state has passed.
+    fn first_patience(&self, node: NodeId) -> Patience {
+        let limit = match self.slowest.get(&node) {
+            Some(slowest) => LEAST_LIMIT.max(*slowest * SLOWNESS_LIMIT),
+            None => self.full_limit(),
+        };
+        Patience { limit, rest: Duration::ZERO }
     }
 
     /// Tries to confirm a failed trial, and records the result. A confirmed state stays in the sandbox's folder.
@@ -362,31 +387,19 @@ impl<'a> Search<'a> {
         took: Duration,
         passed: Option<Case>,
     ) -> Result<TrialResult> {
-        let TrialSettings { plan, workload, .. } = self.settings;
-        let converges =
-            self.settings.has_weak_registers() || plan.consistency.as_deref() == Some("eventual");
-        let rest = match failure.kind {
-            // A server that ends after some time on any state must do so in the controls too.
-            StateFailureKind::Exit => took * 2,
-            StateFailureKind::WrongAnswer if converges => CONVERGENCE_TIME,
-            StateFailureKind::WrongAnswer => workload.quiet(),
-            StateFailureKind::NotServed => Duration::ZERO,
-        };
+        let rest = self.confirmation_rest(failure, took);
         let patience = Patience { limit: self.full_limit(), rest };
         let first_doubt = case.doubt.take();
         let unconfirmed = |why: &str| {
             let why = if self.is_over() { RUN_ENDED } else { why };
             Ok(failure.doubted(first_doubt.as_deref().unwrap_or(why)))
         };
-        for (control, why) in [
-            (passed, "no other state of that moment passed"),
-            (self.baselines.get(&case.state.node).cloned(), "a state that had passed fails too"),
-        ] {
-            let Some(mut control) = control else { return unconfirmed(why) };
-            let result = self.attempt(&mut control, patience)?;
-            if !matches!(result, Some(TrialResult::Started | TrialResult::Valid)) {
-                return unconfirmed(why);
-            }
+        if !self.control_passes(passed, patience)? {
+            return unconfirmed("no other state of that moment passed");
+        }
+        let baseline = self.baselines.get(&case.state.node).cloned();
+        if !self.control_passes(baseline, patience)? {
+            return unconfirmed("a state that had passed fails too");
         }
         match self.attempt(case, patience)? {
             Some(TrialResult::Invalid(again)) if again.kind == failure.kind => {
@@ -405,6 +418,28 @@ impl<'a> Search<'a> {
             }
             _ => unconfirmed("that did not happen again"),
         }
+    }
+
+    /// Returns how long a server must run before it is judged, in the trials that confirm a
+    /// `failure`. `took` is how long the failed trial ran.
+    fn confirmation_rest(&self, failure: &StateFailure, took: Duration) -> Duration {
+        let TrialSettings { plan, workload, .. } = self.settings;
+        let converges =
+            self.settings.has_weak_registers() || plan.consistency.as_deref() == Some("eventual");
+        match failure.kind {
+            // A server that ends after some time on any state must do so in the controls too.
+            StateFailureKind::Exit => took * 2,
+            StateFailureKind::WrongAnswer if converges => CONVERGENCE_TIME,
+            StateFailureKind::WrongAnswer => workload.quiet(),
+            StateFailureKind::NotServed => Duration::ZERO,
+        }
+    }
+
+    /// Runs the trial of a control, and returns whether it passes. A missing control does not pass.
+    fn control_passes(&self, control: Option<Case>, patience: Patience) -> Result<bool> {
+        let Some(mut control) = control else { return Ok(false) };
+        let result = self.attempt(&mut control, patience)?;
+        Ok(matches!(result, Some(TrialResult::Started | TrialResult::Valid)))
     }
 
     /// Returns how long a restart may take in the live run.

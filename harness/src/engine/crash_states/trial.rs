@@ -155,19 +155,11 @@ impl<'a> Trial<'a> {
             self.retry(began, "open its port")?;
         }
         let mut client = self.client();
-        self.events = expectation.map(|expectation| expectation.events.clone()).unwrap_or_default();
-        for event in &self.events {
-            if let Process::Client(number) = event.process {
-                self.last_process = number.max(self.last_process);
-            }
-        }
+        self.continue_history(expectation);
         let shows_write = self.recover(&mut client)?;
         self.pause(Instant::now())?;
         let Some(Expectation { reads, .. }) = expectation else { return Ok(TrialResult::Started) };
-        // A built-in client always uses the network, through a proxy whose packets are not counted.
-        let is_program = self.sandbox.live.tested_system().profile().clients.is_program;
-        let is_built_in = !is_program && self.settings.new_client.is_none();
-        if plan.has_client_program() && !is_built_in && !self.server.has_traffic() {
+        if self.has_client_bypassed_network() {
             return Err(unknown("the client did not use the network to reach the server"));
         }
         let reads_began = self.settings.recorder.now();
@@ -185,6 +177,24 @@ impl<'a> Trial<'a> {
         let file = &self.sandbox.folder.history;
         let cancelled = &self.settings.cancelled;
         Ok(judge_answers(plan, *workload, history, file, cancelled))
+    }
+
+    /// Starts the trial's history with the events of the live run, and notes their highest process.
+    fn continue_history(&mut self, expectation: Option<&Expectation>) {
+        self.events = expectation.map(|expectation| expectation.events.clone()).unwrap_or_default();
+        for event in &self.events {
+            if let Process::Client(number) = event.process {
+                self.last_process = number.max(self.last_process);
+            }
+        }
+    }
+
+    /// Returns whether the user's client got its answers without a packet to the sandboxed server.
+    fn has_client_bypassed_network(&self) -> bool {
+        // A built-in client always uses the network, through a proxy whose packets are not counted.
+        let is_program = self.sandbox.live.tested_system().profile().clients.is_program;
+        let is_built_in = !is_program && self.settings.new_client.is_none();
+        self.settings.plan.has_client_program() && !is_built_in && !self.server.has_traffic()
     }
 
     /// Performs the workload's recovery operations, and rests after the first. Returns whether the last answer has a value.
@@ -340,10 +350,7 @@ impl<'a> Trial<'a> {
             (None, Some(lines)) => ("crashed".to_owned(), self.server.panic().unwrap_or(lines)),
             (None, None) => return Ok(()),
         };
-        let error =
-            fatal_error::find(&details).map(|error| error.message).or(details.last().cloned());
-        let error = error.map_or(String::new(), |error| format!(": {error}"));
-        let what = format!("{} {how}{error}", self.node);
+        let what = format!("{} {how}{}", self.node, error_suffix(&details));
         if !self.settings.asks_clients() {
             std::thread::sleep(PACKET_DELAY);
             // A member may give up in an orderly way if its state needs the help of peers.
@@ -355,6 +362,14 @@ impl<'a> Trial<'a> {
             Some(ExitStatus::Signal(libc::SIGKILL)) => unknown(what + "; memory may have run out"),
             _ => TrialResult::Invalid(StateFailure { kind: StateFailureKind::Exit, what, details }),
         })
+    }
+}
+
+/// Returns a colon and the fatal error in a log, or else its last line. Empty for an empty log.
+fn error_suffix(log_lines: &[String]) -> String {
+    match fatal_error::find(log_lines) {
+        Some(error) => format!(": {}", error.message),
+        None => log_lines.last().map(|line| format!(": {line}")).unwrap_or_default(),
     }
 }
 

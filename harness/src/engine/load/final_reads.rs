@@ -93,11 +93,12 @@ pub(in crate::engine) async fn await_agreement(
 ) -> Result<(), RecordError> {
     let end = Instant::now() + limit;
     // Nodes that all show writes late would agree at once, so a write of the recovery must show first.
-    let recovered =
+    let recovery_reads =
         Vec::from_iter(nodes.iter().filter_map(|node| context.workload.recovery(*node, 1).pop()));
     while Instant::now() < end {
         let reads =
-            read_everywhere(context, nodes, recovered.clone(), end - Instant::now(), None).await?;
+            read_everywhere(context, nodes, recovery_reads.clone(), end - Instant::now(), None)
+                .await?;
         let is_shown =
             |read: &FinalRead| read.first_answer.get().is_some_and(|value| !value.is_null());
         if reads.iter().any(is_shown) {
@@ -108,11 +109,10 @@ pub(in crate::engine) async fn await_agreement(
     while !keys.is_empty() && Instant::now() < end {
         tokio::time::sleep(AGREEMENT_PAUSE).await;
         let reads = read_everywhere(context, nodes, keys, end - Instant::now(), None).await?;
-        let is_open = |read: &&FinalRead| {
-            let answers = read.ok.load(Ordering::Relaxed) + read.redirected.load(Ordering::Relaxed);
-            read.is_disputed.load(Ordering::Relaxed) || answers < nodes.len() as u64
+        let lacks_agreement = |read: &&FinalRead| {
+            read.answers() < nodes.len() as u64 || read.is_disputed.load(Ordering::Relaxed)
         };
-        keys = reads.iter().filter(is_open).map(|read| read.invocation.clone()).collect();
+        keys = reads.iter().filter(lacks_agreement).map(|read| read.invocation.clone()).collect();
     }
     Ok(())
 }
@@ -153,6 +153,11 @@ impl FinalRead {
         let (ok, redirected, first_answer, is_disputed) = Default::default();
         Self { invocation, may_wait, ok, redirected, first_answer, is_disputed }
     }
+
+    /// Returns how often the read was answered, with a value or a redirect.
+    fn answers(&self) -> u64 {
+        self.ok.load(Ordering::Relaxed) + self.redirected.load(Ordering::Relaxed)
+    }
 }
 
 /// The reads through one node, which its processes share.
@@ -164,6 +169,18 @@ struct NodeReads {
     patience: Option<Duration>,
     /// Whether a process keeps asking for a key, or has done so in vain.
     has_insisted: AtomicBool,
+}
+
+impl NodeReads {
+    /// Returns the next read that no process has taken.
+    fn take_next(&self) -> Option<&FinalRead> {
+        self.keys.get(self.next.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// Claims the right to keep asking for a key. Returns `false` if it is taken.
+    fn try_begin_insisting(&self) -> bool {
+        !self.has_insisted.swap(true, Ordering::Relaxed)
+    }
 }
 
 /// Reads all `keys` through one node, or as many as it reaches within `limit`. Further processes join the first if it
@@ -187,8 +204,8 @@ async fn read_through(
     if let Ok(Some(ended)) = tokio::time::timeout(JOIN_AFTER, tasks.join_next()).await {
         return ended.unwrap_or(Ok(()));
     }
-    let left = reads.keys.len().saturating_sub(reads.next.load(Ordering::Relaxed));
-    for _ in 0..left.min(READERS_PER_NODE - 1) {
+    let unread_keys = reads.keys.len().saturating_sub(reads.next.load(Ordering::Relaxed));
+    for _ in 0..unread_keys.min(READERS_PER_NODE - 1) {
         tasks.spawn(read_all(Session::open(context.clone(), Some(node)), Arc::clone(&reads)));
     }
     join_all(tasks).await?;
@@ -200,8 +217,7 @@ async fn read_through(
     // While one process insisted on a key, the others may have passed over keys that were just as late.
     let end = end.min(Instant::now() + patience);
     for read in reads.keys.iter() {
-        let answers = read.ok.load(Ordering::Relaxed) + read.redirected.load(Ordering::Relaxed);
-        if answers == 0 && !read.may_wait && Instant::now() < end {
+        if read.answers() == 0 && !read.may_wait && Instant::now() < end {
             insist(&mut Session::open(context.clone(), Some(node)), read, end).await?;
         }
     }
@@ -218,10 +234,10 @@ pub(super) async fn join_all(
     Ok(())
 }
 
-/// Takes reads from the shared list until the list or the time ends. With patience, one process at a time keeps asking
-/// for a key whose attempts have all failed.
+/// Takes reads from the shared list until the list or the time ends. Each read gets [`ATTEMPTS`] attempts.
+/// If all fail and there is patience, one process at a time keeps asking for that key.
 async fn read_all(mut session: Session, reads: Arc<NodeReads>) -> Result<(), RecordError> {
-    while let Some(read) = reads.keys.get(reads.next.fetch_add(1, Ordering::Relaxed)) {
+    while let Some(read) = reads.take_next() {
         for attempt in 1..=ATTEMPTS {
             let _ = tokio::time::timeout_at(reads.end, session.ready()).await;
             if Instant::now() >= reads.end {
@@ -237,13 +253,14 @@ async fn read_all(mut session: Session, reads: Arc<NodeReads>) -> Result<(), Rec
                 read.redirected.fetch_add(1, Ordering::Relaxed);
                 break;
             }
+            // The state of the key may keep such a read from completing, so it is not repeated.
             if read.may_wait {
                 break;
             }
             if attempt < ATTEMPTS {
                 tokio::time::sleep(PAUSE).await;
             } else if let Some(patience) = reads.patience
-                && !reads.has_insisted.swap(true, Ordering::Relaxed)
+                && reads.try_begin_insisting()
             {
                 let start = Instant::now();
                 let mut is_served = false;

@@ -129,17 +129,21 @@ pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> R
     };
     let Some(served) = wait(run, limit, waiting_for, step).await? else {
         let (function, error) = function_and_error();
-        let limit = limit.as_secs();
-        let failure = Failure::environment(format!(
-            "no {function} succeeded within {limit} s{error}"
-        ))
-        .details(log_lines(run))
-        .hint(format!("the history and all logs are in {}", run.folder.root().display()))
-        .hint("a cluster that must be formed needs `setup`, and a slow one a longer `start_limit`");
-        return Err(run.notes.never_answered().unwrap_or(failure));
+        return Err(timeout_failure(run, limit, function, &error));
     };
     served?;
     access::check_certificates(run).await
+}
+
+/// Returns the failure of a run in which `function` did not succeed within `limit`. `error` is
+/// appended to the message.
+fn timeout_failure(run: &RunContext<'_>, limit: Duration, function: &str, error: &str) -> Failure {
+    let limit = limit.as_secs();
+    let failure = Failure::environment(format!("no {function} succeeded within {limit} s{error}"))
+        .details(log_lines(run))
+        .hint(format!("the history and all logs are in {}", run.folder.root().display()))
+        .hint("a cluster that must be formed needs `setup`, and a slow one a longer `start_limit`");
+    run.notes.never_answered().unwrap_or(failure)
 }
 
 /// Performs each of the first operations until it succeeds. At first the client chooses its node. A node may rightly
@@ -150,9 +154,9 @@ async fn repeat_operations(
 ) -> Result<(), Failure> {
     let refusals = || refusals.lock();
     let functions = run.plan.functions(run.workload);
+    let serving_nodes = run.deployment.serving(run.nodes.clone());
     // `None` lets the client choose.
-    let mut routes =
-        run.deployment.serving(run.nodes.clone()).into_iter().map(Some).chain([None]).cycle();
+    let mut routes = serving_nodes.into_iter().map(Some).chain([None]).cycle();
     let mut session = Session::open(run.worker_context.clone(), None);
     let mut steps_done = 0;
     let mut failures = 0;
@@ -174,12 +178,8 @@ async fn repeat_operations(
                 if failures % ATTEMPTS_PER_NODE == 0 {
                     session = Session::open(run.worker_context.clone(), routes.next().flatten());
                 }
-                tokio::time::sleep(if failures < QUICK_ATTEMPTS {
-                    QUICK_PAUSE
-                } else {
-                    SLOW_PAUSE
-                })
-                .await;
+                let pause = if failures < QUICK_ATTEMPTS { QUICK_PAUSE } else { SLOW_PAUSE };
+                tokio::time::sleep(pause).await;
             }
         }
     }

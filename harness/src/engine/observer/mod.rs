@@ -252,11 +252,11 @@ impl ClusterView {
         let mut is_new_claim = false;
         if let Some(status) = status {
             statuses.insert(node, status.clone());
-            is_new_claim = status.role == Role::Leader && !changes.claims.contains(&node);
-            if is_new_claim {
-                changes.claims.push(node);
-            } else if status.role != Role::Leader {
+            if status.role != Role::Leader {
                 changes.claims.retain(|other| *other != node);
+            } else if !changes.claims.contains(&node) {
+                changes.claims.push(node);
+                is_new_claim = true;
             }
         } else {
             statuses.remove(&node);

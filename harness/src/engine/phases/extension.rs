@@ -71,22 +71,9 @@ async fn extend_work(run: &RunContext<'_>) {
         if is_optional && !is_nemesis_resting {
             continue;
         }
-        let lacks = shortfalls(run, is_nemesis_resting).await.into_iter();
+        let lacks = shortfalls(run, is_nemesis_resting).await;
         let time_left = Plan::LONGEST_EXTENSION.saturating_sub(start.elapsed());
-        let turns_of = |remedy: &Remedy| turns.get(remedy).copied().unwrap_or(0);
-        let curable = lacks.filter(|lack| match &lack.remedy {
-            Remedy::Patience => !is_nemesis_resting,
-            Remedy::Round(_) if has_nemesis_ended => false,
-            Remedy::OptionalRound(_) => {
-                !has_nemesis_ended && time_left > RESERVE && turns_of(&lack.remedy) < OPTIONAL_TURNS
-            }
-            remedy => !is_nemesis_resting || turns_of(remedy) < TURNS,
-        });
-        // What a pass needs comes first, and then the optional class with the fewest turns.
-        let next = curable.min_by_key(|lack| match lack.remedy {
-            Remedy::OptionalRound(_) => 1 + turns_of(&lack.remedy),
-            _ => 0,
-        });
+        let next = next_shortfall(lacks, &turns, time_left, is_nemesis_resting, has_nemesis_ended);
         let Some(Shortfall { remedy, text: why }) = next else { return };
         is_optional = matches!(remedy, Remedy::OptionalRound(_));
         if !is_announced {
@@ -96,14 +83,12 @@ async fn extend_work(run: &RunContext<'_>) {
         if !is_nemesis_resting {
             continue;
         }
-        let earlier_turns = turns_of(&remedy);
+        let earlier_turns = turns.get(&remedy).copied().unwrap_or(0);
         turns.insert(remedy.clone(), earlier_turns + 1);
-        let drawn = run.plan.rounds.iter().flat_map(|round| round.schedule.classes());
-        // If any class will do, the classes of the plan take turns.
-        let next_class = || drawn.cycle().nth(earlier_turns as usize).map(str::to_owned);
         let request = match remedy {
-            Remedy::Round(class) => {
-                Activity::Asked(class.or_else(next_class).unwrap_or_default(), time_left)
+            Remedy::Round(Some(class)) => Activity::Asked(class, time_left),
+            Remedy::Round(None) => {
+                Activity::Asked(class_in_turn(run.plan, earlier_turns), time_left)
             }
             Remedy::OptionalRound(class) => Activity::Asked(class, time_left - RESERVE),
             Remedy::Patience | Remedy::Operations => {
@@ -113,6 +98,37 @@ async fn extend_work(run: &RunContext<'_>) {
         };
         hooks.activity.send_replace(request);
     }
+}
+
+/// Chooses the lack to remedy next, or `None` if no remedy can help any more. `turns` says how
+/// often each remedy was tried.
+fn next_shortfall(
+    lacks: Vec<Shortfall>,
+    turns: &BTreeMap<Remedy, u32>,
+    time_left: Duration,
+    is_nemesis_resting: bool,
+    has_nemesis_ended: bool,
+) -> Option<Shortfall> {
+    let turns_of = |remedy: &Remedy| turns.get(remedy).copied().unwrap_or(0);
+    let curable = lacks.into_iter().filter(|lack| match &lack.remedy {
+        Remedy::Patience => !is_nemesis_resting,
+        Remedy::Round(_) if has_nemesis_ended => false,
+        Remedy::OptionalRound(_) => {
+            !has_nemesis_ended && time_left > RESERVE && turns_of(&lack.remedy) < OPTIONAL_TURNS
+        }
+        remedy => !is_nemesis_resting || turns_of(remedy) < TURNS,
+    });
+    // What a pass needs comes first, and then the optional class with the fewest turns.
+    curable.min_by_key(|lack| match lack.remedy {
+        Remedy::OptionalRound(_) => 1 + turns_of(&lack.remedy),
+        _ => 0,
+    })
+}
+
+/// Returns the class of faults for a round in which any will do: those of the plan take turns.
+fn class_in_turn(plan: &Plan, turn: u32) -> String {
+    let classes = plan.rounds.iter().flat_map(|round| round.schedule.classes());
+    classes.cycle().nth(turn as usize).map(str::to_owned).unwrap_or_default()
 }
 
 /// Warns that the run goes on, because of the shortfall `why` or because a fault is still in effect.

@@ -17,6 +17,8 @@ use records::values::secrets::{MaskedWriter, Secrets};
 use runner::deployment::Deployment;
 use runner::plans::Plan;
 use runner::systems::RetriedCommand;
+use std::cell::Cell;
+use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,10 +51,11 @@ pub(in crate::engine) async fn open(run: &mut RunContext<'_>) -> Result<Programs
         elect(run, &kind.view, limit).await?;
     }
     let what = || "for the leaders of the shards".to_owned();
-    wait(run, limit, what, run.nemesis_hooks.groups.await_leaders()).await?.ok_or_else(|| {
+    let shard_leaders = wait(run, limit, what, run.nemesis_hooks.groups.await_leaders()).await?;
+    if shard_leaders.is_none() {
         let message = format!("some shard had no leader within {} s", limit.as_secs());
-        Failure::environment(message).details(log_lines(run))
-    })?;
+        return Err(Failure::environment(message).details(log_lines(run)));
+    }
     super::solo::compare(run).await?;
     let programs = Programs::open(run, limit).await?;
     if system.profile().faults.is_set_up_durable {
@@ -65,7 +68,8 @@ pub(in crate::engine) async fn open(run: &mut RunContext<'_>) -> Result<Programs
         let written = written.map_err(|error| Failure::environment(error.to_string()))?;
         written.map_err(|error| Failure::environment(error.to_string()))?;
     }
-    run.audits.audit(false).await.map(|()| programs)
+    run.audits.audit(false).await?;
+    Ok(programs)
 }
 
 /// Returns whether the files that the servers wrote in their first start need a sync like any others.
@@ -123,33 +127,15 @@ fn repeat_setup(
     failure: &Mutex<Option<String>>,
     is_over: &dyn Fn() -> bool,
 ) -> bool {
-    // Write errors are ignored: the log is for the user, and no check reads it.
-    let file =
-        Confined::entry(log).create().map(|file| Mutex::new(MaskedWriter::new(file, secrets)));
-    let written = std::cell::Cell::new(0);
-    let write = |bytes: &[u8]| {
-        written.set(written.get() + bytes.len() as u64);
-        if let Ok(file) = &file {
-            let _ = file.lock().append(bytes);
-        }
-    };
-    let is_full = || written.get() >= SETUP_LOG_LIMIT_BYTES;
-    let write_unless_full = |bytes: &[u8]| {
-        if !is_full() {
-            write(bytes);
-            if is_full() {
-                write(b"\n(this log is full; only the end of a successful attempt follows)\n");
-            }
-        }
-    };
+    let log = SetupLog::create(log, secrets);
     let mut attempt = 0;
     while !is_over() {
         attempt += 1;
         let heading = format!("--- attempt {attempt}\n");
-        write_unless_full(heading.as_bytes());
-        let output = command.attempt_logged(is_over, &write_unless_full);
-        if is_full() && output.is_success() {
-            write((heading + &output.text()).as_bytes());
+        log.write_unless_full(heading.as_bytes());
+        let output = command.attempt_logged(is_over, &|bytes| log.write_unless_full(bytes));
+        if log.is_full() && output.is_success() {
+            log.write((heading + &output.text()).as_bytes());
         }
         if output.is_success() || output.is_cancelled() {
             return output.is_success();
@@ -161,6 +147,42 @@ fn repeat_setup(
         std::thread::sleep(SETUP_PAUSE);
     }
     false
+}
+
+/// The output of the set-up command. Write errors are ignored: the log is for the user, and no
+/// check reads it.
+struct SetupLog {
+    file: Option<Mutex<MaskedWriter<File>>>,
+    written_bytes: Cell<u64>,
+}
+
+impl SetupLog {
+    fn create(path: &Path, secrets: Secrets) -> Self {
+        let file = Confined::entry(path).create().ok();
+        let file = file.map(|file| Mutex::new(MaskedWriter::new(file, secrets)));
+        Self { file, written_bytes: Cell::new(0) }
+    }
+
+    fn is_full(&self) -> bool {
+        self.written_bytes.get() >= SETUP_LOG_LIMIT_BYTES
+    }
+
+    fn write(&self, bytes: &[u8]) {
+        self.written_bytes.set(self.written_bytes.get() + bytes.len() as u64);
+        if let Some(file) = &self.file {
+            let _ = file.lock().append(bytes);
+        }
+    }
+
+    fn write_unless_full(&self, bytes: &[u8]) {
+        if self.is_full() {
+            return;
+        }
+        self.write(bytes);
+        if self.is_full() {
+            self.write(b"\n(this log is full; only the end of a successful attempt follows)\n");
+        }
+    }
 }
 
 /// Waits until a node leads.

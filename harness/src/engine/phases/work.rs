@@ -194,16 +194,17 @@ async fn await_end(
         run.deployment.clone(),
         Arc::clone(&run.view),
     );
-    let watch = fail_fast::watch(recorder, run.workload, run.header.clone());
+    let watch_history = fail_fast::watch(recorder, run.workload, run.header.clone());
     let mut watch_revisions = std::pin::pin!(fail_fast::watch_revisions(run.revisions.clone()));
     let fail_fast = run.options.fail_fast;
     let mut watches_history = fail_fast && run.load.has_history();
     let broken_assertion = Arc::clone(&run.collector).violation();
     let leak = run.audits.leak();
     let not_a_client = run.notes.not_a_client();
-    tokio::pin!(end, interrupted, watch_nodes, watch, leak, not_a_client, broken_assertion);
+    tokio::pin!(end, interrupted, watch_nodes, watch_history, leak, not_a_client, broken_assertion);
     let mut progress = tokio::time::interval(PROGRESS_INTERVAL);
     let mut checks = tokio::time::interval(CHECK_INTERVAL);
+    // Without this, the first tick would come at once.
     checks.reset();
     loop {
         tokio::select! {
@@ -215,7 +216,7 @@ async fn await_end(
             () = &mut watch_nodes, if fail_fast => return Ok(EndReason::Violated),
             () = &mut watch_revisions, if fail_fast => return Ok(EndReason::Violated),
             () = &mut broken_assertion, if fail_fast => return Ok(EndReason::Violated),
-            seen = &mut watch, if watches_history => match seen {
+            seen = &mut watch_history, if watches_history => match seen {
                 WatchResult::Violation => return Ok(EndReason::Violated),
                 WatchResult::Unavailable(why) => {
                     watches_history = false;

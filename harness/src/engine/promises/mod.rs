@@ -83,31 +83,13 @@ impl Programs {
     /// # Errors
     /// There is nothing to run, or the first program does not pass within `limit`.
     pub(super) async fn open(run: &RunContext<'_>, limit: Duration) -> Result<Self, Failure> {
-        let runner = Arc::new(Runner {
-            machine: ClientsHost {
-                host: run.deployment.clients_host(),
-                folder: run.folder.clone(),
-            },
-            recorder: Arc::clone(&run.worker_context.recorder),
-            collector: Arc::clone(&run.collector),
-            notes: run.notes.clone(),
-            environment: environment(run),
-            last_logged: parking_lot::Mutex::default(),
-            executions: 0.into(),
-            cut_short: parking_lot::Mutex::default(),
-            askers: parking_lot::Mutex::default(),
-        });
+        let runner = Arc::new(new_runner(run));
         let hooks = run.nemesis_hooks.clone();
         run.collector.quiet.serve(move || !hooks.active().is_empty());
         let all = run.load.programs(run, limit).await?;
         let is_left_to_containers = all.is_empty() && run.plan.has_only_programs();
         let entry_points = is_left_to_containers.then(|| Arc::new(entry_points(run)));
-        let own = &own_programs(run).check;
-        let check = match (run.plan.anchored_programs().check, own) {
-            (Some(path), _) => Some(Program::at(&path, ProgramRole::Eventually)),
-            (None, Some(own)) => Some(of_system(run, "check", own, ProgramRole::Eventually)?),
-            (None, None) => None,
-        };
+        let check = check_program(run)?;
         if !run.plan.has_only_programs() {
             warn_of_unused_templates(run).await;
         }
@@ -169,6 +151,30 @@ impl Programs {
         };
         self.all.iter().find(|program| may_run(program.role))
     }
+}
+
+fn new_runner(run: &RunContext<'_>) -> Runner {
+    Runner {
+        machine: ClientsHost { host: run.deployment.clients_host(), folder: run.folder.clone() },
+        recorder: Arc::clone(&run.worker_context.recorder),
+        collector: Arc::clone(&run.collector),
+        notes: run.notes.clone(),
+        environment: environment(run),
+        last_logged: parking_lot::Mutex::default(),
+        executions: 0.into(),
+        cut_short: parking_lot::Mutex::default(),
+        askers: parking_lot::Mutex::default(),
+    }
+}
+
+/// Returns the check that the command line names, or else that of the system's file.
+fn check_program(run: &RunContext<'_>) -> Result<Option<Program>, Failure> {
+    let own = own_programs(run);
+    if let Some(path) = run.plan.anchored_programs().check {
+        return Ok(Some(Program::at(&path, ProgramRole::Eventually)));
+    }
+    let Some(command) = &own.check else { return Ok(None) };
+    of_system(run, "check", command, ProgramRole::Eventually).map(Some)
 }
 
 fn entry_points(run: &RunContext<'_>) -> EntryPoints {

@@ -15,28 +15,43 @@ pub(super) fn repaired(line: &[u8]) -> String {
     if !rest.starts_with('{') {
         return text;
     }
-    let is_in_word = |c: char| c.is_ascii_alphanumeric() || "+-.".contains(c);
     while let Some(first) = rest.chars().next() {
         let (token, length) = match first {
             '"' => string(rest),
-            _ if is_in_word(first) => {
-                let word = &rest[..rest.find(|c| !is_in_word(c)).unwrap_or(rest.len())];
-                let is_valid = serde_json::from_str::<Value>(word).is_ok();
-                (if is_valid { word.to_owned() } else { format!("\"{word}\"") }, word.len())
-            }
+            _ if is_in_word(first) => word(rest),
             _ => (first.to_string(), first.len_utf8()),
         };
-        depth += usize::from(matches!(first, '{' | '['));
+        let opens = matches!(first, '{' | '[');
+        let closes = matches!(first, '}' | ']');
+        if opens {
+            depth += 1;
+        }
         if depth <= MAX_DEPTH {
             text += &token;
-        } else if depth == MAX_DEPTH + 1 && matches!(first, '}' | ']') {
+        } else if depth == MAX_DEPTH + 1 && closes {
             // One placeholder stands for the whole value that is too deep.
             text += "\"…\"";
         }
-        depth = depth.saturating_sub(usize::from(matches!(first, '}' | ']')));
+        if closes {
+            depth = depth.saturating_sub(1);
+        }
         rest = &rest[length..];
     }
     text
+}
+
+fn is_in_word(c: char) -> bool {
+    c.is_ascii_alphanumeric() || "+-.".contains(c)
+}
+
+/// Returns the number or bare word with which `text` begins, in quotes unless it is valid JSON.
+/// Also returns how many bytes of `text` it takes up.
+fn word(text: &str) -> (String, usize) {
+    let length = text.find(|c| !is_in_word(c)).unwrap_or(text.len());
+    let word = &text[..length];
+    let is_valid = serde_json::from_str::<Value>(word).is_ok();
+    let token = if is_valid { word.to_owned() } else { format!("\"{word}\"") };
+    (token, length)
 }
 
 /// Repairs the JSON string with which `text` begins. Also returns how many bytes of `text` it takes up. Unpaired
@@ -45,25 +60,33 @@ fn string(text: &str) -> (String, usize) {
     let mut string = "\"".to_owned();
     let mut at = 1;
     while let Some(next) = text[at..].chars().next() {
-        let rest = &text[at..];
-        // The lengths are those of `\n`, of `\u00e9`, and of a pair of surrogates.
-        let mut escapes = [2, 6, 12].into_iter().filter_map(|length| rest.get(..length));
-        let is_valid =
-            |escape: &&str| serde_json::from_str::<String>(&format!("\"{escape}\"")).is_ok();
         let (piece, length) = match next {
             '"' => return (string + "\"", at + 1),
-            '\\' => match escapes.find(is_valid) {
-                Some(escape) => (escape.to_owned(), escape.len()),
-                None if rest.get(2..6).is_some_and(is_surrogate) => ("\u{fffd}".to_owned(), 6),
-                None => ("\\\\".to_owned(), 1),
-            },
-            ..' ' => (format!("\\u{:04x}", u32::from(next)), 1),
+            '\\' => escape(&text[at..]),
+            '\0'..='\x1f' => (format!("\\u{:04x}", u32::from(next)), 1),
             _ => (next.to_string(), next.len_utf8()),
         };
         string += &piece;
         at += length;
     }
     (string, at)
+}
+
+/// Repairs the escape sequence with which `text` begins. Also returns how many bytes of `text` it
+/// takes up.
+fn escape(text: &str) -> (String, usize) {
+    const SHORT: usize = r"\n".len();
+    const UNICODE: usize = r"\u00e9".len();
+    const SURROGATE_PAIR: usize = 2 * UNICODE;
+    for length in [SHORT, UNICODE, SURROGATE_PAIR] {
+        if let Some(escape) = text.get(..length)
+            && serde_json::from_str::<String>(&format!("\"{escape}\"")).is_ok()
+        {
+            return (escape.to_owned(), length);
+        }
+    }
+    let is_unpaired_surrogate = text.get(SHORT..UNICODE).is_some_and(is_surrogate);
+    if is_unpaired_surrogate { ("\u{fffd}".to_owned(), UNICODE) } else { (r"\\".to_owned(), 1) }
 }
 
 fn is_surrogate(digits: &str) -> bool {

@@ -57,12 +57,11 @@ struct QuietFields {
 /// # Errors
 /// Says what is wrong with the line.
 pub(super) fn parse(line: &[u8], secrets: &Secrets) -> Result<Line, String> {
-    let cut = |text: &str| masked_and_cut(text, secrets);
     let mut line: Value = serde_json::from_slice(line)
         .or_else(|_| serde_json::from_str(&super::repair::repaired(line)))
         .map_err(|_| "it is not JSON".to_owned())?;
     if let Some(why) = line[GAP_KEY].as_str() {
-        return Ok(Line::Gap(cut(why)));
+        return Ok(Line::Gap(masked_and_cut(why, secrets)));
     }
     if let Some(fields) = line.get("harness_quiet") {
         return quiet(fields).ok_or_else(|| "it is no request for a quiet period".to_owned());
@@ -72,6 +71,12 @@ pub(super) fn parse(line: &[u8], secrets: &Secrets) -> Result<Line, String> {
     }
     let Some(fields) = line.get_mut("antithesis_assert") else { return Ok(Line::Other) };
     let fields = Fields::deserialize(fields.take()).map_err(|error| error.to_string())?;
+    to_assertion(&fields, secrets).map(Line::Assertion)
+}
+
+/// Interprets the fields of an `antithesis_assert` line.
+fn to_assertion(fields: &Fields, secrets: &Secrets) -> Result<Assertion, String> {
+    let cut = |text: &str| masked_and_cut(text, secrets);
     let must_hit = fields.must_hit.unwrap_or(true);
     let (kind, holds) = match (fields.assert_type.as_str(), must_hit) {
         ("always", true) => (AssertionKind::Always, fields.condition),
@@ -87,14 +92,14 @@ pub(super) fn parse(line: &[u8], secrets: &Secrets) -> Result<Line, String> {
         _ => Some(holds.ok_or("missing field `condition`")?),
     };
     let is_empty = fields.details.is_null() || fields.details == serde_json::json!({});
-    Ok(Line::Assertion(Assertion {
+    Ok(Assertion {
         id: cut(fields.id.as_ref().unwrap_or(&fields.message)),
         message: cut(&fields.message),
         kind,
         holds,
         location: cut(&location(&fields.location)),
         details: if is_empty { String::new() } else { cut(&fields.details.to_string()) },
-    }))
+    })
 }
 
 fn quiet(fields: &Value) -> Option<Line> {

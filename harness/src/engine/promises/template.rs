@@ -95,6 +95,30 @@ pub(super) fn choose(
     files: Vec<TemplateFile>,
     rng: &mut ChaCha8Rng,
 ) -> Result<Vec<Program>, String> {
+    let Some(mut programs) = pick(templates_with_driver(files)?, rng) else {
+        let prefixes = PREFIXES.iter().filter(|(_, role)| role.works()).map(|(prefix, _)| *prefix);
+        return Err(format!("no file's name begins with {}", Vec::from_iter(prefixes).join(", ")));
+    };
+    let mut take = |roles: &[ProgramRole]| -> Vec<Program> {
+        programs.extract_if(.., |program| roles.contains(&program.role)).collect()
+    };
+    let first = pick(take(&[ProgramRole::First]), rng);
+    // A singleton driver runs alone, and all other drivers run as one set.
+    let mut driver_sets: Vec<Vec<Program>> =
+        take(&[ProgramRole::SingletonDriver]).into_iter().map(|driver| vec![driver]).collect();
+    driver_sets.push(take(&[ProgramRole::ParallelDriver, ProgramRole::SerialDriver]));
+    driver_sets.retain(|drivers| !drivers.is_empty());
+    let drivers = pick(driver_sets, rng).unwrap_or_default();
+    let checks = take(&[ProgramRole::Eventually, ProgramRole::Finally]);
+    // Only the `anytime_` programs have not been taken out.
+    programs.extend(first);
+    programs.extend(drivers);
+    programs.extend(choose_checks(checks, rng));
+    Ok(programs)
+}
+
+/// Groups the programs among `files` by their folder, and returns the groups that have a driver.
+fn templates_with_driver(files: Vec<TemplateFile>) -> Result<Vec<Vec<Program>>, String> {
     let mut templates: BTreeMap<PathBuf, Vec<Program>> = BTreeMap::new();
     for TemplateFile { service, path, is_executable } in files {
         let (Some(role), Some(folder)) = (role(&path), path.parent()) else { continue };
@@ -107,30 +131,20 @@ pub(super) fn choose(
         let program = Program { service, ..Program::at(&path, role) };
         templates.entry(folder.to_owned()).or_default().push(program);
     }
-    let templates =
+    let with_driver =
         templates.into_values().filter(|all| all.iter().any(|program| program.role.works()));
-    let Some(mut programs) = pick(templates.collect(), rng) else {
-        let prefixes = PREFIXES.iter().filter(|(_, role)| role.works()).map(|(prefix, _)| *prefix);
-        return Err(format!("no file's name begins with {}", Vec::from_iter(prefixes).join(", ")));
-    };
-    let mut take = |roles: &[ProgramRole]| -> Vec<Program> {
-        programs.extract_if(.., |program| roles.contains(&program.role)).collect()
-    };
-    let first = pick(take(&[ProgramRole::First]), rng);
-    let mut driver_sets: Vec<Vec<Program>> =
-        take(&[ProgramRole::SingletonDriver]).into_iter().map(|driver| vec![driver]).collect();
-    driver_sets.push(take(&[ProgramRole::ParallelDriver, ProgramRole::SerialDriver]));
-    driver_sets.retain(|drivers| !drivers.is_empty());
-    let drivers = pick(driver_sets, rng).unwrap_or_default();
-    let checks = take(&[ProgramRole::Eventually, ProgramRole::Finally]);
+    Ok(with_driver.collect())
+}
+
+/// Draws a check. A `finally_` program may be unable to run, so an `eventually_` program is drawn
+/// to follow it.
+fn choose_checks(checks: Vec<Program>, rng: &mut ChaCha8Rng) -> Vec<Program> {
     let check = pick(checks.clone(), rng);
-    let fallbacks = checks.into_iter().filter(|check| check.role == ProgramRole::Eventually);
     let needs_fallback = check.as_ref().is_some_and(|check| check.role == ProgramRole::Finally);
-    let fallbacks = if needs_fallback { fallbacks.collect() } else { Vec::new() };
-    let fallback_check = pick(fallbacks, rng);
-    // Only the `anytime_` programs have not been taken out.
-    programs.extend(first.into_iter().chain(drivers).chain(check).chain(fallback_check));
-    Ok(programs)
+    let mut fallbacks = if needs_fallback { checks } else { Vec::new() };
+    fallbacks.retain(|fallback| fallback.role == ProgramRole::Eventually);
+    let fallback = pick(fallbacks, rng);
+    check.into_iter().chain(fallback).collect()
 }
 
 /// Returns a random one of `items`.

@@ -150,19 +150,14 @@ pub(super) async fn observe(
     let target = states(&answers).map(|(_, state)| state.index).max().unwrap_or(0);
     loop {
         let has_digests = states(&answers).next().is_some();
-        if !has_digests && answers.values().any(|answer| *answer == Ok(None)) {
+        let is_unsupported = !has_digests && answers.values().any(|answer| *answer == Ok(None));
+        if is_unsupported {
             return Vec::new();
-        }
-        let must_catch_up = is_late.is_some();
-        let mut behind = Vec::new();
-        for (node, state) in states(&answers) {
-            if must_catch_up && state.index < target {
-                behind.push(Observed::Behind { node, index: state.index, target });
-            }
         }
         if are_comparable(&answers) {
             return observations(answers);
         }
+        let behind = if is_late.is_some() { nodes_behind(&answers, target) } else { Vec::new() };
         let waited = start.elapsed();
         let gives_up = match &is_late {
             Some(is_late) if !behind.is_empty() => is_late(waited),
@@ -174,6 +169,14 @@ pub(super) async fn observe(
         tokio::time::sleep(PAUSE).await;
         answers = ask(nodes, ids).await;
     }
+}
+
+/// Returns an observation for each node that has answered with an index below `target`.
+fn nodes_behind(answers: &BTreeMap<NodeId, Answer>, target: u64) -> Vec<Observed> {
+    states(answers)
+        .filter(|(_, state)| state.index < target)
+        .map(|(node, state)| Observed::Behind { node, index: state.index, target })
+        .collect()
 }
 
 /// Waits until every node has its role and has caught up, or has had the recovery `limit` for that.
@@ -255,14 +258,15 @@ fn differing_keys(answers: &BTreeMap<NodeId, Answer>) -> BTreeMap<u64, Vec<Strin
     for (_, state) in states(answers) {
         contents.entry(state.index).or_default().extend(&state.content);
     }
-    let keys_of = |contents: Vec<&BTreeMap<String, String>>| -> Vec<String> {
-        let all: BTreeSet<&String> = contents.iter().flat_map(|content| content.keys()).collect();
-        let differs = |key: &&String| {
-            contents.iter().any(|content| content.get(*key) != contents[0].get(*key))
-        };
-        all.into_iter().filter(differs).take(KEYS).cloned().collect()
-    };
-    contents.into_iter().map(|(index, contents)| (index, keys_of(contents))).collect()
+    contents.into_iter().map(|(index, at_index)| (index, first_differing_keys(&at_index))).collect()
+}
+
+/// Returns the first [`KEYS`] keys that do not have the same value in all `contents`.
+fn first_differing_keys(contents: &[&BTreeMap<String, String>]) -> Vec<String> {
+    let all: BTreeSet<&String> = contents.iter().flat_map(|content| content.keys()).collect();
+    let differs =
+        |key: &&String| contents.iter().any(|content| content.get(*key) != contents[0].get(*key));
+    all.into_iter().filter(differs).take(KEYS).cloned().collect()
 }
 
 #[cfg(test)]

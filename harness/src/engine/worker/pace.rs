@@ -157,6 +157,7 @@ impl Pace {
         }
         let gap = gap / u32::from(speedup);
         let arrival = state.next.map_or(now, |next| next.max(now));
+        // The operations of a burst arrive at the same time. Its mean length is `self.burst`.
         let ends_burst = self.burst == 1 || state.rng.next_u32().is_multiple_of(self.burst);
         state.next = Some(if ends_burst { arrival + gap } else { arrival });
         arrival

@@ -35,8 +35,12 @@ pub(crate) async fn try_keys(
             let start = Instant::now();
             loop {
                 // The history grows with each attempt, so its length makes the value unique.
-                let value = (f == "write").then(|| json!(FIRST_VALUE + context.recorder.len()));
-                let invocation = Invocation::on_key(f, key, value.unwrap_or(Value::Null));
+                let value = if f == "write" {
+                    json!(FIRST_VALUE + context.recorder.len())
+                } else {
+                    Value::Null
+                };
+                let invocation = Invocation::on_key(f, key, value);
                 let completion = session.perform(&invocation).await?;
                 if matches!(completion, Completion::Ok(_)) {
                     break;

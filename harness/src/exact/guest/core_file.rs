@@ -33,33 +33,34 @@ struct Mapping {
 /// Returns the core file. The threads stay stopped and traced until the calling thread ends. The file has a header, a
 /// table of segments, the notes, and from the next page on the saved memory.
 pub(super) fn of_process(pid: i32) -> io::Result<Vec<u8>> {
-    let names = fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
-    let mut threads: Vec<i32> =
-        names.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
-    threads.sort_unstable();
-    let mut notes = Vec::new();
-    for thread in threads {
-        let status = thread_status(thread)
-            .map_err(|error| io::Error::other(format!("thread {thread} does not stop: {error}")))?;
-        add_note(&mut notes, libc::NT_PRSTATUS, &status);
-    }
-    add_note(&mut notes, libc::NT_AUXV, &fs::read(format!("/proc/{pid}/auxv"))?);
+    let notes = process_notes(pid)?;
     let mappings = mappings(&fs::read_to_string(format!("/proc/{pid}/smaps"))?);
     let memory = File::open(format!("/proc/{pid}/mem"))?;
     // One more segment holds the notes.
     let segments = mappings.len() as u64 + 1;
     let mut headers = file_header(segments);
     let notes_at = HEADER_BYTES + segments * SEGMENT_BYTES;
-    add_segment(&mut headers, libc::PT_NOTE, 0, [notes_at, 0, 0, notes.len() as u64, 0, 4]);
+    let notes_segment = ProgramHeader {
+        kind: libc::PT_NOTE,
+        offset: notes_at,
+        file_bytes: notes.len() as u64,
+        alignment: 4,
+        ..ProgramHeader::default()
+    };
+    add_segment(&mut headers, notes_segment);
     let memory_at = (notes_at + notes.len() as u64).next_multiple_of(PAGE);
     let mut offset = memory_at;
     for &Mapping { start, end, flags, saved_bytes } in &mappings {
-        add_segment(
-            &mut headers,
-            libc::PT_LOAD,
+        let segment = ProgramHeader {
+            kind: libc::PT_LOAD,
             flags,
-            [offset, start, 0, saved_bytes, end - start, PAGE],
-        );
+            offset,
+            address: start,
+            file_bytes: saved_bytes,
+            memory_bytes: end - start,
+            alignment: PAGE,
+        };
+        add_segment(&mut headers, segment);
         offset += saved_bytes;
     }
     // Memory that is allocated as zeros costs nothing until it is written.
@@ -74,6 +75,22 @@ pub(super) fn of_process(pid: i32) -> io::Result<Vec<u8>> {
         at = end;
     }
     Ok(core)
+}
+
+/// Stops all threads, and returns the notes: the status of each thread, and the auxiliary vector.
+fn process_notes(pid: i32) -> io::Result<Vec<u8>> {
+    let names = fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
+    let mut threads: Vec<i32> =
+        names.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
+    threads.sort_unstable();
+    let mut notes = Vec::new();
+    for thread in threads {
+        let status = thread_status(thread)
+            .map_err(|error| io::Error::other(format!("thread {thread} does not stop: {error}")))?;
+        add_note(&mut notes, libc::NT_PRSTATUS, &status);
+    }
+    add_note(&mut notes, libc::NT_AUXV, &fs::read(format!("/proc/{pid}/auxv"))?);
+    Ok(notes)
 }
 
 /// Stops a thread by `ptrace`, and returns its `elf_prstatus` with its id and its registers.
@@ -91,19 +108,26 @@ fn thread_status(thread: i32) -> nix::Result<[u8; STATUS_BYTES]> {
     trace(libc::PTRACE_INTERRUPT.into(), 0, std::ptr::null_mut())?;
     for _ in 0..STOP_MILLIS {
         match trace(libc::PTRACE_GETREGSET.into(), libc::NT_PRSTATUS as usize, &raw mut buffer) {
+            // The thread has not stopped yet.
             Err(Errno::ESRCH) => std::thread::sleep(Duration::from_millis(1)),
             read => return read.map(|_| status),
         }
     }
-    // A thread that waits for a stalled disk shows only its stack pointer and its instruction pointer.
+    read_blocked_registers(thread, &mut status[STATUS_REGISTERS])?;
+    Ok(status)
+}
+
+/// Fills in the registers of a thread that cannot stop, because it waits for a stalled disk. It
+/// shows only its stack pointer and its instruction pointer, at the end of `/proc/TID/syscall`.
+fn read_blocked_registers(thread: i32, registers: &mut [u8]) -> nix::Result<()> {
     let call = fs::read_to_string(format!("/proc/{thread}/syscall")).map_err(|_| Errno::ESRCH)?;
     for (word, register) in call.split_whitespace().rev().zip([INSTRUCTION_POINTER, STACK_POINTER])
     {
         let value =
             u64::from_str_radix(word.trim_start_matches("0x"), 16).map_err(|_| Errno::ESRCH)?;
-        status[STATUS_REGISTERS][register * 8..][..8].copy_from_slice(&value.to_le_bytes());
+        registers[register * 8..][..8].copy_from_slice(&value.to_le_bytes());
     }
-    Ok(status)
+    Ok(())
 }
 
 /// Parses `/proc/PID/smaps`. A mapping is saved in full if no file has its content: if it has anonymous pages, is
@@ -112,33 +136,43 @@ fn mappings(smaps: &str) -> Vec<Mapping> {
     let mut all: Vec<Mapping> = Vec::new();
     for line in smaps.lines() {
         let fields = Vec::from_iter(line.split_whitespace());
-        let number = |text| u64::from_str_radix(text, 16).ok();
-        match (&fields[..], all.last_mut()) {
-            (["Anonymous:", size, ..], Some(last)) if *size != "0" => {
-                last.saved_bytes = last.end - last.start
-            }
-            ([range, rights, offset, _, inode, name @ ..], _) => {
-                let Some((start, end)) = range.split_once('-') else { continue };
-                let (Some(start), Some(end)) = (number(start), number(end)) else { continue };
-                let flags = [('x', 1), ('w', 2), ('r', 4)]
-                    .map(|(right, flag)| if rights.contains(right) { flag } else { 0 });
-                let is_shared_memory = rights.ends_with('s') && name.ends_with(&["(deleted)"]);
-                // The first page of a program identifies its build.
-                let is_first_page =
-                    *inode != "0" && number(offset) == Some(0) && rights.ends_with('p');
-                let saved_bytes = if is_shared_memory || name == ["[vdso]"] {
-                    end - start
-                } else if is_first_page {
-                    PAGE
-                } else {
-                    0
-                };
-                all.push(Mapping { start, end, flags: flags.iter().sum(), saved_bytes });
-            }
-            _ => {}
+        if let ["Anonymous:", size, ..] = fields[..]
+            && size != "0"
+            && let Some(current) = all.last_mut()
+        {
+            current.saved_bytes = current.end - current.start;
+        } else if let Some(mapping) = parse_mapping(&fields) {
+            all.push(mapping);
         }
     }
     all
+}
+
+/// Parses the first line of a mapping, such as `1000-4000 r--p 00000000 00:02 7 /bin/a`. Returns
+/// `None` for other lines.
+fn parse_mapping(fields: &[&str]) -> Option<Mapping> {
+    let [range, rights, offset, _device, inode, name @ ..] = fields else { return None };
+    let number = |text: &str| u64::from_str_radix(text, 16).ok();
+    let (start, end) = range.split_once('-')?;
+    let start = number(start)?;
+    let end = number(end)?;
+    let mut flags = 0;
+    for (right, flag) in [('x', libc::PF_X), ('w', libc::PF_W), ('r', libc::PF_R)] {
+        if rights.contains(right) {
+            flags |= flag;
+        }
+    }
+    let is_shared_memory = rights.ends_with('s') && name.ends_with(&["(deleted)"]);
+    // The first page of a program identifies its build.
+    let is_first_page = *inode != "0" && number(offset) == Some(0) && rights.ends_with('p');
+    let saved_bytes = if is_shared_memory || name == ["[vdso]"] {
+        end - start
+    } else if is_first_page {
+        PAGE
+    } else {
+        0
+    };
+    Some(Mapping { start, end, flags, saved_bytes })
 }
 
 /// Returns the `Elf64_Ehdr` of a little-endian core file with this many segments.
@@ -157,8 +191,23 @@ fn file_header(segments: u64) -> Vec<u8> {
     header
 }
 
-/// `fields` are the offset, two addresses, the sizes in the file and in memory, and the alignment.
-fn add_segment(core: &mut Vec<u8>, kind: u32, flags: u32, fields: [u64; 6]) {
+/// An entry of the table of segments (`Elf64_Phdr`).
+#[derive(Default)]
+struct ProgramHeader {
+    kind: u32,
+    flags: u32,
+    offset: u64,
+    address: u64,
+    file_bytes: u64,
+    memory_bytes: u64,
+    alignment: u64,
+}
+
+fn add_segment(core: &mut Vec<u8>, segment: ProgramHeader) {
+    let ProgramHeader { kind, flags, offset, address, file_bytes, memory_bytes, alignment } =
+        segment;
+    let physical_address = 0;
+    let fields = [offset, address, physical_address, file_bytes, memory_bytes, alignment];
     core.extend([kind, flags].map(u32::to_le_bytes).concat());
     core.extend(fields.map(u64::to_le_bytes).concat());
 }

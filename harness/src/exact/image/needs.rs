@@ -134,11 +134,10 @@ impl Needs {
             let is_script = false;
             self.add_text("/etc/passwd /etc/group", is_script);
         }
-        let values = file.as_object().into_iter().flatten();
-        for (_, value) in
-            values.filter(|(key, _)| !["name", "about", "needs"].contains(&key.as_str()))
-        {
-            self.add_value(value);
+        for (key, value) in file.as_object().into_iter().flatten() {
+            if !matches!(key.as_str(), "name" | "about" | "needs") {
+                self.add_value(value);
+            }
         }
         Ok(())
     }
@@ -183,14 +182,15 @@ impl Needs {
     fn add_path(&mut self, word: &str) {
         let path = self.resolve(word);
         let Ok(real) = path.canonicalize() else { return };
+        // `here` is the folder of the system file. It does not count if it is the root.
         let is_own =
             real.starts_with(&self.here) && real != self.here && self.here.parent().is_some();
-        let is_installed = ["/usr/lib", "/usr/share", "/opt"]
-            .iter()
-            .any(|top| real.parent().is_some_and(|up| up.starts_with(top)));
+        let is_below = |top: &str| real.parent().is_some_and(|parent| parent.starts_with(top));
+        let is_installed = is_below("/usr/lib") || is_below("/usr/share") || is_below("/opt");
+        let holds_all_libraries = real.ends_with("x86_64-linux-gnu");
         if real.is_file() {
             self.add_program(&path.to_string_lossy());
-        } else if is_own || is_installed && !real.ends_with("x86_64-linux-gnu") {
+        } else if is_own || (is_installed && !holds_all_libraries) {
             let _ = self.image.add_tree(&path, &|_| true);
         }
     }
@@ -274,9 +274,9 @@ impl Needs {
             // A script can come before its interpreter.
             if !self.pythons.is_empty() {
                 for (path, source) in python_scripts.drain(..) {
-                    self.pythons
-                        .iter()
-                        .for_each(|python| python.add_imports(&path, &source, &mut self.image));
+                    for python in &self.pythons {
+                        python.add_imports(&path, &source, &mut self.image);
+                    }
                 }
             }
         }
@@ -288,20 +288,22 @@ impl Needs {
     fn add_script_needs(&mut self, path: &Path, content: &[u8]) -> bool {
         let text = std::str::from_utf8(content).unwrap_or_default();
         let ending = path.extension().and_then(|ending| ending.to_str()).unwrap_or_default();
-        let first_line =
+        let shebang =
             text.lines().next().and_then(|line| line.strip_prefix("#!")).unwrap_or_default();
-        if ending != "py" || self.pythons.is_empty() {
-            words(first_line).for_each(|word| self.add_program(word));
+        let has_interpreter = ending == "py" && !self.pythons.is_empty();
+        if !has_interpreter {
+            words(shebang).for_each(|word| self.add_program(word));
         }
-        if ending == "sh" || words(first_line).any(|word| word.ends_with("sh")) {
+        let is_shell_script = ending == "sh" || words(shebang).any(|word| word.ends_with("sh"));
+        if is_shell_script {
             let commands = text.lines().filter(|line| !line.trim_start().starts_with('#'));
             // The space keeps a command without arguments from being the whole text.
-            commands.for_each(|line| self.add_text(&format!("{line} "), true));
+            commands.for_each(|line| self.add_text(&format!("{line} "), is_shell_script));
         }
         if SCRIPT_ENDINGS.contains(&ending) && path.starts_with(&self.here) {
             self.add_named_siblings(path, text);
         }
-        ending == "py" || first_line.contains("python")
+        ending == "py" || shebang.contains("python")
     }
 
     /// Adds the files beside `script` that have its ending, and that its `text` mentions.

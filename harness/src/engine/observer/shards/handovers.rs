@@ -37,12 +37,8 @@ impl ShardObserver {
             }
             let answer = match self.map_leader().and_then(|node| self.deployment.address(node)) {
                 Some(address) => {
-                    (self.calls.hand_over)(
-                        address,
-                        request.clone(),
-                        CALL_LIMIT + self.deployment.travel_time(),
-                    )
-                    .await
+                    let limit = CALL_LIMIT + self.deployment.travel_time();
+                    (self.calls.hand_over)(address, request.clone(), limit).await
                 }
                 None => Err(HandoverError::Busy("no node leads".to_owned())),
             };
@@ -57,22 +53,23 @@ impl ShardObserver {
                     unknown_outcome = Some(why);
                     sleep(PERIOD).await;
                 }
-                Err(HandoverError::Busy(why) | HandoverError::Refused(why))
-                    if unknown_outcome.is_none() =>
-                {
-                    return Err(EnvironmentError(format!("the handover was refused: {why}")));
-                }
-                Err(
-                    HandoverError::Busy(why)
-                    | HandoverError::Refused(why)
-                    | HandoverError::Unknown(why),
-                ) => {
-                    let why = unknown_outcome.unwrap_or(why);
-                    return Err(EnvironmentError(format!("the handover may have started: {why}")));
-                }
+                Err(error) => return Err(final_error(error, unknown_outcome)),
             }
         }
     }
+}
+
+/// Returns the error of a handover that is given up after `last_error`. It counts as refused only
+/// if no request had an unknown outcome.
+fn final_error(last_error: HandoverError, earlier_unknown: Option<String>) -> EnvironmentError {
+    EnvironmentError(match (earlier_unknown, last_error) {
+        (Some(why), _) | (None, HandoverError::Unknown(why)) => {
+            format!("the handover may have started: {why}")
+        }
+        (None, HandoverError::Busy(why) | HandoverError::Refused(why)) => {
+            format!("the handover was refused: {why}")
+        }
+    })
 }
 
 /// Returns the group to which the keys of a request have been handed since the map was `before`.

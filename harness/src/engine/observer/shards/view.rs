@@ -112,11 +112,7 @@ impl ShardView {
             events.push(ShardEvent::Map { node, map });
         }
         // Take out all earlier reports of this node, so that a replica that it no longer reports disappears.
-        let mut earlier = BTreeMap::new();
-        self.replicas.retain(|group, of_group| {
-            earlier.extend(of_group.remove(&node).map(|replica| (*group, replica)));
-            !of_group.is_empty()
-        });
+        let earlier = self.take_reports(node);
         for replica in replicas {
             let old = earlier.get(&replica.group);
             if replica.leads {
@@ -125,9 +121,7 @@ impl ShardView {
             let state = |report: &ReplicaReport| {
                 (report.leads, report.term, report.leader, report.phase.clone())
             };
-            let digest = replica.digest.map(|digest| (replica.applied, digest));
-            let has_new_digest =
-                digest.is_some_and(|new| self.digests.insert((replica.group, node), new) != digest);
+            let has_new_digest = self.note_digest(node, &replica);
             if has_new_digest || old.map(state) != Some(state(&replica)) {
                 events.push(ShardEvent::Replica { node, replica: replica.clone() });
             }
@@ -136,21 +130,42 @@ impl ShardView {
         events
     }
 
+    /// Removes the reports of `node`, and returns them by group.
+    fn take_reports(&mut self, node: NodeId) -> BTreeMap<u64, ReplicaReport> {
+        let mut reports = BTreeMap::new();
+        self.replicas.retain(|group, of_group| {
+            if let Some(report) = of_group.remove(&node) {
+                reports.insert(*group, report);
+            }
+            !of_group.is_empty()
+        });
+        reports
+    }
+
+    /// Stores the digest of a replica with its index, if any. Returns whether either has changed.
+    fn note_digest(&mut self, node: NodeId, replica: &ReplicaReport) -> bool {
+        let Some(digest) = replica.digest else { return false };
+        let current = (replica.applied, digest);
+        let previous = self.digests.insert((replica.group, node), current);
+        previous != Some(current)
+    }
+
     /// Returns periodic events about what has lasted long: keys in transit, and unfinished transactions in the shards
     /// that `node` leads. Call it after an [`update`](Self::update) with an answer of `node`.
+    ///
+    /// A [`Spell`] is the time for which such a state has lasted, and says when an event is due.
     pub(super) fn lasting(&mut self, node: NodeId, now: Nanos) -> Vec<ShardEvent> {
         let mut events = Vec::new();
+        let has_current_map = self.versions.get(&node) == Some(&self.map.version);
         if self.map.in_transit.is_some()
-            && self.versions.get(&node) == Some(&self.map.version)
+            && has_current_map
             && self.transit.get_or_insert(Spell::new(now)).take_line(now)
         {
             events.push(ShardEvent::Map { node, map: self.map.clone() });
         }
         let shards = &self.map.shards;
         self.busy.retain(|group, _| shards.iter().any(|shard| shard.group == *group));
-        let leaders = shards.iter().filter_map(|shard| self.leader(shard.group));
-        let led = leaders.filter(|(leader, _)| *leader == node);
-        for replica in Vec::from_iter(led.map(|(_, replica)| replica.clone())) {
+        for replica in self.leader_reports(node) {
             if replica.prepared + replica.undelivered == 0 {
                 self.busy.remove(&replica.group);
                 continue;
@@ -163,6 +178,19 @@ impl ShardView {
             }
         }
         events
+    }
+
+    /// Returns the reports of `node` for the shards that it leads.
+    fn leader_reports(&self, node: NodeId) -> Vec<ReplicaReport> {
+        let mut reports = Vec::new();
+        for shard in &self.map.shards {
+            if let Some((leader, report)) = self.leader(shard.group)
+                && leader == node
+            {
+                reports.push(report.clone());
+            }
+        }
+        reports
     }
 
     pub(super) fn has_lasting_transactions(&self, now: Nanos) -> bool {
@@ -252,18 +280,21 @@ impl ShardView {
         if let Some(target) = &self.map.in_transit {
             return Some(format!("the handover to group {} did not end", target.group));
         }
-        self.map.shards.iter().find_map(|Shard { group, nodes, .. }| {
+        for Shard { group, nodes, .. } in &self.map.shards {
             let Some((_, leader)) = self.leader(*group) else {
                 return Some(format!("group {group} had no leader"));
             };
             if leader.prepared + leader.undelivered > 0 {
                 return Some(format!("group {group} had transactions that did not end"));
             }
-            let applied = |node| self.replicas[group].get(node).map(|replica| replica.applied);
-            let mut nodes = nodes.iter().filter(|node| live.contains(node));
-            let late = nodes.find(|node| applied(*node) != Some(leader.applied))?;
-            Some(format!("{late} did not catch up in group {group}"))
-        })
+            for node in nodes.iter().filter(|node| live.contains(node)) {
+                let applied = self.replicas[group].get(node).map(|replica| replica.applied);
+                if applied != Some(leader.applied) {
+                    return Some(format!("{node} did not catch up in group {group}"));
+                }
+            }
+        }
+        None
     }
 }
 
