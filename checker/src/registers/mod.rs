@@ -91,17 +91,16 @@ pub fn missing_write(
     budget.reserve(BYTES_PER_OPERATION * operations.len() as u64)?;
     let candidates = Candidates::new(operations);
     let mut sources = candidates.freshest();
-    for ((read, source), operation) in (0..).zip(&mut sources).zip(operations) {
-        if *source == UNWRITTEN || !operation.is_final && candidates.is_ambiguous(read) {
+    for (read, source) in (0_u32..).zip(&mut sources) {
+        let is_final = operations[read as usize].is_final;
+        let is_ignored = *source == UNWRITTEN || (!is_final && candidates.is_ambiguous(read));
+        if is_ignored {
             *source = NONE;
         }
     }
     let found = Execution::judge(operations, &sources, |execution| {
-        convergence::lost_write(
-            execution,
-            WriteOrder { is_shared: false, has_real_time: true },
-            &mut budget,
-        )
+        let order = WriteOrder { is_shared: false, has_real_time: true };
+        convergence::lost_write(execution, order, &mut budget)
     })?;
     Ok(found.filter(|anomaly| anomaly.kind == AnomalyKind::Lost))
 }

@@ -24,26 +24,7 @@ pub struct StaleRead {
 
 /// Returns the first read that is stale, or that ended before its source began.
 pub(super) fn check(execution: &Execution<'_>) -> Option<Anomaly> {
-    // For each key, its writes by their ends, each with the one that began last so far.
-    let mut ended: Vec<Vec<(u64, u32)>> = vec![Vec::new(); execution.keys];
-    // With equal times, only a write in the session of the source or the read is known to be between.
-    let mut own_write_before = vec![NONE; execution.accesses.len()];
-    let mut own_write_after = own_write_before.clone();
-    let mut last = Table::<(u32, u32), u32>::default();
-    for (place, access) in execution.places() {
-        let own = last.get(&(access.session, access.key)).copied();
-        own_write_before[place as usize] = own.unwrap_or(NONE);
-        if access.is_write {
-            ended[access.key as usize].push((access.end, place));
-            last.insert((access.session, access.key), place);
-            if let Some(own) = own {
-                own_write_after[own as usize] = place;
-            }
-        }
-    }
-    for writes in &mut ended {
-        keep_latest_started(execution, writes);
-    }
+    let index = WriteIndex::new(execution);
     for (read, access) in execution.places() {
         let source = match access.source {
             NONE => continue,
@@ -53,13 +34,10 @@ pub(super) fn check(execution: &Execution<'_>) -> Option<Anomaly> {
         if let Some(step) = source.and_then(|source| execution.precedence(read, source)) {
             return Some(Anomaly::of_read(AnomalyKind::Premature, read, source, vec![step]));
         }
-        let writes = &ended[access.key as usize];
-        let latest = writes[..writes.partition_point(|(end, _)| *end < access.start)].last();
-        let write_after_source = source.map_or(NONE, |source| own_write_after[source as usize]);
         let possible_overwrites = [
-            latest.map_or(NONE, |(_, write)| *write),
-            own_write_before[read as usize],
-            write_after_source,
+            index.latest_ended_before(access.key, access.start),
+            index.own_write_before[read as usize],
+            source.map_or(NONE, |source| index.own_write_after[source as usize]),
         ];
         for write in possible_overwrites.into_iter().filter(|write| *write != NONE) {
             // The read is stale if the write came after the source and before the read.
@@ -75,6 +53,48 @@ pub(super) fn check(execution: &Execution<'_>) -> Option<Anomaly> {
         }
     }
     None
+}
+
+/// Finds the writes that may lie between a read and its source. With equal times, only a write in
+/// the session of the source or the read is known to be between them.
+struct WriteIndex {
+    /// For each key, the sorted ends of its writes, each with the write that began last so far.
+    ended: Vec<Vec<(u64, u32)>>,
+    /// For each access, the previous write of its session to its key, or `NONE`.
+    own_write_before: Vec<u32>,
+    /// For each write, the next write of its session to its key, or `NONE`.
+    own_write_after: Vec<u32>,
+}
+
+impl WriteIndex {
+    fn new(execution: &Execution<'_>) -> Self {
+        let mut ended: Vec<Vec<(u64, u32)>> = vec![Vec::new(); execution.keys];
+        let mut own_write_before = vec![NONE; execution.accesses.len()];
+        let mut own_write_after = own_write_before.clone();
+        let mut last_writes = Table::<(u32, u32), u32>::default();
+        for (place, access) in execution.places() {
+            let previous_write = last_writes.get(&(access.session, access.key)).copied();
+            own_write_before[place as usize] = previous_write.unwrap_or(NONE);
+            if access.is_write {
+                ended[access.key as usize].push((access.end, place));
+                last_writes.insert((access.session, access.key), place);
+                if let Some(previous_write) = previous_write {
+                    own_write_after[previous_write as usize] = place;
+                }
+            }
+        }
+        for writes in &mut ended {
+            keep_latest_started(execution, writes);
+        }
+        Self { ended, own_write_before, own_write_after }
+    }
+
+    /// Of the writes to `key` that ended before `time`, returns the last to begin, or `NONE`.
+    fn latest_ended_before(&self, key: u32, time: u64) -> u32 {
+        let writes = &self.ended[key as usize];
+        let ended_count = writes.partition_point(|(end, _)| *end < time);
+        writes[..ended_count].last().map_or(NONE, |(_, write)| *write)
+    }
 }
 
 /// Sorts `(end, write)` pairs, and replaces each write by the one that began last up to that end.
@@ -99,31 +119,49 @@ struct Writes {
     earliest: Vec<u32>,
 }
 
+impl Writes {
+    /// Adds a write that began no earlier than all writes so far.
+    fn add(&mut self, write: u32, operations: &[Operation]) {
+        let end_of = |write: u32| operations[write as usize].end;
+        self.all.push(write);
+        self.open.push(write);
+        let ending_no_later =
+            self.earliest.partition_point(|other| end_of(*other) <= end_of(write));
+        self.earliest.truncate(ending_no_later);
+        self.earliest.push(write);
+    }
+
+    /// Returns what a read of `source` missed, if any write began after `source` and has ended.
+    fn missed_by(&self, read: u32, source: u32, operations: &[Operation]) -> Option<StaleRead> {
+        let began_by_end_of_source = |write: &u32| {
+            source != INITIAL
+                && operations[*write as usize].start <= operations[source as usize].end
+        };
+        let first_newer = |writes: &[u32]| writes.partition_point(began_by_end_of_source);
+        let newer = self.all.len() - first_newer(&self.all);
+        let newer_but_open = self.open.len() - first_newer(&self.open);
+        let versions = (newer - newer_but_open) as u32;
+        if versions == 0 {
+            return None;
+        }
+        Some(StaleRead { read, missed: self.earliest[first_newer(&self.earliest)], versions })
+    }
+}
+
 /// Returns the reads that missed acknowledged writes: writes that began after the source had ended,
 /// and ended before the read began.
 pub(super) fn stale_reads(operations: &[Operation], sources: &[u32]) -> Vec<StaleRead> {
-    let at = |index: &u32| &operations[*index as usize];
-    let mut keys = Table::<u32, Writes>::default();
+    let mut writes_by_key = Table::<u32, Writes>::default();
     let mut stale = Vec::new();
     for (place, operation) in (0..).zip(operations).filter(|(_, operation)| !operation.is_unknown) {
-        let Writes { all, open, earliest } = keys.entry(operation.key).or_default();
-        open.retain(|write| at(write).end >= operation.start);
+        let writes = writes_by_key.entry(operation.key).or_default();
+        writes.open.retain(|write| operations[*write as usize].end >= operation.start);
         let source = sources[place as usize];
+        let has_source = source != NONE && source != UNWRITTEN;
         if operation.write.is_some() {
-            all.push(place);
-            open.push(place);
-            // `earliest` keeps only the writes that no later write ended before.
-            earliest.truncate(earliest.partition_point(|write| at(write).end <= operation.end));
-            earliest.push(place);
-        } else if operation.read.is_some() && (source == INITIAL || source < UNWRITTEN) {
-            let is_old = |write: &u32| source != INITIAL && at(write).start <= at(&source).end;
-            let count_newer = |writes: &[u32]| writes.len() - writes.partition_point(is_old);
-            // Writes that were still open when the read began do not count as missed.
-            let versions = (count_newer(all) - count_newer(open)) as u32;
-            if versions > 0 {
-                let missed = earliest[earliest.partition_point(is_old)];
-                stale.push(StaleRead { read: place, missed, versions });
-            }
+            writes.add(place, operations);
+        } else if operation.read.is_some() && has_source {
+            stale.extend(writes.missed_by(place, source, operations));
         }
     }
     stale

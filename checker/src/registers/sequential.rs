@@ -92,6 +92,17 @@ pub(super) fn check(
     Ok(None)
 }
 
+/// Returns for each write the latest start among the write itself and its reads.
+fn last_seen(execution: &Execution<'_>) -> Vec<u64> {
+    let mut times = Vec::from_iter(execution.accesses.iter().map(|access| access.start));
+    for access in &execution.accesses {
+        if let Some(time) = times.get_mut(access.source as usize) {
+            *time = access.start.max(*time);
+        }
+    }
+    times
+}
+
 impl<'a> Search<'a> {
     /// Prepares a search with an empty order. The readers of each value form a linked list, sorted
     /// by end. It starts at `first_reader`, or at the register for an initial value, and continues
@@ -104,13 +115,9 @@ impl<'a> Search<'a> {
         let mut first_reader = vec![NONE; count];
         let mut next_reader = vec![NONE; count];
         let mut end_ranks = vec![NONE; count];
-        let mut last_seen = Vec::from_iter(execution.accesses.iter().map(|access| access.start));
         for (rank, place) in by_end.iter().enumerate().rev() {
             end_ranks[*place as usize] = rank as u32;
             let access = execution.at(*place);
-            if let Some(seen) = last_seen.get_mut(access.source as usize) {
-                *seen = access.start.max(*seen);
-            }
             let list_head = match access.source {
                 NONE => continue,
                 INITIAL => &mut registers[access.key as usize].reader,
@@ -126,7 +133,7 @@ impl<'a> Search<'a> {
             registers,
             first_reader,
             next_reader,
-            last_seen,
+            last_seen: last_seen(execution),
             by_end,
             end_ranks,
             done: 0,
@@ -163,36 +170,40 @@ impl<'a> Search<'a> {
             budget.spend(1)?;
             let to = self.waits.last().map_or(root, |step| step.from);
             self.positions[to as usize] = WAITING;
-            if let Some((from, link)) = self.awaited(to) {
-                self.waits.push(Step { from, to, link });
-                // For an overwrite, `from` reads the current value of the key that `to` writes.
-                let current = self.execution.at(from).source;
-                if link == Link::AssumedOverwrite && self.seems_older(to, current) {
-                    self.orders.find_or_guess((to, current));
-                    self.take_back(current);
-                    break;
-                }
-                if self.positions[from as usize] == WAITING {
-                    return Ok(Some(cycle(&self.waits)));
-                }
+            let Some((from, link)) = self.awaited(to) else {
+                self.waits.pop();
+                self.push_to_order(to);
                 continue;
+            };
+            self.waits.push(Step { from, to, link });
+            // For an overwrite, `from` reads the current value of the key that `to` writes.
+            let current = self.execution.at(from).source;
+            if link == Link::AssumedOverwrite && self.seems_older(to, current) {
+                self.orders.find_or_guess((to, current));
+                self.take_back(current);
+                break;
             }
-            // `to` waits for nothing more, so it is appended.
-            self.waits.pop();
-            let access = self.execution.at(to);
-            let mut register = self.registers[access.key as usize];
-            self.positions[to as usize] = self.order.len() as u32;
-            self.order.push((to, register));
-            if access.is_write {
-                register = Register { write: to, reader: self.first_reader[to as usize] };
+            if self.positions[from as usize] == WAITING {
+                return Ok(Some(cycle(&self.waits)));
             }
-            // Skip the readers that are in the order already.
-            while register.reader != NONE && !self.is_missing(register.reader) {
-                register.reader = self.next_reader[register.reader as usize];
-            }
-            self.registers[access.key as usize] = register;
         }
         Ok(None)
+    }
+
+    /// Appends an access that waits for nothing, and updates the state of its key.
+    fn push_to_order(&mut self, place: u32) {
+        let access = self.execution.at(place);
+        let mut register = self.registers[access.key as usize];
+        self.positions[place as usize] = self.order.len() as u32;
+        self.order.push((place, register));
+        if access.is_write {
+            register = Register { write: place, reader: self.first_reader[place as usize] };
+        }
+        // Skip the readers that are in the order already.
+        while register.reader != NONE && !self.is_missing(register.reader) {
+            register.reader = self.next_reader[register.reader as usize];
+        }
+        self.registers[access.key as usize] = register;
     }
 
     /// Returns whether `write` should rather be guessed to precede the `current` write of its key.
@@ -212,10 +223,14 @@ impl<'a> Search<'a> {
     fn awaited(&mut self, place: u32) -> Option<(u32, Link)> {
         let execution = self.execution;
         let access = self.execution.at(place);
-        let causes = [(access.previous, Link::Session), (access.source, Link::ReadFrom)];
-        let cause = causes.into_iter().find(|(cause, _)| self.is_missing(*cause));
-        if cause.is_some() || !access.is_write {
-            return cause;
+        if self.is_missing(access.previous) {
+            return Some((access.previous, Link::Session));
+        }
+        if self.is_missing(access.source) {
+            return Some((access.source, Link::ReadFrom));
+        }
+        if !access.is_write {
+            return None;
         }
         if self.is_ordered
             && let Some(ended) =
@@ -226,15 +241,21 @@ impl<'a> Search<'a> {
         if let Some(write) = self.orders.before(place).find(|write| self.is_missing(*write)) {
             return Some((write, Link::Assumed));
         }
-        // A write waits for the missing reads of the value that it would replace.
-        let Register { write, reader } = self.registers[access.key as usize];
+        self.awaited_reader(place)
+    }
+
+    /// Returns a missing read of the value that `write` would replace. The link says whether that
+    /// value is known to be older than `write`, or only assumed to be.
+    fn awaited_reader(&self, write: u32) -> Option<(u32, Link)> {
+        let access = self.execution.at(write);
+        let current = self.registers[access.key as usize];
         let next = |reader: &u32| self.next_reader.get(*reader as usize).copied();
-        let mut readers = std::iter::successors(Some(reader), next);
-        let reader = readers.find(|reader| *reader != place && self.is_missing(*reader))?;
+        let mut readers = std::iter::successors(Some(current.reader), next);
+        let reader = readers.find(|reader| *reader != write && self.is_missing(*reader))?;
         let is_binding = |step: Step| self.is_ordered || step.link == Link::Session;
-        let is_certainly_older = write == INITIAL
-            || write == access.source
-            || execution.precedence(write, place).is_some_and(is_binding);
+        let is_certainly_older = current.write == INITIAL
+            || current.write == access.source
+            || self.execution.precedence(current.write, write).is_some_and(is_binding);
         Some((reader, if is_certainly_older { Link::Overwrite } else { Link::AssumedOverwrite }))
     }
 

@@ -62,25 +62,9 @@ pub(super) fn check(
     model: Model,
     budget: &mut Budget<'_>,
 ) -> Result<Option<Anomaly>, Halt> {
-    let count = execution.accesses.len();
-    // For each session, its floor and its accesses. The floor is the oldest replaced write that it
-    // read. A session without a floor read only current values, and needs no check.
-    let mut sessions = vec![(NONE, Vec::new()); execution.sessions];
-    let mut earlier = vec![INITIAL; count];
-    // The first and the last write of each key so far.
-    let mut writes = vec![(NONE, INITIAL); execution.keys];
-    for (place, access) in execution.places() {
-        let (floor, accesses) = &mut sessions[access.session as usize];
-        let (first, last) = &mut writes[access.key as usize];
-        accesses.push(place);
-        if access.source != NONE && access.source != *last {
-            *floor = (*floor).min(if access.source == INITIAL { *first } else { access.source });
-        }
-        if access.is_write {
-            earlier[place as usize] = std::mem::replace(last, place);
-            *first = place.min(*first);
-        }
-    }
+    let (sessions, earlier) = sessions_and_earlier_writes(execution);
+    // Each access has a vertex for its read and a vertex for its write.
+    let vertex_count = 2 * execution.accesses.len();
     let mut checker = Checker {
         execution,
         dependencies: Dependencies::new(execution, model),
@@ -88,22 +72,60 @@ pub(super) fn check(
         has_monotonic_reads: model.implies(Model::MonotonicReads),
         earlier,
         events: vec![NONE],
-        seen: vec![0; 2 * count],
+        seen: vec![0; vertex_count],
         keys: vec![KeyView::default(); execution.keys],
         began: 0,
         floor: 0,
         stack: Vec::new(),
     };
-    for (floor, accesses) in sessions.into_iter().filter(|(floor, _)| *floor != NONE) {
+    for session in sessions {
+        let read_only_current_values = session.oldest_relevant_write == NONE;
+        if read_only_current_values {
+            continue;
+        }
         checker.began = checker.events.len() as u32;
-        checker.floor = write_vertex(floor);
-        for place in accesses {
+        checker.floor = write_vertex(session.oldest_relevant_write);
+        for place in session.accesses {
             if let Some(anomaly) = checker.perform(place, budget)? {
                 return Ok(Some(anomaly));
             }
         }
     }
     Ok(None)
+}
+
+/// The accesses of a session, and how far back their check must look.
+#[derive(Clone)]
+struct SessionAccesses {
+    accesses: Vec<u32>,
+    /// The oldest write that the session read after it was replaced, or `NONE`. The first write of
+    /// a key stands in for its initial value.
+    oldest_relevant_write: u32,
+}
+
+/// Groups the accesses by session. Also returns for each write the previous write to its key.
+fn sessions_and_earlier_writes(execution: &Execution<'_>) -> (Vec<SessionAccesses>, Vec<u32>) {
+    let empty = SessionAccesses { accesses: Vec::new(), oldest_relevant_write: NONE };
+    let mut sessions = vec![empty; execution.sessions];
+    let mut earlier = vec![INITIAL; execution.accesses.len()];
+    let mut first_write = vec![NONE; execution.keys];
+    let mut last_write = vec![INITIAL; execution.keys];
+    for (place, access) in execution.places() {
+        let key = access.key as usize;
+        let session = &mut sessions[access.session as usize];
+        session.accesses.push(place);
+        let reads_replaced_value = access.source != NONE && access.source != last_write[key];
+        if reads_replaced_value {
+            let write = if access.source == INITIAL { first_write[key] } else { access.source };
+            session.oldest_relevant_write = session.oldest_relevant_write.min(write);
+        }
+        if access.is_write {
+            earlier[place as usize] = last_write[key];
+            last_write[key] = place;
+            first_write[key] = first_write[key].min(place);
+        }
+    }
+    (sessions, earlier)
 }
 
 impl Checker<'_> {

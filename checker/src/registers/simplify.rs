@@ -9,12 +9,28 @@ use crate::Budget;
 
 /// The largest counterexample from which operations are removed one by one.
 const MAX_SHRUNK: usize = 300;
-/// The size at which no simpler proof is sought: no other sources, two cases, four operations.
-const SIMPLE_ENOUGH: (bool, usize, usize) = (false, 2, 4);
+/// The size at which no simpler proof is sought.
+const SIMPLE_ENOUGH: ProofSize = ProofSize { has_other_sources: false, cases: 2, operations: 4 };
 /// The step limit for judging a part of a counterexample.
 const SHRINKING_STEPS: u64 = 100_000;
 /// The step limit for finding further violations, about a tenth of a second.
 const COMPARING_STEPS: u64 = 5_000_000;
+
+/// How hard a proof is to read. The fields are compared in this order.
+#[derive(PartialEq, PartialOrd)]
+struct ProofSize {
+    has_other_sources: bool,
+    cases: usize,
+    operations: usize,
+}
+
+fn size(anomaly: &Anomaly) -> ProofSize {
+    ProofSize {
+        has_other_sources: anomaly.has_other_sources,
+        cases: anomaly.cases.len(),
+        operations: anomaly.operations.len(),
+    }
+}
 
 /// Returns the simplest of several proofs. The first contradiction in a history often needs many
 /// cases, so its last read is ignored to find the next one.
@@ -24,9 +40,6 @@ pub(super) fn simplest(
     model: Model,
     budget: &mut Budget<'_>,
 ) -> Anomaly {
-    let size = |anomaly: &Anomaly| {
-        (anomaly.has_other_sources, anomaly.cases.len(), anomaly.operations.len())
-    };
     let mut best = shrink(first, candidates, model, budget);
     if best.kind != AnomalyKind::NoOrder {
         return best;
@@ -34,14 +47,7 @@ pub(super) fn simplest(
     let mut rest = Vec::from_iter(candidates.operations.iter().map(unmarked));
     let mut last_proof = best.operations.clone();
     budget.at_most(COMPARING_STEPS, |budget| {
-        while size(&best) > SIMPLE_ENOUGH {
-            let is_plain_read = |index: &&u32| rest[**index as usize].write.is_none();
-            let Some(&read) = last_proof.iter().rfind(is_plain_read) else { break };
-            // A read without a value is ignored.
-            let erased_value = rest[read as usize].read.take();
-            if erased_value.is_none() {
-                break;
-            }
+        while size(&best) > SIMPLE_ENOUGH && ignore_last_read(&last_proof, &mut rest) {
             let Ok(Some(next)) = search(&Candidates::new(&rest), model, budget) else { break };
             let next = shrink(next, candidates, model, budget);
             last_proof.clone_from(&next.operations);
@@ -57,6 +63,14 @@ pub(super) fn simplest(
     best
 }
 
+/// Erases the value of the last plain read in `proof`, so that a search ignores the read. Returns
+/// false if there is no value to erase.
+fn ignore_last_read(proof: &[u32], operations: &mut [Operation]) -> bool {
+    let is_plain_read = |index: &&u32| operations[**index as usize].write.is_none();
+    let Some(&read) = proof.iter().rfind(is_plain_read) else { return false };
+    operations[read as usize].read.take().is_some()
+}
+
 /// Only all final reads of a key together can show a loss, so a part of a history has none.
 fn unmarked(operation: &Operation) -> Operation {
     Operation { is_final: false, ..*operation }
@@ -69,12 +83,11 @@ fn shrink(
     model: Model,
     budget: &mut Budget<'_>,
 ) -> Anomaly {
+    if anomaly.kind != AnomalyKind::NoOrder || anomaly.operations.len() > MAX_SHRUNK {
+        return anomaly;
+    }
     // A part of the history could lack some of the possible sources of an ambiguous read.
-    let is_certain = || anomaly.operations.iter().all(|index| !candidates.is_ambiguous(*index));
-    if anomaly.kind != AnomalyKind::NoOrder
-        || anomaly.operations.len() > MAX_SHRUNK
-        || !is_certain()
-    {
+    if anomaly.operations.iter().any(|index| candidates.is_ambiguous(*index)) {
         return anomaly;
     }
     let sources = candidates.latest();

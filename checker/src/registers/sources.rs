@@ -37,9 +37,29 @@ fn sorted_uses(operations: &[Operation], value_of: fn(&Operation) -> Option<u32>
     uses
 }
 
+/// Returns how many of the first `writes` of a value are candidates for a read of that value: the
+/// *timely* writes, which began by the end of the read, or all if the read has no timely source.
+fn candidate_count(read: &ValueUse, writes: &[ValueUse], operations: &[Operation]) -> usize {
+    let reader = &operations[read.operation as usize];
+    let timely =
+        writes.partition_point(|write| operations[write.operation as usize].start <= reader.end);
+    // A compare-and-set that writes the value it read is not its own source.
+    let own_writes = usize::from(reader.write == reader.read);
+    let has_timely_source = timely > own_writes || read.value == Operation::INITIAL;
+    if has_timely_source { timely } else { writes.len() }
+}
+
+/// The write that ended last among some writes.
+#[derive(Clone, Copy)]
+struct FreshestWrite {
+    write: u32,
+    /// The write that ended last among those with another value than `write`.
+    with_other_value: Option<u32>,
+}
+
 impl<'a> Candidates<'a> {
     /// Sorts the writes by key and value, and gives each read the range of them that holds its
-    /// candidates. A write is *timely* if it began by the end of the read.
+    /// candidates.
     pub(super) fn new(operations: &'a [Operation]) -> Self {
         let writes = sorted_uses(operations, |operation| operation.write);
         let reads = sorted_uses(operations, |operation| operation.read);
@@ -52,16 +72,10 @@ impl<'a> Candidates<'a> {
                 writes[first..].iter().take_while(|write| key_and_value(write) < wanted).count();
             let count =
                 writes[first..].iter().take_while(|write| key_and_value(write) == wanted).count();
-            for &ValueUse { value, operation: read, .. } in reads {
-                let reader = &operations[read as usize];
-                let timely = writes[first..first + count].partition_point(|write| {
-                    operations[write.operation as usize].start <= reader.end
-                });
-                // A compare-and-set that writes the value it read is not its own source.
-                let own = usize::from(reader.write == reader.read);
-                let has_timely_source = timely > own || value == Operation::INITIAL;
-                let count = if has_timely_source { timely } else { count };
-                ranges[read as usize] = first as u32..(first + count) as u32;
+            let writes_of_value = &writes[first..first + count];
+            for read in reads {
+                let end = first + candidate_count(read, writes_of_value, operations);
+                ranges[read.operation as usize] = first as u32..end as u32;
             }
         }
         let writes = writes.into_iter().map(|write| write.operation).collect();
@@ -86,15 +100,17 @@ impl<'a> Candidates<'a> {
             operations.iter().enumerate().filter(|(_, operation)| operation.refused.is_some())
         {
             let writes = &self.writes[offset..];
-            let first = offset
-                + writes.partition_point(|write| operations[*write as usize].key < refusal.key);
-            for until in [refusal.end, u64::MAX] {
-                let end = offset
-                    + writes.partition_point(|write| key_and_start(write) <= (refusal.key, until));
-                self.ranges[read] = first as u32..end as u32;
-                if self.of(read as u32).next().is_some() {
-                    break;
-                }
+            let first =
+                writes.partition_point(|write| operations[*write as usize].key < refusal.key);
+            let writes_begun_by = |time: u64| {
+                let end =
+                    writes.partition_point(|write| key_and_start(write) <= (refusal.key, time));
+                (offset + first) as u32..(offset + end) as u32
+            };
+            self.ranges[read] = writes_begun_by(refusal.end);
+            let has_candidate = self.of(read as u32).next().is_some();
+            if !has_candidate {
+                self.ranges[read] = writes_begun_by(u64::MAX);
             }
         }
     }
@@ -142,6 +158,27 @@ impl<'a> Candidates<'a> {
 
     /// Guesses for each read the candidate that ended last. No other candidate is replaced later.
     pub(super) fn freshest(&self) -> Vec<u32> {
+        let freshest_up_to = self.running_freshest();
+        let mut sources = self.latest();
+        for ((source, range), reader) in sources.iter_mut().zip(&self.ranges).zip(self.operations) {
+            // A compare-and-set that writes the value it read could be chosen as its own source.
+            let is_in_own_range = reader.write.is_some() && reader.write == reader.read;
+            if !range.is_empty() && !is_in_own_range {
+                let freshest = freshest_up_to[range.end as usize - 1];
+                // A refused compare-and-set cannot have seen the value that it expected.
+                if self.operations[freshest.write as usize].write != reader.refused {
+                    *source = freshest.write;
+                } else if let Some(other) = freshest.with_other_value {
+                    *source = other;
+                }
+            }
+        }
+        sources
+    }
+
+    /// Returns for each index in `writes` the write that ended last, from the start of its range of
+    /// candidates up to that index.
+    fn running_freshest(&self) -> Vec<FreshestWrite> {
         let at = |write: u32| &self.operations[write as usize];
         // A compare-and-set of unknown outcome would need a source itself.
         let end = |write: &u32| match at(*write) {
@@ -152,34 +189,18 @@ impl<'a> Candidates<'a> {
         for range in &self.ranges {
             starts_range[range.start as usize] = true;
         }
-        // For each end of a range: its freshest write, and the freshest one with another value.
-        let mut best: Vec<(u32, Option<u32>)> = Vec::with_capacity(self.writes.len());
+        let mut running: Vec<FreshestWrite> = Vec::with_capacity(self.writes.len());
         for (&write, starts_range) in self.writes.iter().zip(starts_range) {
-            let (newest_before, newest_other) = match best.last() {
+            let so_far = match running.last() {
                 Some(&previous) if !starts_range => previous,
-                _ => (write, None),
+                _ => FreshestWrite { write, with_other_value: None },
             };
-            let newest = std::cmp::max_by_key(newest_before, write, end);
-            let all = newest_other.into_iter().chain([newest_before, write]);
-            best.push((
-                newest,
-                all.filter(|candidate| at(*candidate).write != at(newest).write).max_by_key(end),
-            ));
+            let freshest = std::cmp::max_by_key(so_far.write, write, end);
+            let has_other_value = |other: &u32| at(*other).write != at(freshest).write;
+            let contenders = so_far.with_other_value.into_iter().chain([so_far.write, write]);
+            let with_other_value = contenders.filter(has_other_value).max_by_key(end);
+            running.push(FreshestWrite { write: freshest, with_other_value });
         }
-        let mut sources = self.latest();
-        for ((source, range), reader) in sources.iter_mut().zip(&self.ranges).zip(self.operations) {
-            // A compare-and-set that writes the value it read could be chosen as its own source.
-            let is_in_own_range = reader.write.is_some() && reader.write == reader.read;
-            if !range.is_empty() && !is_in_own_range {
-                let (newest, newest_other) = best[range.end as usize - 1];
-                // A refused compare-and-set cannot have seen the value that it expected.
-                *source = if at(newest).write == reader.refused {
-                    newest_other.unwrap_or(*source)
-                } else {
-                    newest
-                };
-            }
-        }
-        sources
+        running
     }
 }

@@ -68,14 +68,7 @@ impl WriteOrders {
         budget: &mut Budget<'_>,
     ) -> Result<Option<u32>, Halt> {
         let pairs: Box<[u32]> = orders.iter().map(|order| self.find_or_guess(*order)).collect();
-        // A pair with a cycle was deduced, and stands for the guesses that it rests on.
-        let mut guesses = Vec::new();
-        for number in &pairs {
-            match &self.pairs[*number as usize] {
-                Pair { cycle: Some(_), related, .. } => guesses.extend(related),
-                Pair { cycle: None, .. } => guesses.push(*number),
-            }
-        }
+        let mut guesses = self.guesses_behind(&pairs);
         budget.spend((steps.len() + guesses.len()) as u64)?;
         self.bytes +=
             CYCLE_BYTES + STEP_BYTES * steps.len() as u64 + GUESS_BYTES * guesses.len() as u64;
@@ -84,24 +77,45 @@ impl WriteOrders {
         guesses.dedup();
         let cycle = Some(self.cycles.len() as u32);
         self.cycles.push(Cycle { steps: steps.into(), pairs });
-        // At square numbers of stalls, and so at growing intervals, blame the guess on which the
-        // most deductions rest. Otherwise blame the latest guess.
-        if stalls >= PATIENCE && stalls.isqrt().pow(2) == stalls {
-            sort::by_key(&mut guesses, |guess| self.pairs[*guess as usize].related.len() as u64);
-        }
-        let Some(wrong) = guesses.pop() else { return Ok(None) };
-        // The wrong guess no longer holds, and neither do the deductions that rest on it.
-        let deduced = std::mem::take(&mut self.pairs[wrong as usize].related);
-        for number in deduced.into_iter().chain([wrong]) {
-            let second = self.pairs[number as usize].second;
-            self.holding.entry(second).or_default().retain(|pair| *pair != number);
-        }
+        let Some(wrong) = self.take_suspect(&mut guesses, stalls) else { return Ok(None) };
+        self.retract(wrong);
         // The reversed order is a deduction from the remaining guesses.
         let reversed = self.pairs.len() as u32;
         guesses.iter().for_each(|guess| self.pairs[*guess as usize].related.push(reversed));
         let Pair { first, second, .. } = self.pairs[wrong as usize];
         self.add(Pair { first: second, second: first, cycle, related: guesses });
         Ok(Some(first))
+    }
+
+    /// Returns the guesses that `pairs` rest on, with repetitions. A pair with a cycle was deduced
+    /// from its `related` guesses, and any other pair is a guess itself.
+    fn guesses_behind(&self, pairs: &[u32]) -> Vec<u32> {
+        let mut guesses: Vec<u32> = Vec::new();
+        for number in pairs {
+            match &self.pairs[*number as usize] {
+                Pair { cycle: Some(_), related, .. } => guesses.extend(related),
+                Pair { cycle: None, .. } => guesses.push(*number),
+            }
+        }
+        guesses
+    }
+
+    /// Removes the guess to reverse from the sorted `guesses`: usually the latest. At square
+    /// numbers of stalls, and so at growing intervals, it is the guess with the most deductions.
+    fn take_suspect(&self, guesses: &mut Vec<u32>, stalls: u64) -> Option<u32> {
+        if stalls >= PATIENCE && stalls.isqrt().pow(2) == stalls {
+            sort::by_key(guesses, |guess| self.pairs[*guess as usize].related.len() as u64);
+        }
+        guesses.pop()
+    }
+
+    /// Removes a wrong guess, and the deductions that rest on it, from the pairs that hold.
+    fn retract(&mut self, wrong: u32) {
+        let deduced = std::mem::take(&mut self.pairs[wrong as usize].related);
+        for number in deduced.into_iter().chain([wrong]) {
+            let second = self.pairs[number as usize].second;
+            self.holding.entry(second).or_default().retain(|pair| *pair != number);
+        }
     }
 
     /// Returns the last cycle, after the cycles from which its orders were deduced.

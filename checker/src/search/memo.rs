@@ -121,15 +121,16 @@ impl Memo<'_> {
 
     /// Returns the position in `heads` of the chain for this moment, state and set of linearized
     /// calls. If there is no such chain, returns the vacant position for it.
-    fn find(&self, place: u64, done: &[u64]) -> usize {
+    fn find(&self, moment_and_state: u64, linearized: &[u64]) -> usize {
+        let matches = |row: u32| {
+            let first_word = self.rows[row as usize * (self.width + 1)];
+            first_word == moment_and_state && self.row(row)[..self.slot_words] == *linearized
+        };
         let mask = self.heads.len() - 1;
-        let mut slot = hash(place, done) as usize & mask;
+        let mut slot = hash(moment_and_state, linearized) as usize & mask;
         loop {
             let row = self.heads[slot];
-            if row == NONE
-                || self.rows[row as usize * (self.width + 1)] == place
-                    && self.row(row)[..self.slot_words] == *done
-            {
+            if row == NONE || matches(row) {
                 return slot;
             }
             slot = (slot + 1) & mask;

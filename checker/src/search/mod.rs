@@ -392,9 +392,13 @@ impl<'a> Search<'a> {
 
     /// After a blind call is linearized, marks every open blind call that could directly precede it
     /// as absorbable.
+    ///
+    /// Each open call has a *slot*, its bit in the masks. `masks` holds `slot_words` words for the
+    /// linearized calls, and then as many for the marks. `path` ends with the blind call.
     fn mark_absorbable(&mut self) {
         for word in 0..self.slot_words {
-            let skipped = self.slots.masks[word].pure | self.masks[self.slot_words + word];
+            let already_marked = self.masks[self.slot_words + word];
+            let skipped = self.slots.masks[word].pure | already_marked;
             for slot in slots_in(word, self.waiting(word) & !skipped) {
                 let place = self.slots.rows[slot];
                 // The previous call of the same process must be linearized before the blind call,

@@ -21,15 +21,14 @@ struct OpenNeeds {
 
 impl Search<'_> {
     /// Appends the moves from the present configuration to `moves`.
+    ///
+    /// The *blocked* call returns at this moment, but is not linearized yet. A problem is *shaped*
+    /// if the precondition and postcondition of every call are known.
     pub(super) fn list_moves(&mut self) {
         let Some(Event::Return(blocked)) = self.problem.events.get(self.moment).copied() else {
             return;
         };
-        self.candidates.clear();
-        for word in 0..self.slot_words {
-            let slots = slots_in(word, self.waiting(word));
-            self.candidates.extend(slots.map(|slot| self.slots.rows[slot]));
-        }
+        self.collect_candidates();
         if !self.problem.shaped {
             return self.list_unshaped(blocked);
         }
@@ -47,13 +46,27 @@ impl Search<'_> {
         if let Precondition::Exactly(needed) = self.row(blocked).needs {
             self.moves[first_other_move..].sort_by_key(|chosen| chosen.state != needed);
         }
-        for place in 0..self.unused.len() {
-            self.list_unknown(self.unused[place], open_needs);
+        for number in 0..self.unused.len() {
+            self.list_unknown(self.unused[number], open_needs);
+        }
+    }
+
+    /// Sets `candidates` to the open calls that are not linearized yet.
+    #[inline]
+    fn collect_candidates(&mut self) {
+        self.candidates.clear();
+        for word in 0..self.slot_words {
+            let slots = slots_in(word, self.waiting(word));
+            self.candidates.extend(slots.map(|slot| self.slots.rows[slot]));
         }
     }
 
     /// Records the states that the open calls need, the first call to return in each answered
     /// class, and the next unused call in each class of unknown outcome.
+    ///
+    /// A *class* is a set of interchangeable calls. An `optional` call has an unknown outcome but a
+    /// deadline. A `followed` call must precede the next call of its process despite equal times,
+    /// so no other call can take its place.
     fn collect_needs(&mut self) -> OpenNeeds {
         // Only entries with the new stamp are valid, so the tables need no clearing.
         self.stamp += 1;

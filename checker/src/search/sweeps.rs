@@ -338,19 +338,23 @@ impl Search<'_> {
     }
 
     /// Applies `change` to the `state_uses` counts of all linearized open calls and all used calls
-    /// of unknown outcome.
+    /// of unknown outcome. `change` adds or subtracts. Only a `shaped` problem has these counts.
     fn count_done(&mut self, change: fn(u32, u32) -> u32) {
         if !self.problem.shaped {
             return;
         }
         for word in 0..self.slot_words {
-            for slot in slots_in(word, self.slots.masks[word].occupied & self.masks[word]) {
+            let linearized = self.slots.masks[word].occupied & self.masks[word];
+            for slot in slots_in(word, linearized) {
                 self.state_uses.count(self.row(self.slots.rows[slot]), change, 1);
             }
         }
+        // The counts follow the two bit masks of linearized and absorbable calls.
+        let used_counts = &self.masks[2 * self.slot_words..];
         for (class, places) in self.problem.unknown.iter().enumerate() {
-            let used = self.problem.fields[class].get(&self.masks[2 * self.slot_words..]);
+            let used = self.problem.fields[class].get(used_counts);
             if used > 0 {
+                // The calls of a class are interchangeable, so the first stands for all.
                 self.state_uses.count(self.row(places[0]), change, used as u32);
             }
         }

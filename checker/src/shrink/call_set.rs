@@ -82,14 +82,20 @@ impl CallSet {
         Some(64 * place + rest.trailing_zeros() as usize)
     }
 
-    /// Returns the last member before `item` that satisfies the predicate `is`.
-    pub(super) fn last_before(&self, item: usize, is: impl Fn(usize) -> bool) -> Option<usize> {
-        let mut rest = self.words[item / 64] & ((1 << (item % 64)) - 1);
+    /// Returns the last member before `item` that `is_wanted`.
+    pub(super) fn last_before(
+        &self,
+        item: usize,
+        is_wanted: impl Fn(usize) -> bool,
+    ) -> Option<usize> {
+        let bits_below_item: u64 = (1 << (item % 64)) - 1;
+        // The untried members of the word at `place`. The highest bit is tried first.
+        let mut rest = self.words[item / 64] & bits_below_item;
         for place in (0..=item / 64).rev() {
             while rest != 0 {
                 let bit = 63 - rest.leading_zeros() as usize;
                 let member = 64 * place + bit;
-                if is(member) {
+                if is_wanted(member) {
                     return Some(member);
                 }
                 rest ^= 1 << bit;

@@ -49,29 +49,7 @@ impl CallDependencies {
         let mut mutators: Vec<usize> =
             (0..items.len()).filter(|item| items[*item].is_mutator()).collect();
         sort::by_key(&mut mutators, |item| items[*item].end.unwrap_or(u64::MAX));
-        // The index of a call's group in `state_changers`. Group 0 holds the calls whose effect is
-        // unclear.
-        let group = |item: &CallSummary| match item.leaves {
-            Postcondition::Unchanged => None,
-            Postcondition::Unclear => Some(0),
-            Postcondition::Always(state) => Some(state as usize + 1),
-        };
-        // A counting sort by group.
-        let mut group_starts = vec![0; states + 2];
-        items.iter().filter_map(group).for_each(|group| group_starts[group + 1] += 1);
-        for group in 1..group_starts.len() {
-            group_starts[group] += group_starts[group - 1];
-        }
-        let mut ends = group_starts.clone();
-        let mut state_changers = vec![0; group_starts[states + 1]];
-        for (place, item) in items.iter().enumerate() {
-            if let Some(group) = group(item) {
-                state_changers[ends[group]] = place;
-                ends[group] += 1;
-            }
-        }
-        // Without the start of group 0, the offsets are indexed by state.
-        group_starts.remove(0);
+        let (state_changers, group_starts) = group_by_resulting_state(&items, states);
         Self {
             horizon,
             items,
@@ -116,6 +94,9 @@ impl CallDependencies {
 
     /// Sets the draft to these calls and their transitive dependencies. Returns false if the set
     /// has `most` or more calls, or if one of them depends on a call before the window.
+    ///
+    /// A call does not depend on calls that ended before its *shield*: the start of the latest kept
+    /// call that set the state before it.
     pub(crate) fn complete(
         &self,
         items: &[usize],
@@ -137,7 +118,8 @@ impl CallDependencies {
                 continue;
             }
             let shield = if self.uses_shields(item) { self.latest_shield(place, kept) } else { 0 };
-            if item.before.is_some_and(|end| end >= shield) {
+            let needs_call_before_window = item.before.is_some_and(|end| end >= shield);
+            if needs_call_before_window {
                 return Ok(false);
             }
             for &other in self.possible_dependencies(item).into_iter().flatten() {
@@ -156,9 +138,6 @@ impl CallDependencies {
 
     /// Sets the draft to a sound subset of `whole` without the `dropped` calls. Dependents of a
     /// removed call are removed too. A draft must always be used with the same dependencies.
-    ///
-    /// A *mutator* is a call that sets the state. A kept mutator that ended before a call started
-    /// *shields* that call from everything that ended before the mutator started.
     pub(crate) fn without(
         &self,
         whole: &CallSet,
@@ -179,38 +158,49 @@ impl CallDependencies {
         let mut needs_pass = true;
         while needs_pass {
             budget.spend(1 + self.items.len() as u64 / 2)?;
-            needs_pass = false;
-            let mut latest_shield_start = 0;
-            let mut ended_mutators = 0;
-            let mut next = 0;
-            while let Some(place) = kept.first_from(next) {
-                next = place + 1;
-                let item = &self.items[place];
-                if item.depends_on_nothing() {
-                    continue;
-                }
-                let uses_shields = self.uses_shields(item);
-                // Calls are sorted by start and mutators by end, so one cursor serves all calls.
-                while uses_shields
-                    && let Some(&mutator) = self.mutators.get(ended_mutators)
-                    && self.items[mutator].end < Some(item.start)
-                {
-                    if kept.contains(mutator) {
-                        latest_shield_start = latest_shield_start.max(self.items[mutator].start);
-                    }
-                    ended_mutators += 1;
-                }
-                let shield_start = if uses_shields { latest_shield_start } else { 0 };
-                // The call must go if it depends on a missing call from which it is not shielded.
-                let latest_missing_end = left_out.latest_for(item).max(item.before);
-                if latest_missing_end.is_some_and(|end| end >= shield_start) {
-                    kept.remove(place);
-                    left_out.add(item);
-                    needs_pass |= item.leaves != Postcondition::Unchanged;
-                }
-            }
+            needs_pass = self.remove_dependents(draft);
         }
         Ok(())
+    }
+
+    /// Passes once over the kept calls, and removes those that depend on a missing call. Returns
+    /// whether a removed call may have changed the state.
+    ///
+    /// A *mutator* is a call that sets the state. A kept mutator that ended before a call started
+    /// *shields* that call from everything that ended before the mutator started.
+    fn remove_dependents(&self, draft: &mut Draft) -> bool {
+        let Draft { kept, left_out, .. } = draft;
+        let mut removed_state_changer = false;
+        let mut latest_shield_start = 0;
+        let mut ended_mutators = 0;
+        let mut next = 0;
+        while let Some(place) = kept.first_from(next) {
+            next = place + 1;
+            let item = &self.items[place];
+            if item.depends_on_nothing() {
+                continue;
+            }
+            let uses_shields = self.uses_shields(item);
+            // Calls are sorted by start and mutators by end, so one cursor serves all calls.
+            while uses_shields
+                && let Some(&mutator) = self.mutators.get(ended_mutators)
+                && self.items[mutator].end < Some(item.start)
+            {
+                if kept.contains(mutator) {
+                    latest_shield_start = latest_shield_start.max(self.items[mutator].start);
+                }
+                ended_mutators += 1;
+            }
+            let shield_start = if uses_shields { latest_shield_start } else { 0 };
+            // The call must go if it depends on a missing call from which it is not shielded.
+            let latest_missing_end = left_out.latest_for(item).max(item.before);
+            if latest_missing_end.is_some_and(|end| end >= shield_start) {
+                kept.remove(place);
+                left_out.add(item);
+                removed_state_changer |= item.leaves != Postcondition::Unchanged;
+            }
+        }
+        removed_state_changer
     }
 
     /// Records in the draft that all calls except `whole` are left out. The result is cached,
@@ -251,6 +241,9 @@ impl CallDependencies {
     }
 
     /// Returns the possible dependencies of `item`, before shields are applied. They may include `item`.
+    ///
+    /// These are the calls that may leave a state that `item` accepts, as two slices of
+    /// `state_changers`. That list has the calls of unclear effect, and then a group for each state.
     fn possible_dependencies(&self, item: &CallSummary) -> [&[usize]; 2] {
         let start = |state: StateId| self.group_starts[state as usize];
         let end = |state: StateId| self.group_starts[state as usize + 1];
@@ -279,4 +272,34 @@ fn number_states(items: &mut [CallSummary]) -> usize {
         *state = states.partition_point(|other| *other < *state) as StateId;
     }
     states.len()
+}
+
+/// Sorts the calls that may change the state by their resulting state, with a counting sort. Calls
+/// with an unclear effect come first. Returns the sorted indexes, and the offset of each state in
+/// them, followed by the total length.
+fn group_by_resulting_state(items: &[CallSummary], states: usize) -> (Vec<usize>, Vec<usize>) {
+    let group_of = |item: &CallSummary| match item.leaves {
+        Postcondition::Unchanged => None,
+        Postcondition::Unclear => Some(0),
+        Postcondition::Always(state) => Some(state as usize + 1),
+    };
+    let group_count = states + 1;
+    let mut group_starts = vec![0_usize; group_count + 1];
+    for group in items.iter().filter_map(group_of) {
+        group_starts[group + 1] += 1;
+    }
+    for group in 1..group_starts.len() {
+        group_starts[group] += group_starts[group - 1];
+    }
+    let mut next_free = group_starts.clone();
+    let mut sorted = vec![0; group_starts[group_count]];
+    for (place, item) in items.iter().enumerate() {
+        if let Some(group) = group_of(item) {
+            sorted[next_free[group]] = place;
+            next_free[group] += 1;
+        }
+    }
+    // Without the start of the unclear group, the offsets are indexed by state.
+    group_starts.remove(0);
+    (sorted, group_starts)
 }

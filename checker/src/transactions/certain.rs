@@ -22,10 +22,10 @@ pub(super) fn with_reads(
     level: Level,
 ) -> Graph {
     let count = transactions.len() as u32;
-    let has_moments = level.order() == Order::RealTime;
-    let moments = if has_moments { count as usize } else { 0 };
-    let is_split = level.isolation() == Isolation::Snapshot;
-    let mut graph = Graph::new(transactions.to_vec(), moments, is_split);
+    let has_real_time = level.order() == Order::RealTime;
+    let helper_vertices = if has_real_time { count as usize } else { 0 };
+    let splits_start_and_commit = level.isolation() == Isolation::Snapshot;
+    let mut graph = Graph::new(transactions.to_vec(), helper_vertices, splits_start_and_commit);
     for (place, txn) in (0..count).zip(transactions) {
         for read in accesses.map_or(&[][..], |accesses| accesses.reads(place)) {
             if read.writer != INITIAL && read.writer != place {
@@ -37,23 +37,30 @@ pub(super) fn with_reads(
         {
             graph.connect(place, next, Kind::Process, NONE);
         }
-        if has_moments {
-            // A *moment* is a helper vertex just before a transaction began. A transaction precedes
-            // the first moment after its end, and a moment precedes its transaction and the next
-            // moment.
-            let moment_before = |place: u32| count + place;
+        if has_real_time {
             let end = history.next_after[*txn as usize];
             let first_after_end = transactions.partition_point(|txn| *txn < end) as u32;
-            if first_after_end < count {
-                graph.connect(place, moment_before(first_after_end), Kind::RealTime, NONE);
-            }
-            graph.connect(moment_before(place), place, Kind::RealTime, NONE);
-            if place + 1 < count {
-                graph.connect(moment_before(place), moment_before(place + 1), Kind::RealTime, NONE);
-            }
+            add_real_time(&mut graph, place, first_after_end);
         }
     }
     graph
+}
+
+/// Adds the real-time edges of the transaction at `place`. The transactions from `first_after_end`
+/// on began after it had ended.
+///
+/// A *moment* is a helper vertex just before a transaction began. A transaction precedes the first
+/// moment after its end, and a moment precedes its transaction and the next moment.
+fn add_real_time(graph: &mut Graph, place: u32, first_after_end: u32) {
+    let count = graph.transactions.len() as u32;
+    let moment_before = |place: u32| count + place;
+    if first_after_end < count {
+        graph.connect(place, moment_before(first_after_end), Kind::RealTime, NONE);
+    }
+    graph.connect(moment_before(place), place, Kind::RealTime, NONE);
+    if place + 1 < count {
+        graph.connect(moment_before(place), moment_before(place + 1), Kind::RealTime, NONE);
+    }
 }
 
 /// Returns the graph for snapshot isolation in a store that commits in the order of processes and

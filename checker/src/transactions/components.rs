@@ -7,6 +7,9 @@
 use super::dependencies::{Dependencies, Frame};
 use crate::{Budget, Halt};
 
+/// The index of a vertex that the search has not reached.
+const UNVISITED: u32 = 0;
+
 /// Returns the vertices of each strongly connected component that has more than one vertex. If
 /// there is no such component, the graph has no cycle.
 ///
@@ -18,7 +21,7 @@ pub(super) fn components(
 ) -> Result<Vec<Vec<u32>>, Halt> {
     let mut search = Search {
         graph,
-        index: vec![0; graph.vertices() as usize],
+        index: vec![UNVISITED; graph.vertices() as usize],
         next: 1,
         finished: u32::MAX,
         path: Vec::new(),
@@ -27,7 +30,7 @@ pub(super) fn components(
     };
     for txn in (0..graph.history.len() as u32).rev() {
         for root in [Some(txn), graph.moment(txn)].into_iter().flatten() {
-            if search.index[root as usize] == 0 {
+            if search.index[root as usize] == UNVISITED {
                 search.explore(root, budget)?;
             }
         }
@@ -40,6 +43,18 @@ struct Visit {
     frame: Frame,
     /// False if the vertex reaches a vertex that was found earlier and is still open.
     is_root: bool,
+}
+
+impl Visit {
+    /// Gives the visited vertex the index of a successor, if that index is lower.
+    #[inline]
+    fn lower_index_to(&mut self, successor: u32, index: &mut [u32]) {
+        let vertex = self.frame.vertex as usize;
+        if index[successor as usize] < index[vertex] {
+            index[vertex] = index[successor as usize];
+            self.is_root = false;
+        }
+    }
 }
 
 struct Search<'a> {
@@ -61,29 +76,23 @@ impl Search<'_> {
     fn explore(&mut self, root: u32, budget: &mut Budget<'_>) -> Result<(), Halt> {
         self.enter(root, budget)?;
         while let Some(visit) = self.path.last_mut() {
-            let vertex = visit.frame.vertex as usize;
+            let vertex = visit.frame.vertex;
             if let Some(successor) = self.graph.next(&mut visit.frame) {
-                let other = self.index[successor.vertex as usize];
-                if other == 0 {
+                if self.index[successor.vertex as usize] == UNVISITED {
                     self.enter(successor.vertex, budget)?;
-                } else if other < self.index[vertex] {
-                    self.index[vertex] = other;
-                    visit.is_root = false;
+                } else {
+                    visit.lower_index_to(successor.vertex, &mut self.index);
                 }
                 continue;
             }
             if visit.is_root {
-                self.finish(vertex as u32);
+                self.finish(vertex);
             } else {
-                self.open.push(vertex as u32);
+                self.open.push(vertex);
             }
             self.path.pop();
             if let Some(parent) = self.path.last_mut() {
-                let parent_vertex = parent.frame.vertex as usize;
-                if self.index[vertex] < self.index[parent_vertex] {
-                    self.index[parent_vertex] = self.index[vertex];
-                    parent.is_root = false;
-                }
+                parent.lower_index_to(vertex, &mut self.index);
             }
         }
         Ok(())
@@ -108,9 +117,12 @@ impl Search<'_> {
     /// Removes the component that contains `root` from the open vertices, and records it.
     #[inline]
     fn finish(&mut self, root: u32) {
-        let lowest = self.index[root as usize];
-        let first = self.open.iter().rposition(|open| self.index[*open as usize] < lowest);
-        let members = self.open.split_off(first.map_or(0, |last_outside| last_outside + 1));
+        let root_index = self.index[root as usize];
+        let last_outside =
+            self.open.iter().rposition(|open| self.index[*open as usize] < root_index);
+        let members = self.open.split_off(last_outside.map_or(0, |last| last + 1));
+        // The root and the other members give their indexes back, and share the index `finished`.
+        // It counts down from `u32::MAX`, so it never lowers the index of an open vertex.
         self.next -= 1 + members.len() as u32;
         for member in members.iter().chain([&root]) {
             self.index[*member as usize] = self.finished;

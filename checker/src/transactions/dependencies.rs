@@ -92,26 +92,30 @@ impl Dependencies<'_> {
     pub(super) fn leads_only_to(&self, vertex: u32, is_met: impl Fn(u32) -> bool) -> bool {
         let count = self.transactions();
         if vertex >= count {
+            let first_tail = 2 * count;
+            if vertex >= first_tail {
+                return false;
+            }
             // A moment leads to its transaction and to the next moment.
-            let next = vertex + 1;
-            let is_moment = next <= 2 * count;
-            let is_last_moment = next == 2 * count;
-            return is_moment && is_met(vertex - count) && (is_last_moment || is_met(next));
+            let txn = vertex - count;
+            let next_moment = vertex + 1;
+            return is_met(txn) && (next_moment == first_tail || is_met(next_moment));
         }
         if !self.versions.committed[vertex as usize] {
             return true;
         }
         let first_after_end = self.history.next_after[vertex as usize];
-        let next = self.history.next_in_process[vertex as usize];
         if first_after_end < count
             && let Some(moment) = self.moment(first_after_end)
             && !is_met(moment)
         {
             return false;
         }
-        if next != NONE && self.order != Order::Any && !is_met(next) {
+        let next_in_process = self.history.next_in_process[vertex as usize];
+        if next_in_process != NONE && self.order != Order::Any && !is_met(next_in_process) {
             return false;
         }
+        // An operation leads to the next writer of its key, and a write also leads to its readers.
         self.history.ops_of(vertex).all(|(place, op)| {
             let version = self.versions.of_op[place];
             let tail = self.versions.tail_version(op.key());

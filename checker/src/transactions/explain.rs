@@ -53,26 +53,32 @@ impl Cases {
         matches!(&anomaly.proof, Proof::Cycle(steps) if supposes(&self.first(anomaly, steps, data_type)))
     }
 
-    /// Returns the steps of an anomaly's own cycle, each with its basis.
+    /// Returns the steps of an anomaly's own cycle, each with its *basis*: how the order of writes
+    /// that the step needs is known. A basis that the proof recorded takes precedence.
     fn first(&self, anomaly: &Anomaly, steps: &[Step], data_type: DataType) -> Case {
-        let known = self.of(anomaly).first().map_or(&[][..], |case| case);
-        let is_register = data_type == DataType::Register;
-        let basis = |step: &Step| match (
-            known.iter().find(|(known_step, _)| known_step == step),
-            &step.reason,
-        ) {
-            (Some((_, basis)), _) => basis.clone(),
-            (_, Reason::Write { .. }) if is_register => Basis::Supposed,
-            (_, Reason::Write { .. }) if anomaly.kind == AnomalyKind::CyclicVersions => {
-                Basis::Supposed
-            }
-            (_, Reason::Overwrite { read, .. }) if is_register && !read.is_empty() => {
-                Basis::Supposed
-            }
-            _ => Basis::Shown,
-        };
-        steps.iter().map(|step| (step.clone(), basis(step))).collect()
+        let recorded = self.of(anomaly).first().map_or(&[][..], |case| case);
+        let mut case = Case::with_capacity(steps.len());
+        for step in steps {
+            let basis = match recorded.iter().find(|(other, _)| other == step) {
+                Some((_, basis)) => basis.clone(),
+                None => default_basis(step, anomaly.kind, data_type),
+            };
+            case.push((step.clone(), basis));
+        }
+        case
     }
+}
+
+/// Returns whether a step supposes an order of writes. Reads of lists show that order, but for a
+/// register only the initial value is known to come first.
+fn default_basis(step: &Step, kind: AnomalyKind, data_type: DataType) -> Basis {
+    let is_register = data_type == DataType::Register;
+    let is_supposed = match &step.reason {
+        Reason::Write { .. } => is_register || kind == AnomalyKind::CyclicVersions,
+        Reason::Overwrite { read, .. } => is_register && !read.is_empty(),
+        _ => false,
+    };
+    if is_supposed { Basis::Supposed } else { Basis::Shown }
 }
 
 fn supposes(case: &Case) -> bool {

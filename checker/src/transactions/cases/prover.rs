@@ -36,7 +36,8 @@ pub(super) fn cycles(
             readers.entry((read.key, read.writer)).or_default().push(reader);
         }
     }
-    // The order of versions that were read has the most consequences, so it is tried first.
+    // `open` holds the pairs of writes with an unknown order, and is tried from its end. The order
+    // of versions with many readers has the most consequences, so these pairs sort last.
     sort::by_key(&mut open, |order| {
         let count = |writer| readers.get(&(order.key, writer)).map_or(0, Vec::len);
         (count(order.earlier) + count(order.later)) as u64
@@ -51,10 +52,9 @@ pub(super) fn cycles(
         cycles: Vec::new(),
         budget,
     };
-    let found = prover.refute(open)?;
-    Ok(found.map(|found| {
-        found.cycles.iter().rev().map(|cycle| prover.cycles[*cycle].clone()).collect()
-    }))
+    let Some(refutation) = prover.refute(open)? else { return Ok(None) };
+    let newest_first = refutation.cycles.iter().rev();
+    Ok(Some(newest_first.map(|cycle| prover.cycles[*cycle].clone()).collect()))
 }
 
 /// Cycles that rule out an order of two writes, or all orders.

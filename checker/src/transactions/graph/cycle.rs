@@ -13,7 +13,8 @@ const STEPS: u64 = 30_000_000;
 /// must have an edge of the kind `through`.
 ///
 /// The returned cycle is a shortest one, unless the search reaches its limit. Then it is the
-/// shortest cycle found so far.
+/// shortest cycle found so far. The length of a cycle is its number of transactions. Only the
+/// *core* is searched: the vertices on cycles and between them.
 pub(in crate::transactions) fn shortest_cycle(
     graph: &Graph,
     through: Kind,
@@ -23,10 +24,7 @@ pub(in crate::transactions) fn shortest_cycle(
     let mut best = any_cycle(graph, &core)?;
     let mut search = Search::new(graph, &core);
     let mut length = graph.links(&best).len() as u32;
-    let starts: Vec<u32> = (0..graph.len() as u32)
-        .filter(|vertex| core[*vertex as usize] && graph.place(*vertex).is_some())
-        .filter(|vertex| graph.leaving(*vertex).any(|(_, edge)| edge.kind == through))
-        .collect();
+    let starts = possible_starts(graph, &core, through);
     // A cycle of two transactions is common and quickly found. No cycle is shorter, so the search
     // ends there.
     budget.at_most(STEPS, |budget| {
@@ -50,13 +48,29 @@ pub(in crate::transactions) fn shortest_cycle(
     Some(best)
 }
 
+/// Returns the vertices in `core` that belong to a transaction and have an outgoing edge of the
+/// kind `through`.
+fn possible_starts(graph: &Graph, core: &[bool], through: Kind) -> Vec<u32> {
+    (0..graph.len() as u32)
+        .filter(|vertex| core[*vertex as usize] && graph.place(*vertex).is_some())
+        .filter(|vertex| graph.leaving(*vertex).any(|(_, edge)| edge.kind == through))
+        .collect()
+}
+
 /// Returns which vertices are on a cycle, or on a path from one cycle to another.
 fn core(graph: &Graph) -> Vec<bool> {
     let mut core = vec![true; graph.len()];
-    // Remove the vertices that no cycle leads to, and then those that lead to no cycle.
+    // A topological sort returns exactly the vertices that no cycle leads to.
     for vertex in graph.sort(|_| 0) {
         core[vertex as usize] = false;
     }
+    remove_dead_ends(graph, &mut core);
+    core
+}
+
+/// Removes the vertices that lead to no cycle from `core`, by repeatedly removing *sinks*: vertices
+/// without a successor in `core`.
+fn remove_dead_ends(graph: &Graph, core: &mut [bool]) {
     let mut successors = vec![0_u32; graph.len()];
     for edge in &graph.edges {
         successors[edge.from as usize] += u32::from(core[edge.to as usize]);
@@ -73,23 +87,20 @@ fn core(graph: &Graph) -> Vec<bool> {
             }
         }
     }
-    core
 }
 
 /// Follows edges within the core until a vertex repeats. The cycle begins with a transaction.
 fn any_cycle(graph: &Graph, core: &[bool]) -> Option<Vec<u32>> {
     let mut vertex = core.iter().position(|is_core| *is_core)? as u32;
-    let mut place = vec![NONE; graph.len()];
+    let mut index_in_path = vec![NONE; graph.len()];
     let mut path = Vec::new();
-    while place[vertex as usize] == NONE {
-        place[vertex as usize] = path.len() as u32;
-        let (edge, next) = graph
-            .leaving(vertex)
-            .find_map(|(number, edge)| core[edge.to as usize].then_some((number, edge.to)))?;
-        path.push(edge);
-        vertex = next;
+    while index_in_path[vertex as usize] == NONE {
+        index_in_path[vertex as usize] = path.len() as u32;
+        let (number, edge) = graph.leaving(vertex).find(|(_, edge)| core[edge.to as usize])?;
+        path.push(number);
+        vertex = edge.to;
     }
-    let mut cycle = path.split_off(place[vertex as usize] as usize);
+    let mut cycle = path.split_off(index_in_path[vertex as usize] as usize);
     let is_transaction = |edge: &u32| graph.place(graph.edges[*edge as usize].from).is_some();
     let first = cycle.iter().position(is_transaction)?;
     cycle.rotate_left(first);
@@ -156,17 +167,18 @@ impl<'a> Search<'a> {
                 continue;
             }
             let to = self.graph.place(edge.to);
-            let is_step = to.is_some() && to != from;
-            let next = distance + u32::from(is_step);
-            let found = &mut self.found[edge.to as usize];
-            if next > limit || (found.round == self.round && found.distance <= next) {
+            let enters_other_transaction = to.is_some() && to != from;
+            let new_distance = distance + u32::from(enters_other_transaction);
+            let visit = &mut self.found[edge.to as usize];
+            let is_shortest_yet = visit.round != self.round || new_distance < visit.distance;
+            if new_distance > limit || !is_shortest_yet {
                 continue;
             }
-            *found = Visit { round: self.round, distance: next, edge: number };
-            if is_step {
-                self.queue.push_back((edge.to, next));
+            *visit = Visit { round: self.round, distance: new_distance, edge: number };
+            if enters_other_transaction {
+                self.queue.push_back((edge.to, new_distance));
             } else {
-                self.queue.push_front((edge.to, next));
+                self.queue.push_front((edge.to, new_distance));
             }
         }
     }

@@ -52,19 +52,12 @@ impl Operations<'_> {
             return self;
         }
         self.add_key(key);
-        let texts = &mut self.history.texts;
-        // Make room for this key. Each new key frees the cached text of an old one.
-        while texts.len() <= key as usize {
-            if let Some(old) = texts.len().checked_sub(RECENT_KEYS) {
-                texts[old] = ListText::default();
-            }
-            texts.push(ListText::default());
-        }
-        if let Some(length) = texts[key as usize].find(text) {
+        let cached = self.cached_text(key);
+        if let Some(length) = cached.find(text) {
             self.push(PackedOp { key, data: length });
             return self;
         }
-        let (known_values, known_bytes) = texts[key as usize].shared_with(text);
+        let (known_values, known_bytes) = cached.shared_with(text);
         let mut new_values = Vec::new();
         let mut ends = Vec::new();
         let mut end = known_bytes;
@@ -80,6 +73,19 @@ impl Operations<'_> {
         self
     }
 
+    /// Returns the text that earlier reads of a key showed. Each new key frees the text of an old key.
+    #[inline]
+    fn cached_text(&mut self, key: KeyId) -> &mut ListText {
+        let texts = &mut self.history.texts;
+        while texts.len() <= key as usize {
+            if let Some(old) = texts.len().checked_sub(RECENT_KEYS) {
+                texts[old] = ListText::default();
+            }
+            texts.push(ListText::default());
+        }
+        &mut texts[key as usize]
+    }
+
     /// Adds a read of the first `known` elements of the key's longest list, followed by `rest`.
     /// Returns whether the read agrees with that list.
     fn read_after(&mut self, key: KeyId, known: usize, rest: &[ValueId]) -> bool {
@@ -91,10 +97,16 @@ impl Operations<'_> {
             return true;
         }
         let list = [&longest[..known], rest].concat();
-        let first = self.history.first_op[self.txn as usize] as usize;
-        let after = self.history.ops.len().saturating_sub(first);
-        self.history.odd_reads.push(OddRead { txn: self.txn, key, list, after });
+        self.add_odd_read(key, list);
         false
+    }
+
+    /// Stores a read that disagrees with the longest list of its key.
+    fn add_odd_read(&mut self, key: KeyId, list: Vec<ValueId>) {
+        // Without an earlier operation, `first_op` is `NONE` and the difference saturates to 0.
+        let first_op = self.history.first_op[self.txn as usize] as usize;
+        let earlier_ops = self.history.ops.len().saturating_sub(first_op);
+        self.history.odd_reads.push(OddRead { txn: self.txn, key, list, after: earlier_ops });
     }
 
     /// Returns whether to record the transaction's reads. Reads of a transaction that may not have

@@ -12,6 +12,8 @@ use crate::transactions::level::Level;
 use crate::transactions::versions::Versions;
 
 impl Evidence for Component<'_> {
+    /// Returns the known dependencies between every two `transactions`, and the pairs of appends
+    /// that are `open`: no read shows their order.
     fn part(&self, transactions: Vec<TxnId>, level: Level) -> Part {
         let Dependencies { history, versions, .. } = *self.dependencies;
         let accesses = self.accesses(&transactions);
@@ -70,48 +72,70 @@ struct ListAccess {
     data: u32,
 }
 
+/// The accesses of transactions to the list in `key`.
+struct ListAccesses<'a> {
+    history: &'a History,
+    versions: &'a Versions,
+    key: KeyId,
+}
+
+impl ListAccesses<'_> {
+    /// Returns the appends of a transaction if `is_write`, and otherwise its reads.
+    fn of(&self, txn: TxnId, is_write: bool) -> impl Iterator<Item = ListAccess> {
+        let ops = self.history.ops_of(txn);
+        ops.filter(move |(_, op)| op.key() == self.key && op.is_write() == is_write).map(
+            move |(place, op)| ListAccess { version: self.versions.of_op[place], data: op.data },
+        )
+    }
+
+    /// Returns the value of `writer` that `reader` saw at the end of the list.
+    fn value_read(&self, writer: TxnId, reader: TxnId) -> Option<u32> {
+        let mut reads = self.of(reader, /* is_write */ false);
+        let read = reads.find(|read| self.versions.writer[read.version as usize] == writer)?;
+        let mut appends = self.of(writer, /* is_write */ true);
+        appends.find(|append| append.version == read.version).map(|append| append.data)
+    }
+
+    /// Returns the access and the later append that cause a `ww` or `rw` link, with the fewest
+    /// versions between them. Two unread appends may be in this order, and are the last resort.
+    fn closest_pair(&self, link: Link) -> Option<(ListAccess, ListAccess)> {
+        let unread = self.versions.tail_version(self.key);
+        let firsts = self.of(link.from, link.kind == Kind::Write);
+        let pairs = firsts.flat_map(|first| {
+            let appends = self.of(link.to, /* is_write */ true);
+            appends.map(move |second| (first, second))
+        });
+        let ordered = pairs.filter(|(first, second)| {
+            let are_both_unread = first.version == unread && second.version == unread;
+            first.version < second.version || are_both_unread
+        });
+        ordered
+            .min_by_key(|(first, second)| (first.version == unread, second.version - first.version))
+    }
+}
+
 /// Returns the operations that cause a dependency. If these operations do not show their order,
 /// also returns a read that does.
 fn reason(history: &History, versions: &Versions, link: Link) -> (Reason, Option<TxnId>) {
     let Link { from, to, kind, key } = link;
-    match kind {
+    let accesses = ListAccesses { history, versions, key };
+    let pair = match kind {
         Kind::Process => return (Reason::Process, None),
         Kind::RealTime => return (Reason::RealTime, None),
-        Kind::Write | Kind::Read | Kind::Overwrite => {}
-    }
-    let accesses = |txn, is_write| {
-        let ops = history.ops_of(txn);
-        ops.filter(move |(_, op)| op.key() == key && op.is_write() == is_write)
-            .map(|(place, op)| ListAccess { version: versions.of_op[place], data: op.data })
+        Kind::Read => {
+            let value = accesses.value_read(from, to).unwrap_or(0);
+            return (Reason::Read { key, value }, None);
+        }
+        Kind::Write | Kind::Overwrite => accesses.closest_pair(link),
     };
-    let reads = |txn| accesses(txn, false);
-    let appends = |txn| accesses(txn, true);
-    if kind == Kind::Read {
-        let read = reads(to).find(|read| versions.writer[read.version as usize] == from);
-        let seen = read.map(|read| read.version);
-        let written = appends(from).find(|write| Some(write.version) == seen);
-        return (Reason::Read { key, value: written.map_or(0, |write| write.data) }, None);
-    }
-    // Report the closest pair of operations that is in the right order, or may be.
-    let tail = versions.tail_version(key);
-    let first_is_append = kind == Kind::Write;
-    let pairs = accesses(from, first_is_append)
-        .flat_map(|first| appends(to).map(move |second| (first, second)))
-        .filter(|(first, second)| {
-            let are_both_unread = first.version == tail && second.version == tail;
-            first.version < second.version || are_both_unread
-        });
-    let Some((first, second)) =
-        pairs.min_by_key(|(first, second)| (first.version == tail, second.version - first.version))
-    else {
-        return (Reason::Process, None);
-    };
+    let Some((first, second)) = pair else { return (Reason::Process, None) };
     if kind == Kind::Overwrite {
-        let read = history.longest[key as usize][..first.data as usize].to_vec();
+        let length_read = first.data as usize;
+        let read = history.longest[key as usize][..length_read].to_vec();
         return (Reason::Overwrite { key, read, written: second.data }, None);
     }
     // The tail stands for all unread appends, so a read shows at most the version before it.
-    let shown = second.version.min(tail - 1);
+    let shown = second.version.min(versions.tail_version(key) - 1);
     let reason = Reason::Write { key, earlier: first.data, later: second.data };
     (reason, versions.witness(key, shown))
 }

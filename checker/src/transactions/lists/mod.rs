@@ -207,17 +207,20 @@ impl<'a> Component<'a> {
     /// Returns whether some key has unobserved appends from several transactions of the component.
     fn has_open_order(&self) -> bool {
         let Dependencies { history, versions, .. } = *self.dependencies;
-        let mut appends: Vec<(KeyId, TxnId)> = self
-            .members
-            .iter()
-            .take_while(|vertex| self.dependencies.is_transaction(**vertex))
-            .flat_map(|txn| history.ops_of(*txn).map(move |(place, op)| (*txn, place, op.key())))
-            .filter(|(_, place, key)| versions.of_op[*place] == versions.tail_version(*key))
-            .map(|(txn, _, key)| (key, txn))
-            .collect();
-        appends.sort_unstable();
-        appends.dedup();
-        appends.windows(2).any(|pair| pair[0].0 == pair[1].0)
+        let is_transaction = |vertex: &u32| self.dependencies.is_transaction(*vertex);
+        let mut unread_appends: Vec<(KeyId, TxnId)> = Vec::new();
+        for txn in self.members.iter().copied().take_while(is_transaction) {
+            for (place, op) in history.ops_of(txn) {
+                let is_unread = versions.of_op[place] == versions.tail_version(op.key());
+                if is_unread {
+                    unread_appends.push((op.key(), txn));
+                }
+            }
+        }
+        unread_appends.sort_unstable();
+        unread_appends.dedup();
+        let mut by_key = unread_appends.chunk_by(|(key, _), (next_key, _)| key == next_key);
+        by_key.any(|appends| appends.len() > 1)
     }
 
     fn accesses(&self, transactions: &[TxnId]) -> Accesses {

@@ -29,6 +29,24 @@ struct KeyAccessSummary {
     has_gap: bool,
 }
 
+impl KeyAccessSummary {
+    /// Starts a summary at the `version` of the transaction's first operation on the key.
+    fn new(txn: TxnId, version: u32) -> Self {
+        Self { txn, version, base: version, read: NONE, written: NONE, has_gap: false }
+    }
+
+    /// Adds an operation that wrote or read `version`.
+    fn record(&mut self, version: u32, is_write: bool) {
+        if is_write {
+            self.written = version;
+        } else {
+            self.read = version;
+            self.base = version;
+        }
+        self.version = version;
+    }
+}
+
 /// Returns the non-cycle anomalies, at most one of each kind.
 pub(super) fn list_reads(history: &History, versions: &Versions) -> Vec<Anomaly> {
     let mut reads = ListReads { history, versions, found: Vec::new() };
@@ -121,15 +139,7 @@ impl ListReads<'_> {
 
     /// Checks each transaction's operations on a key for internal consistency.
     fn check_transactions(&mut self) {
-        let empty = KeyAccessSummary {
-            txn: NONE,
-            version: 0,
-            base: 0,
-            read: NONE,
-            written: NONE,
-            has_gap: false,
-        };
-        let mut keys = vec![empty; self.history.longest.len()];
+        let mut keys = vec![KeyAccessSummary::new(NONE, 0); self.history.longest.len()];
         for txn in 0..self.history.len() as TxnId {
             if !self.versions.committed[txn as usize] {
                 continue;
@@ -137,20 +147,15 @@ impl ListReads<'_> {
             for (place, op) in self.history.ops_of(txn) {
                 let version = self.versions.of_op[place];
                 let seen = &mut keys[op.key() as usize];
-                if seen.txn != txn {
-                    *seen = KeyAccessSummary { txn, version, base: version, ..empty };
+                let is_first_access_to_key = seen.txn != txn;
+                if is_first_access_to_key {
+                    *seen = KeyAccessSummary::new(txn, version);
                 } else if op.is_write() {
                     self.check_write(op.key(), version, seen);
                 } else {
                     self.check_read(place, version, seen);
                 }
-                if op.is_write() {
-                    seen.written = version;
-                } else {
-                    seen.read = version;
-                    seen.base = version;
-                }
-                seen.version = version;
+                seen.record(version, op.is_write());
             }
         }
     }

@@ -16,20 +16,38 @@ const LONGEST: usize = 1_000;
 pub(super) fn shortened(history: &History, versions: &Versions, cycle: &[Link]) -> Vec<Link> {
     let mut short = Vec::new();
     let mut place = 0;
-    while let Some(link) = cycle.get(place) {
-        // Find the farthest link up to which one dependency can replace the path.
-        let ends = place + 1..cycle.len().min(place + LONGEST);
-        let found = ends.rev().filter(|last| cycle[*last].to != link.from).find_map(|last| {
-            let next = cycle[(last + 1) % cycle.len()];
-            let is_rw = link.kind == Kind::Overwrite && next.kind != Kind::Overwrite;
-            let kind = if is_rw { Kind::Overwrite } else { Kind::Write };
-            Some((last, dependency(history, versions, link.from, next.from, kind)?))
-        });
-        let (last, link) = found.unwrap_or((place, *link));
+    while place < cycle.len() {
+        let shortcut = longest_shortcut(history, versions, cycle, place);
+        let (last_replaced, link) = shortcut.unwrap_or((place, cycle[place]));
         short.push(link);
-        place = last + 1;
+        place = last_replaced + 1;
     }
     short
+}
+
+/// Finds the longest path `cycle[first..=last]` of several links that a single dependency can
+/// replace. Returns `last` and that dependency.
+fn longest_shortcut(
+    history: &History,
+    versions: &Versions,
+    cycle: &[Link],
+    first: usize,
+) -> Option<(usize, Link)> {
+    let start = cycle[first];
+    let limit = cycle.len().min(first + LONGEST);
+    for last in (first + 1..limit).rev() {
+        if cycle[last].to == start.from {
+            continue;
+        }
+        let next = cycle[(last + 1) % cycle.len()];
+        // The cycle must gain no `rw` edge, and no `rw` edges may become adjacent.
+        let is_rw = start.kind == Kind::Overwrite && next.kind != Kind::Overwrite;
+        let kind = if is_rw { Kind::Overwrite } else { Kind::Write };
+        if let Some(shortcut) = dependency(history, versions, start.from, next.from, kind) {
+            return Some((last, shortcut));
+        }
+    }
+    None
 }
 
 /// Returns a `ww` or `rw` dependency if `to` appended a later version than `from` wrote or read.

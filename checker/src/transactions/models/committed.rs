@@ -1,7 +1,7 @@
 //! The committed transactions of a history that is read committed, alike for lists and registers.
 
 use crate::transactions::accesses::INITIAL;
-use crate::transactions::history::{DataType, History, KeyId, NONE, TxnId, ValueId};
+use crate::transactions::history::{DataType, History, KeyId, NONE, PackedOp, TxnId, ValueId};
 use crate::transactions::registers::RegisterReads;
 use crate::transactions::versions::Versions;
 
@@ -24,6 +24,15 @@ impl Writers {
         match self {
             Self::Lists(versions) => &versions.ambiguous,
             Self::Registers(reads) => &reads.ambiguous,
+        }
+    }
+
+    /// Returns the committed transaction that wrote what `read` returned, or `NONE`. `index` is the
+    /// position of the read in the operations of the history.
+    fn of_read(&self, index: usize, read: PackedOp) -> TxnId {
+        match self {
+            Self::Lists(versions) => versions.writer[versions.of_op[index] as usize],
+            Self::Registers(reads) => reads.writer(read.key(), read.data).unwrap_or(NONE),
         }
     }
 }
@@ -92,25 +101,24 @@ impl<'a> Committed<'a> {
         let mut ops = Vec::new();
         let mut starts = vec![0];
         for (place, txn) in (0..).zip(&transactions) {
-            ops.extend(history.ops_of(*txn).filter_map(|(index, op)| {
-                let key = op.key();
-                let is_write = op.is_write();
-                let place_of_writer = |writer| match writer {
-                    NONE => Some(INITIAL),
-                    _ if writer == *txn => None,
-                    _ => Some(transactions.binary_search(&writer).ok()? as u32),
-                };
-                let writer = match writers {
-                    _ if is_write => place,
-                    Writers::Lists(versions) => {
-                        place_of_writer(versions.writer[versions.of_op[index] as usize])?
-                    }
-                    Writers::Registers(reads) => {
-                        place_of_writer(reads.writer(key, op.data).unwrap_or(NONE))?
+            for (index, op) in history.ops_of(*txn) {
+                let writer = if op.is_write() {
+                    Some(place)
+                } else {
+                    match writers.of_read(index, op) {
+                        NONE => Some(INITIAL),
+                        writer if writer == *txn => None,
+                        writer => transactions.binary_search(&writer).ok().map(|at| at as u32),
                     }
                 };
-                Some(Op { key, is_write, writer, index: index as u32 })
-            }));
+                let Some(writer) = writer else { continue };
+                ops.push(Op {
+                    key: op.key(),
+                    is_write: op.is_write(),
+                    writer,
+                    index: index as u32,
+                });
+            }
             starts.push(ops.len());
         }
         Self { history, writers, transactions, ops, starts }

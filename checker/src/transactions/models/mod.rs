@@ -67,8 +67,10 @@ pub fn check_model(
         Some(level) => level.implies(anomaly.rules_out),
         None => anomaly.kind.is_impossible_read(),
     });
-    let mut undecided = levels[0].undecided;
-    if anomalies.is_empty() && !matches!(undecided, Some(Undecided::Halted(_))) {
+    let read_committed = &levels[0];
+    let mut undecided = read_committed.undecided;
+    let has_halted = matches!(undecided, Some(Undecided::Halted(_)));
+    if anomalies.is_empty() && !has_halted {
         let bytes = BYTES_PER_OPERATION * history.ops.len() as u64;
         match budget.with_reserved(bytes, |budget| decide(history, model, &mut undecided, budget)) {
             Ok(None) => {}

@@ -9,6 +9,8 @@ use crate::transactions::anomaly::{Access, Anomaly, AnomalyKind, Proof, Reason, 
 use crate::transactions::cases::{Basis, Case, Finding};
 use crate::transactions::history::{DataType, KeyId, Outcome, TxnId};
 use crate::transactions::level::Level;
+use crate::transactions::registers::RegisterReads;
+use crate::transactions::versions::Versions;
 use std::collections::BTreeSet;
 
 /// How many steps the removal of transactions may take: about half a second of work.
@@ -92,17 +94,22 @@ fn shrink_refutation<'a>(
 ) -> (Refutation, Option<Committed<'a>>) {
     let mut part = None;
     budget.at_most(STEPS, |budget| {
-        for shift in (0..best.support.len().ilog2()).rev() {
+        // `support` lists the transactions that the refutation needs.
+        for exponent in (0..best.support.len().ilog2()).rev() {
+            let run_length = 2_usize.pow(exponent);
             let mut start = 0;
             while start < best.support.len()
                 && budget.spend(SETUP_STEPS * best.support.len() as u64).is_ok()
             {
                 let mut rest = best.support.clone();
-                rest.drain(start..rest.len().min(start + (1 << shift)));
+                rest.drain(start..rest.len().min(start + run_length));
                 let rest = Committed::new(all.history, all.writers, rest);
                 match search::decide(&rest, rule, budget) {
-                    Ok(Some(smaller)) => (best, part) = (smaller, Some(rest)),
-                    _ => start += 1 << shift,
+                    Ok(Some(smaller)) => {
+                        best = smaller;
+                        part = Some(rest);
+                    }
+                    _ => start += run_length,
                 }
             }
         }
@@ -117,6 +124,7 @@ fn step(committed: &Committed<'_>, hop: Hop) -> Step {
         Access::Read(values) => values,
         Access::Write(value) => vec![value],
     };
+    // A transaction is represented by its first append to a list, or its last write to a register.
     let written = |place, key| {
         let mut writes = committed.writes(place).filter(|op| op.key == key);
         let write = if history.data_type == DataType::List { writes.next() } else { writes.last() };
@@ -149,39 +157,52 @@ fn basis(committed: &Committed<'_>, hop: Hop) -> Basis {
 /// Adds readers that show that the members committed, and in which order they appended to the keys
 /// that `is_ordered` accepts.
 fn with_witnesses(members: &Committed<'_>, is_ordered: impl Fn(KeyId) -> bool) -> Vec<TxnId> {
-    let history = members.history;
-    let mut all = members.transactions.clone();
-    let has_unknown_outcome = |place: u32| {
-        history.outcome[members.transactions[place as usize] as usize] == Outcome::Info
-    };
     match members.writers {
-        Writers::Registers(reads) => {
-            let read_writers = BTreeSet::from_iter(
-                members.places().flat_map(|place| members.reads(place)).map(|op| op.writer),
-            );
-            let unread = members.places().filter(|place| !read_writers.contains(place));
-            // A member that another member read from needs no further reader.
-            for place in unread {
-                all.extend(reads.shown_by.get(&members.transactions[place as usize]));
+        Writers::Registers(reads) => with_register_readers(members, reads),
+        Writers::Lists(versions) => with_list_readers(members, versions, &is_ordered),
+    }
+}
+
+/// Returns the members, and a reader for each member of unknown outcome that no member read from.
+fn with_register_readers(members: &Committed<'_>, reads: &RegisterReads) -> Vec<TxnId> {
+    let mut all = members.transactions.clone();
+    let reads_of_members = members.places().flat_map(|place| members.reads(place));
+    let read_from = BTreeSet::from_iter(reads_of_members.map(|op| op.writer));
+    for place in members.places().filter(|place| !read_from.contains(place)) {
+        all.extend(reads.shown_by.get(&members.transactions[place as usize]));
+    }
+    all
+}
+
+/// Returns the members, and readers that show their appends of unknown outcome and their appends to
+/// the keys that `is_ordered` accepts.
+fn with_list_readers(
+    members: &Committed<'_>,
+    versions: &Versions,
+    is_ordered: &dyn Fn(KeyId) -> bool,
+) -> Vec<TxnId> {
+    let history = members.history;
+    let mut versions_to_show = BTreeSet::new();
+    for (place, txn) in members.places().zip(&members.transactions) {
+        let has_unknown_outcome = history.outcome[*txn as usize] == Outcome::Info;
+        for Op { key, .. } in members.writes(place) {
+            if (has_unknown_outcome || is_ordered(key))
+                && let Some(version) = members.version(place, key)
+            {
+                versions_to_show.insert((version, key));
             }
         }
-        Writers::Lists(versions) => {
-            let writes = members.places().flat_map(|place| members.writes(place));
-            let needed = writes.filter(|op| has_unknown_outcome(op.writer) || is_ordered(op.key));
-            let needed = BTreeSet::from_iter(
-                needed.filter_map(|op| Some((members.version(op.writer, op.key)?, op.key))),
-            );
-            // The newest versions go first, because their readers also show the older ones.
-            for (version, key) in needed.into_iter().rev() {
-                let mut ops = all.iter().rev().flat_map(|txn| history.ops_of(*txn));
-                let is_shown = ops.any(|(index, op)| {
-                    !op.is_write() && op.key() == key && versions.of_op[index] >= version
-                });
-                drop(ops);
-                if !is_shown {
-                    all.extend(versions.witness(key, version));
-                }
-            }
+    }
+    let mut all = members.transactions.clone();
+    // The newest versions go first, because their readers also show the older versions.
+    for (version, key) in versions_to_show.into_iter().rev() {
+        let shows_version = |txn: &TxnId| {
+            history.ops_of(*txn).any(|(index, op)| {
+                !op.is_write() && op.key() == key && versions.of_op[index] >= version
+            })
+        };
+        if !all.iter().rev().any(shows_version) {
+            all.extend(versions.witness(key, version));
         }
     }
     all

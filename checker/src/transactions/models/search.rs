@@ -223,13 +223,21 @@ impl Search<'_> {
         // imply this order.
         if let Cause::Commit = hops[1].cause {
             let path = self.path(hops[1], budget)?.unwrap_or_default();
-            cycle.splice(
-                1..2,
-                path.iter().flat_map(|edge| self.view.meanings[*edge as usize].clone()),
-            );
+            let dependencies =
+                path.iter().flat_map(|edge| self.view.meanings[*edge as usize].clone());
+            cycle.splice(1..2, dependencies);
         }
-        // If a chain of reads implies a premise, the opposite order closes a cycle with that
-        // chain.
+        let opposites = self.opposite_cycles(&cycle, budget)?;
+        Ok(Refutation { cycle, opposites, support: self.support(reason) })
+    }
+
+    /// Returns a cycle for each premise of `cycle` that a chain of reads implies: the opposite of
+    /// the premise, followed by that chain. An edge of kind `Read` stands for a single hop.
+    fn opposite_cycles(
+        &mut self,
+        cycle: &[Hop],
+        budget: &mut Budget<'_>,
+    ) -> Result<Vec<Vec<Hop>>, Halt> {
         let mut opposites = Vec::new();
         for premise in cycle.iter().filter_map(|hop| self.committed.premise(*hop)) {
             let is_read = |kind| kind == Kind::Read;
@@ -238,13 +246,17 @@ impl Search<'_> {
                 opposites.push([reversed(premise)].into_iter().chain(reads).collect());
             }
         }
+        Ok(opposites)
+    }
+
+    /// Returns the transactions of a reason and of the edges on its path, in ascending order.
+    fn support(&self, reason: Reason) -> Vec<TxnId> {
         let supporting_hops =
             reason.path.iter().flat_map(|edge| &self.view.meanings[*edge as usize]);
         let ends = supporting_hops
             .flat_map(|hop| [hop.from, hop.to])
             .map(|place| self.committed.transactions[place as usize]);
-        let support = BTreeSet::from_iter(ends.chain(reason.transactions));
-        Ok(Refutation { cycle, opposites, support: Vec::from_iter(support) })
+        Vec::from_iter(BTreeSet::from_iter(ends.chain(reason.transactions)))
     }
 }
 

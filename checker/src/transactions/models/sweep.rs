@@ -8,6 +8,7 @@ use super::committed::Op;
 use super::model::{Closure, Isolation};
 use super::view::View;
 use crate::{Budget, Halt};
+use std::ops::Range;
 
 /// A read that was overwritten before its transaction committed.
 struct StaleRead {
@@ -63,27 +64,14 @@ fn readers_that_saw_newer(
     let hops = committed.places().flat_map(|place| view.dependencies(place, rule.closure));
     let mut edges = Vec::from_iter(hops.map(|hop| (position(hop.to), position(hop.from))));
     edges.sort_unstable();
-    // The latest reader of each version comes last.
+    // A version is identified by its key and the `first` write after it. Its latest reader is last.
     stale.sort_unstable_by_key(|stale| (stale.first, stale.read.key, position(stale.reader)));
     let versions =
         Vec::from_iter(stale.chunk_by(|a, b| (a.first, a.read.key) == (b.first, b.read.key)));
     let mut bits = vec![0_u128; committed.transactions.len() + 1];
     for batch in versions.chunks(u128::BITS as usize) {
-        let start = batch[0][0].first as usize;
-        let mut end = 0;
-        for (bit, reads) in batch.iter().enumerate() {
-            let StaleRead { reader, read, .. } = reads[reads.len() - 1];
-            let newer = view.between(read.key, read.writer, reader);
-            // `ww` dependencies hand the bit on to the later writers.
-            let newer = if rule.closure >= Closure::Writes { &newer[..1] } else { newer };
-            newer.iter().for_each(|writer| bits[position(*writer)] |= 1 << bit);
-            end = end.max(position(reader));
-        }
-        let [first, last] = [start, end].map(|limit| edges.partition_point(|&(to, _)| to < limit));
-        budget.spend((last - first) as u64 / 8)?;
-        for &(to, from) in &edges[first..last] {
-            bits[to] |= bits[from];
-        }
+        let span = mark_newer_writers(view, batch, rule.closure, &mut bits);
+        hand_on_bits(&edges, &span, &mut bits, budget)?;
         for (bit, reads) in batch.iter().enumerate() {
             for &StaleRead { reader, read, .. } in *reads {
                 let visible = view.directly_visible(reader, read, rule, budget)?;
@@ -94,7 +82,48 @@ fn readers_that_saw_newer(
                 }
             }
         }
-        bits[start..end].fill(0);
+        bits[span].fill(0);
     }
     Ok(found)
+}
+
+/// Sets the bit of each version at the writers of newer versions. `batch` holds the sorted reads of
+/// each version. Returns the positions from the first of these writers up to the last reader.
+fn mark_newer_writers(
+    view: &View<'_>,
+    batch: &[&[StaleRead]],
+    closure: Closure,
+    bits: &mut [u128],
+) -> Range<usize> {
+    let position = |place| view.position(place) as usize;
+    let reads_of_oldest_version = batch[0];
+    let start = reads_of_oldest_version[0].first as usize;
+    let mut end = 0;
+    for (bit, reads) in batch.iter().enumerate() {
+        let StaleRead { reader: last_reader, read, .. } = reads[reads.len() - 1];
+        let newer = view.between(read.key, read.writer, last_reader);
+        // `ww` dependencies hand the bit on to the later writers.
+        let newer = if closure >= Closure::Writes { &newer[..1] } else { newer };
+        for writer in newer {
+            bits[position(*writer)] |= 1 << bit;
+        }
+        end = end.max(position(last_reader));
+    }
+    start..end
+}
+
+/// Gives each position in `span` the bits of its dependencies. `edges` are sorted `(to, from)` pairs.
+fn hand_on_bits(
+    edges: &[(usize, usize)],
+    span: &Range<usize>,
+    bits: &mut [u128],
+    budget: &mut Budget<'_>,
+) -> Result<(), Halt> {
+    let start = edges.partition_point(|&(to, _)| to < span.start);
+    let end = edges.partition_point(|&(to, _)| to < span.end);
+    budget.spend((end - start) as u64 / 8)?;
+    for &(to, from) in &edges[start..end] {
+        bits[to] |= bits[from];
+    }
+    Ok(())
 }

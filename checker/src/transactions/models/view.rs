@@ -45,18 +45,9 @@ impl<'a> View<'a> {
                 hops.push(Hop { from: read.writer, to: place, cause: Cause::Read(read) });
             }
         }
-        // Chain the writers whose versions a list shows. The other writers sort last, and each
-        // follows the end of that chain.
         for (key, writers) in &mut writers {
             writers.dedup();
-            sort::by_key(writers, |place| committed.version(*place, *key).unwrap_or(NONE).into());
-            let mut from = INITIAL;
-            for to in writers.iter().copied() {
-                hops.push(Hop { from, to, cause: Cause::Write(*key) });
-                if committed.version(to, *key).is_some() {
-                    from = to;
-                }
-            }
+            chain_writers(committed, *key, writers, &mut hops);
         }
         hops.retain(|hop| hop.from != INITIAL);
         let order = guess_order(committed, &hops);
@@ -79,30 +70,39 @@ impl<'a> View<'a> {
         path: Vec<Hop>,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<u32>, Halt> {
-        let (from, to) = (path[0].from, path[path.len() - 1].to);
+        let from = path[0].from;
+        let to = path[path.len() - 1].to;
         // Only the commits between these two positions can move.
-        let [first, last] = [to, from].map(|place| self.order.position[place as usize]);
+        let first = self.order.position[to as usize];
+        let last = self.order.position[from as usize];
+        // The new edge stands for `path`. Backtracking may have removed edges since the last call.
         self.meanings.truncate(self.order.graph.edges.len());
         self.meanings.push(path);
         self.order.add(from, to, Kind::Write, NONE, budget)?;
         let mut affected = std::mem::take(&mut self.order.moved);
         let mut writes =
             Vec::from_iter(affected.iter().flat_map(|place| self.committed.writes(*place)));
-        affected.extend(
-            writes.iter().flat_map(|op| self.readers(op.key, op.writer)).map(|&(reader, _)| reader),
-        );
-        // For each key that a moved transaction wrote, sort its writers by the new order.
+        for write in &writes {
+            affected
+                .extend(self.readers(write.key, write.writer).iter().map(|&(reader, _)| reader));
+        }
         writes.sort_unstable_by_key(|op| op.key);
         writes.dedup_by_key(|op| op.key);
-        let position = |place: &u32| self.order.position[*place as usize];
         for write in writes {
-            let writers = self.writers.entry(write.key).or_default();
-            let [start, end] = [first, last + 1]
-                .map(|limit| writers.partition_point(|writer| position(writer) < limit));
-            writers[start..end].sort_by_key(position);
-            budget.spend((end - start) as u64)?;
+            let sorted_count = self.sort_writers(write.key, first, last);
+            budget.spend(sorted_count as u64)?;
         }
         Ok(affected)
+    }
+
+    /// Sorts the writers of a key at the positions `first..=last` again. Returns their number.
+    fn sort_writers(&mut self, key: KeyId, first: u32, last: u32) -> usize {
+        let position = |place: &u32| self.order.position[*place as usize];
+        let writers = self.writers.entry(key).or_default();
+        let start = writers.partition_point(|writer| position(writer) < first);
+        let end = writers.partition_point(|writer| position(writer) <= last);
+        writers[start..end].sort_by_key(position);
+        end - start
     }
 
     fn readers(&self, key: KeyId, writer: u32) -> &[(u32, Op)] {
@@ -153,27 +153,32 @@ impl<'a> View<'a> {
         {
             return Ok(Some(vec![*hop]));
         }
-        let committed_before = |to| Hop { from: first_overwriter, to, cause: Cause::Commit };
         if self.follows_dependencies(reader, rule) {
             let writer =
                 self.find_writer(visible.into(), read.key, first_overwriter, rule.closure, budget)?;
-            let Some(writer) = writer else { return Ok(None) };
-            let hop_towards_reader = |place: u32| match self.visits[place as usize] {
-                Some((_, hop)) if place != reader => Some(hop),
-                _ => None,
-            };
-            let path = std::iter::successors(hop_towards_reader(writer), |last| {
-                hop_towards_reader(last.to)
-            });
-            return Ok(Some(path.collect()));
+            return Ok(writer.map(|writer| self.path_to_reader(writer, reader)));
         }
         // Otherwise only the order of the commits can make the overwriter visible.
+        let committed_before = |to| Hop { from: first_overwriter, to, cause: Cause::Commit };
         let latest = visible.into_iter().max_by_key(|hop| self.position(hop.from));
         Ok(match rule.closure {
             Closure::Commits => latest.map(|hop| vec![committed_before(hop.from), hop]),
             Closure::Updates => Some(vec![committed_before(reader)]),
             _ => None,
         })
+    }
+
+    /// Returns the hops from `writer` to `reader` that the last `find_writer` followed backwards.
+    fn path_to_reader(&self, writer: u32, reader: u32) -> Vec<Hop> {
+        let mut path = Vec::new();
+        let mut place = writer;
+        while place != reader
+            && let Some((_, hop)) = self.visits[place as usize]
+        {
+            path.push(hop);
+            place = hop.to;
+        }
+        path
     }
 
     /// Returns whether what a transaction must see follows from chains of dependencies.
@@ -284,6 +289,19 @@ impl<'a> View<'a> {
     }
 }
 
+/// Adds `ww` hops that chain the `writers` of a key, as far as a list shows their versions. The
+/// other writers sort last, and each follows the end of that chain.
+fn chain_writers(committed: &Committed<'_>, key: KeyId, writers: &mut [u32], hops: &mut Vec<Hop>) {
+    sort::by_key(writers, |place| committed.version(*place, key).unwrap_or(NONE).into());
+    let mut end_of_chain = INITIAL;
+    for writer in writers.iter().copied() {
+        hops.push(Hop { from: end_of_chain, to: writer, cause: Cause::Write(key) });
+        if committed.version(writer, key).is_some() {
+            end_of_chain = writer;
+        }
+    }
+}
+
 /// Returns an order of the commits that respects `hops`, and otherwise follows the transactions' ends.
 fn guess_order(committed: &Committed<'_>, hops: &[Hop]) -> OrderedGraph {
     let mut graph = Graph::new(committed.transactions.clone(), 0, false);
@@ -291,11 +309,18 @@ fn guess_order(committed: &Committed<'_>, hops: &[Hop]) -> OrderedGraph {
         let kind = if let Cause::Read(_) = hop.cause { Kind::Read } else { Kind::Write };
         graph.add(hop.from, hop.to, kind, NONE);
     }
+    let ends = estimated_ends(committed, &graph);
+    OrderedGraph::new(graph, |place| ends[place as usize]).expect("read committed leaves no cycle")
+}
+
+/// Estimates by when each transaction had committed, as the first transaction to begin after that.
+fn estimated_ends(committed: &Committed<'_>, graph: &Graph) -> Vec<u32> {
     // A transaction of unknown outcome has no end, and most likely committed soon after it began.
     let end = |txn: &u32| committed.history.first_after(*txn).unwrap_or(txn + 1);
     let mut ends = Vec::from_iter(committed.transactions.iter().map(end));
     // A transaction committed no later than the known end of any transaction that depends on it.
-    for place in graph.sort(|_| 0).into_iter().rev() {
+    let topological_order = graph.sort(|_| 0);
+    for place in topological_order.into_iter().rev() {
         for (_, edge) in graph.leaving(place) {
             let is_known =
                 committed.history.first_after(committed.transactions[edge.to as usize]).is_some();
@@ -304,5 +329,5 @@ fn guess_order(committed: &Committed<'_>, hops: &[Hop]) -> OrderedGraph {
             }
         }
     }
-    OrderedGraph::new(graph, |place| ends[place as usize]).expect("read committed leaves no cycle")
+    ends
 }

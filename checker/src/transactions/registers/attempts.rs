@@ -63,18 +63,17 @@ impl Attempts<'_> {
         let strict = Level::StrictSerializable;
         let asked = findings.asked();
         let is_strict_asked = asked.first() == Some(&strict);
-        let needs_search = findings.strongest().0 > Isolation::ReadCommitted;
+        let (strongest_isolation, _) = findings.strongest();
+        let needs_search = strongest_isolation > Isolation::ReadCommitted;
         if needs_search {
             self.try_strongest(is_strict_asked, findings, budget);
         }
         let implies_asked = |level: Level| asked.iter().any(|asked| level.implies(*asked));
-        let mut levels = self.shortcuts();
-        levels.retain(|level| implies_asked(*level));
-        let weaker = findings.levels_to_check().into_iter();
-        levels.extend(Vec::from_iter(weaker.filter(|level| !levels.contains(level))));
+        let mut levels = self.levels_to_try(findings);
         loop {
             for level in &levels {
                 if self.is_useful(*level, asked, findings) {
+                    // A weaker level can find an anomaly, but cannot confirm a requested level.
                     let steps = if implies_asked(*level) { steps } else { steps / NAMING_DIVISOR };
                     self.attempt(*level, steps, findings, budget);
                 }
@@ -90,6 +89,16 @@ impl Attempts<'_> {
             }
             steps = if levels.len() == 1 { u64::MAX } else { steps.saturating_mul(GROWTH) };
         }
+    }
+
+    /// Returns the shortcuts that imply a requested level, followed by the other levels to check.
+    fn levels_to_try(&self, findings: &Findings) -> Vec<Level> {
+        let mut levels = self.shortcuts();
+        levels.retain(|level| findings.asked().iter().any(|asked| level.implies(*asked)));
+        let mut others = findings.levels_to_check();
+        others.retain(|level| !levels.contains(level));
+        levels.extend(others);
+        levels
     }
 
     /// Tries strict serializability, which most histories satisfy, and which implies all other levels.

@@ -12,7 +12,7 @@
 mod clocks;
 
 use crate::hash::Table;
-use crate::transactions::accesses::{Accesses, INITIAL};
+use crate::transactions::accesses::{Accesses, INITIAL, KeyAccesses};
 use crate::transactions::dependencies::Kind;
 use crate::transactions::graph::cycle::shortest_cycle;
 use crate::transactions::graph::paths::Paths;
@@ -59,27 +59,20 @@ fn solve(
     budget: &mut Budget<'_>,
 ) -> Result<Option<Contradiction>, Halt> {
     let mut keys = Key::all(&graph, accesses, &clocks);
-    let mut deductions = Deductions { first: 0, list: Vec::new(), position: vec![0; graph.len()] };
-    keys.iter().for_each(|key| key.add_initial_reads(&mut graph));
-    deductions.first = graph.edges.len();
+    for key in &keys {
+        key.add_initial_reads(&mut graph);
+    }
+    let mut deductions =
+        Deductions { first: graph.edges.len(), list: Vec::new(), position: vec![0; graph.len()] };
     let sorted = loop {
         let sorted = graph.sort(|_| 0);
-        if sorted.len() < graph.len() {
+        let has_cycle = sorted.len() < graph.len();
+        if has_cycle {
             return deductions.contradiction(&graph, budget).map(Some);
         }
-        for (position, vertex) in (0..).zip(&sorted) {
-            deductions.position[*vertex as usize] = position;
-        }
-        let known = graph.edges.len();
-        budget.spend(known as u64)?;
-        clocks.update(&graph, &sorted);
-        let mut round =
-            Round { graph: &mut graph, clocks: &clocks, deductions: &mut deductions, known };
-        for key in &mut keys {
-            budget.spend(key.versions.len() as u64)?;
-            round.order_versions(key);
-        }
-        if graph.edges.len() == known {
+        let edges_before = graph.edges.len();
+        apply_rule(&mut graph, &sorted, &mut keys, &mut clocks, &mut deductions, budget)?;
+        if graph.edges.len() == edges_before {
             break sorted;
         }
     };
@@ -89,6 +82,29 @@ fn solve(
     let Some(mut found) = solver.solve()? else { return Ok(None) };
     deductions.support(&solver.into_graph(), &mut found, budget)?;
     Ok(Some(found))
+}
+
+/// Applies the rule once to all versions. `sorted` holds the vertices in topological order.
+fn apply_rule(
+    graph: &mut Graph,
+    sorted: &[u32],
+    keys: &mut [Key],
+    clocks: &mut Clocks,
+    deductions: &mut Deductions,
+    budget: &mut Budget<'_>,
+) -> Result<(), Halt> {
+    for (position, vertex) in (0..).zip(sorted) {
+        deductions.position[*vertex as usize] = position;
+    }
+    let known = graph.edges.len();
+    budget.spend(known as u64)?;
+    clocks.update(graph, sorted);
+    let mut round = Round { graph, clocks, deductions, known };
+    for key in keys {
+        budget.spend(key.versions.len() as u64)?;
+        round.order_versions(key);
+    }
+    Ok(())
 }
 
 /// A written version of a key. Transactions are identified by their indexes in the graph.
@@ -131,33 +147,38 @@ impl Key {
 
     /// Collects the versions of every key, with their readers.
     fn all(graph: &Graph, accesses: &Accesses, clocks: &Clocks) -> Vec<Self> {
-        let keys = accesses.by_key().into_iter().map(|of_key| {
-            let writers = of_key.accesses.iter().filter(|(_, read)| read.is_none());
-            let mut versions: Vec<_> = writers
-                .map(|(writer, _)| Version { writer: *writer, readers: Vec::new(), horizon: NONE })
-                .collect();
-            versions.sort_unstable_by_key(|version| version.writer);
-            let mut initial_readers = Vec::new();
-            for (reader, writer) in of_key.accesses {
-                let Some(writer) = writer else { continue };
-                if let Ok(index) = versions.binary_search_by_key(&writer, |version| version.writer)
-                {
-                    versions[index].readers.push(reader);
-                } else if writer == INITIAL {
-                    initial_readers.push(reader);
-                }
+        accesses.by_key().into_iter().map(|of_key| Self::new(of_key, graph, clocks)).collect()
+    }
+
+    /// Collects the versions of a key, with their readers. An access is a transaction and the
+    /// writer that it read from, or `None` for a write.
+    fn new(of_key: KeyAccesses, graph: &Graph, clocks: &Clocks) -> Self {
+        let writers = of_key.accesses.iter().filter(|(_, read_from)| read_from.is_none());
+        let mut versions: Vec<_> = writers
+            .map(|(writer, _)| Version { writer: *writer, readers: Vec::new(), horizon: NONE })
+            .collect();
+        versions.sort_unstable_by_key(|version| version.writer);
+        let mut initial_readers = Vec::new();
+        for (reader, writer) in of_key.accesses {
+            let Some(writer) = writer else { continue };
+            if let Ok(index) = versions.binary_search_by_key(&writer, |version| version.writer) {
+                versions[index].readers.push(reader);
+            } else if writer == INITIAL {
+                initial_readers.push(reader);
             }
-            let processes = Self::by_process(&versions, clocks);
-            initial_readers.sort_unstable_by_key(|reader| Reverse(clocks.spot(*reader)));
-            // The last reader of a process stands for the earlier ones.
-            let process =
-                |reader: u32| clocks.spot(graph.start(reader)).map(|(process, _)| process);
-            initial_readers.dedup_by(|reader, last| {
-                process(*reader).is_some() && process(*reader) == process(*last)
-            });
-            Self { key: of_key.key, initial_readers, versions, processes }
+        }
+        let processes = Self::by_process(&versions, clocks);
+        Self::keep_last_of_each_process(&mut initial_readers, graph, clocks);
+        Self { key: of_key.key, initial_readers, versions, processes }
+    }
+
+    /// Keeps only the last reader of each tracked process, which stands for the earlier readers.
+    fn keep_last_of_each_process(readers: &mut Vec<u32>, graph: &Graph, clocks: &Clocks) {
+        readers.sort_unstable_by_key(|reader| Reverse(clocks.spot(*reader)));
+        let process = |reader: u32| clocks.spot(graph.start(reader)).map(|(process, _)| process);
+        readers.dedup_by(|reader, last| {
+            process(*reader).is_some() && process(*reader) == process(*last)
         });
-        keys.collect()
     }
 
     /// Adds that the readers of the initial value precede the first writer of each process.
@@ -170,6 +191,16 @@ impl Key {
             }
         }
     }
+}
+
+/// A version that must precede the version that is being ordered.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct EarlierVersion {
+    /// The position of the writer in the topological order.
+    position: u32,
+    writer: u32,
+    /// The index in `Key::versions`.
+    index: u32,
 }
 
 /// One application of the rule to all versions.
@@ -196,23 +227,33 @@ impl Round<'_> {
             if previous_sum == sum {
                 continue;
             }
-            // For each process, collect its last other version within the horizon: the topological
-            // position of the writer, the writer, and the index of the version.
-            earlier.extend(key.processes.iter().filter_map(|(process, versions)| {
-                let within = versions.partition_point(|(commit, _)| *commit <= horizon[*process]);
-                let &(_, last) =
-                    versions[..within].iter().rfind(|(_, other)| *other as usize != index)?;
-                let writer = key.versions[last as usize].writer;
-                Some((self.deductions.position[writer as usize], writer, last))
-            }));
+            self.collect_earlier(key, index, &horizon, &mut earlier);
             // A version that precedes another earlier version needs no edges of its own.
-            while let Some((_, latest_writer, version)) = earlier.iter().max().copied() {
-                self.add(key.key, &key.versions[version as usize], &key.versions[index]);
-                earlier.retain(|(_, other, _)| {
-                    *other != latest_writer
-                        && !self.clocks.reaches(self.first_vertex(*other), latest_writer)
+            while let Some(latest) = earlier.iter().max().copied() {
+                self.add(key.key, &key.versions[latest.index as usize], &key.versions[index]);
+                earlier.retain(|other| {
+                    other.writer != latest.writer
+                        && !self.clocks.reaches(self.first_vertex(other.writer), latest.writer)
                 });
             }
+        }
+    }
+
+    /// Adds each process's last version within `horizon` to `earlier`, skipping the version `later`.
+    fn collect_earlier(
+        &self,
+        key: &Key,
+        later: usize,
+        horizon: &[u32],
+        earlier: &mut Vec<EarlierVersion>,
+    ) {
+        for (process, versions) in &key.processes {
+            let within = versions.partition_point(|(commit, _)| *commit <= horizon[*process]);
+            let last = versions[..within].iter().rfind(|(_, index)| *index as usize != later);
+            let Some(&(_, index)) = last else { continue };
+            let writer = key.versions[index as usize].writer;
+            let position = self.deductions.position[writer as usize];
+            earlier.push(EarlierVersion { position, writer, index });
         }
     }
 
@@ -295,25 +336,37 @@ impl Deductions {
     ) -> Result<(), Halt> {
         let mut explained_paths = Table::<(u32, u32), ()>::default();
         while let Some(edge) = found.edges.pop() {
-            let Some(Deduction { path: (from, to), known }) = self.behind(edge) else { continue };
-            if explained_paths.insert((*from, *to), ()).is_some() {
+            let Some(deduction) = self.behind(edge) else { continue };
+            let is_explained = explained_paths.insert(deduction.path, ()).is_some();
+            if is_explained {
                 continue;
             }
-            let cost = |number: u32, edge: &Edge| {
-                let is_between = self.position[edge.to as usize] <= self.position[*to as usize];
-                // An edge of a later round needs a longer proof.
-                let cost = self.behind(number).map_or(1, |deduction| deduction.known);
-                let is_older = number < *known;
-                let cost = if edge.key == NONE { 0 } else { cost };
-                (is_older && is_between).then_some(cost)
-            };
-            let path = Paths::new(graph, *from, cost, budget)?.edges(graph, *to);
-            let ends = [*from, *to].into_iter().filter_map(|vertex| graph.place(vertex));
+            let (from, to) = deduction.path;
+            let cost = |number: u32, edge: &Edge| self.cost_in_proof(deduction, number, edge);
+            let path = Paths::new(graph, from, cost, budget)?.edges(graph, to);
+            let ends = [from, to].into_iter().filter_map(|vertex| graph.place(vertex));
             found.support.extend(ends.map(|place| graph.transactions[place as usize]));
             found.support.extend(graph.accessors(&path));
             found.edges.extend(path);
         }
         Ok(())
+    }
+
+    /// Returns the cost of the edge with this `number` on the path that proves a deduction, or
+    /// `None` if that path cannot use the edge.
+    fn cost_in_proof(&self, deduction: &Deduction, number: u32, edge: &Edge) -> Option<u32> {
+        let (_, end) = deduction.path;
+        let is_older = number < deduction.known;
+        let leads_past_end = self.position[edge.to as usize] > self.position[end as usize];
+        if !is_older || leads_past_end {
+            return None;
+        }
+        // Process order and real time have no key, and add no transaction to a proof.
+        if edge.key == NONE {
+            return Some(0);
+        }
+        // An edge of a later round needs a longer proof.
+        Some(self.behind(number).map_or(1, |earlier| earlier.known))
     }
 
     /// Returns the deduction that added an edge, if one did.

@@ -68,8 +68,8 @@ struct Execution<'a> {
 }
 
 impl<'a> Execution<'a> {
-    /// Counts the readers of each version and the predecessors of each vertex, and queues the
-    /// vertices without a predecessor. `ends` is as in [`execute`].
+    /// Starts with each key at its initial version, which has the number of the key.
+    /// `ends` is as in [`execute`].
     fn new(graph: &'a Graph, accesses: &'a Accesses, ends: Vec<u32>, key_count: usize) -> Self {
         let mut new = Self {
             graph,
@@ -82,25 +82,37 @@ impl<'a> Execution<'a> {
             current: (0..key_count).collect(),
             readers: vec![0; accesses.versions(key_count)],
         };
-        for place in (0..graph.transactions.len() as u32).rev() {
-            for read in accesses.reads(place) {
-                let version = new.version(read);
-                new.readers[version] += 1;
-                // The writer must have taken effect by the time the reader does.
-                if let Some(end) = new.ends.get(read.writer as usize) {
-                    new.ends[read.writer as usize] = new.ends[place as usize].min(*end);
+        new.count_readers();
+        new.queue_first_vertices();
+        new
+    }
+
+    /// Counts the readers of each version. Also lowers the end of its writer to that of each
+    /// reader, because the writer must have taken effect by then.
+    fn count_readers(&mut self) {
+        for reader in (0..self.graph.transactions.len() as u32).rev() {
+            for read in self.accesses.reads(reader) {
+                let version = self.version(read);
+                self.readers[version] += 1;
+                let reader_end = self.ends[reader as usize];
+                // The initial value has no writer.
+                if let Some(writer_end) = self.ends.get_mut(read.writer as usize) {
+                    *writer_end = reader_end.min(*writer_end);
                 }
             }
         }
-        for edge in &graph.edges {
-            new.before[edge.to as usize] += 1;
+    }
+
+    /// Counts the predecessors of each vertex, and queues the vertices without a predecessor.
+    fn queue_first_vertices(&mut self) {
+        for edge in &self.graph.edges {
+            self.before[edge.to as usize] += 1;
         }
-        for vertex in 0..graph.len() as u32 {
-            if new.before[vertex as usize] == 0 {
-                new.push(vertex);
+        for vertex in 0..self.graph.len() as u32 {
+            if self.before[vertex as usize] == 0 {
+                self.push(vertex);
             }
         }
-        new
     }
 
     fn version(&self, read: &ExternalRead) -> usize {
@@ -121,21 +133,26 @@ impl<'a> Execution<'a> {
 
     /// Returns whether a transaction can be executed. If not, it is tried again later.
     fn fits(&mut self, place: u32) -> bool {
-        let reads = self.accesses.reads(place);
-        let has_read = |key| u32::from(reads.iter().any(|read| read.key == key));
-        let wrong_read = reads
-            .iter()
-            .find(|read| self.current[read.key as usize] != self.version(read))
-            .map(|read| read.key);
-        // A write must wait until all other readers of the current version were executed.
-        let wrong_write = || {
-            let mut writes = self.accesses.writes(place).iter().copied();
-            writes.find(|key| self.readers[self.current[*key as usize]] > has_read(*key))
-        };
-        let Some(key) = wrong_read.or_else(wrong_write) else { return true };
+        let Some(key) = self.blocking_key(place) else { return true };
         self.waiting[key as usize].push(place);
         self.blocked.push(Reverse((self.ends[place as usize], place)));
         false
+    }
+
+    /// Returns a key that does not hold what a transaction read, or that the transaction would
+    /// overwrite while other transactions have yet to read it.
+    fn blocking_key(&self, place: u32) -> Option<KeyId> {
+        let reads = self.accesses.reads(place);
+        for read in reads {
+            if self.current[read.key as usize] != self.version(read) {
+                return Some(read.key);
+            }
+        }
+        self.accesses.writes(place).iter().copied().find(|&key| {
+            let remaining_reads = self.readers[self.current[key as usize]];
+            let own_reads = u32::from(reads.iter().any(|read| read.key == key));
+            remaining_reads > own_reads
+        })
     }
 
     /// Executes a transaction, and retries those that waited for its keys.

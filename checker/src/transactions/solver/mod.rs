@@ -76,6 +76,31 @@ struct Assumption {
     otherwise: Dependency,
 }
 
+/// The indexes of the keys that may have conflicts. Each key is queued at most once at a time.
+struct KeyQueue {
+    indexes: VecDeque<usize>,
+    is_queued: Vec<bool>,
+}
+
+impl KeyQueue {
+    fn full(key_count: usize) -> Self {
+        Self { indexes: (0..key_count).collect(), is_queued: vec![true; key_count] }
+    }
+
+    fn push(&mut self, index: usize) {
+        if !self.is_queued[index] {
+            self.is_queued[index] = true;
+            self.indexes.push_back(index);
+        }
+    }
+
+    fn pop(&mut self) -> Option<usize> {
+        let index = self.indexes.pop_front()?;
+        self.is_queued[index] = false;
+        Some(index)
+    }
+}
+
 /// The state of the search.
 pub(super) struct Solver<'a, 'b> {
     order: OrderedGraph,
@@ -117,37 +142,37 @@ impl<'a, 'b> Solver<'a, 'b> {
         self.order.graph
     }
 
-    /// Decides the level. Returns `None` if the level holds.
+    /// Decides the level, by resolving the conflicts of key after key until no key has any left.
+    /// Returns `None` if the level holds.
     pub(super) fn solve(&mut self) -> Result<Option<Contradiction>, Halt> {
         let keys = self.accesses.by_key();
-        let mut queue: VecDeque<usize> = (0..keys.len()).collect();
-        let mut is_queued = vec![true; keys.len()];
-        while let Some(key_index) = queue.pop_front() {
+        let mut queue = KeyQueue::full(keys.len());
+        while let Some(key_index) = queue.pop() {
             for choice in self.conflicts(&keys[key_index])? {
                 if let Some(contradiction) = self.choose(&choice)? {
                     return Ok(Some(contradiction));
                 }
             }
             // A choice that leads to backtracking stays unresolved, even if its transactions do not move.
-            is_queued[key_index] = std::mem::take(&mut self.has_backtracked);
-            if is_queued[key_index] {
-                queue.push_back(key_index);
+            if std::mem::take(&mut self.has_backtracked) {
+                queue.push(key_index);
             }
-            // Transactions that moved may conflict with other accesses to their keys.
-            for vertex in std::mem::take(&mut self.order.moved) {
-                let Some(moved) = self.order.graph.place(vertex) else { continue };
-                let reads = self.accesses.reads(moved).iter().map(|read| read.key);
-                for key in reads.chain(self.accesses.writes(moved).iter().copied()) {
-                    if let Ok(key_index) = keys.binary_search_by_key(&key, |of_key| of_key.key)
-                        && !is_queued[key_index]
-                    {
-                        is_queued[key_index] = true;
-                        queue.push_back(key_index);
-                    }
+            self.queue_keys_of_moved(&keys, &mut queue);
+        }
+        Ok(None)
+    }
+
+    /// Queues the keys of the transactions that moved in the order, which may have new conflicts.
+    fn queue_keys_of_moved(&mut self, keys: &[KeyAccesses], queue: &mut KeyQueue) {
+        for vertex in std::mem::take(&mut self.order.moved) {
+            let Some(moved) = self.order.graph.place(vertex) else { continue };
+            let reads = self.accesses.reads(moved).iter().map(|read| read.key);
+            for key in reads.chain(self.accesses.writes(moved).iter().copied()) {
+                if let Ok(key_index) = keys.binary_search_by_key(&key, |of_key| of_key.key) {
+                    queue.push(key_index);
                 }
             }
         }
-        Ok(None)
     }
 
     /// Executes the accesses to a key in the current order. Returns a choice for each wrong read,

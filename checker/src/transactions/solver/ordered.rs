@@ -47,6 +47,9 @@ impl OrderedGraph {
 
     /// Returns the edges of a short path that uses only edge kinds accepted by `is_used`. A run of
     /// real-time edges is shortened to its first and last edge.
+    ///
+    /// The search is breadth first, and marks the visited vertices with a new `round`. Real time is
+    /// a chain of helper vertices, the *moments*, with an edge to each transaction as it begins.
     pub(in crate::transactions) fn path(
         &mut self,
         from: u32,
@@ -68,11 +71,11 @@ impl OrderedGraph {
             budget.spend(1)?;
             for (number, edge) in self.graph.leaving(vertex) {
                 // Moments are numbered in the order of time, so this moment leads to `to`.
-                if let Some((last, moment)) = beginning
+                if let Some((last_edge, moment_before_to)) = beginning
                     && self.graph.is_moment(edge)
-                    && edge.to <= moment
+                    && edge.to <= moment_before_to
                 {
-                    return Ok(Some([self.path_to(vertex), vec![number, last]].concat()));
+                    return Ok(Some([self.path_to(vertex), vec![number, last_edge]].concat()));
                 }
                 let (visited_in, parent) = &mut self.found[edge.to as usize];
                 let is_beyond = self.position[edge.to as usize] > self.position[to as usize];
@@ -121,16 +124,18 @@ impl OrderedGraph {
     /// Moves `from` and its ancestors ahead of `to` and its descendants.
     fn reorder(&mut self, from: u32, to: u32, budget: &mut Budget<'_>) -> Result<(), Halt> {
         let between = self.position[to as usize]..=self.position[from as usize];
-        let mut earlier = self.reach(from, false, &between, budget)?;
-        let mut later = self.reach(to, true, &between, budget)?;
-        earlier.sort_unstable_by_key(|vertex| self.position[*vertex as usize]);
-        later.sort_unstable_by_key(|vertex| self.position[*vertex as usize]);
-        earlier.append(&mut later);
-        let mut places: Vec<u32> =
-            earlier.iter().map(|vertex| self.position[*vertex as usize]).collect();
-        places.sort_unstable();
-        for (place, vertex) in places.into_iter().zip(earlier) {
-            self.position[vertex as usize] = place;
+        let mut ancestors = self.reach(from, /* is_forward */ false, &between, budget)?;
+        let mut descendants = self.reach(to, /* is_forward */ true, &between, budget)?;
+        let position_of = |vertex: &u32| self.position[*vertex as usize];
+        ancestors.sort_unstable_by_key(position_of);
+        descendants.sort_unstable_by_key(position_of);
+        let mut new_order = ancestors;
+        new_order.append(&mut descendants);
+        // These vertices share out the positions that they had, so no other vertex moves.
+        let mut positions: Vec<u32> = new_order.iter().map(position_of).collect();
+        positions.sort_unstable();
+        for (position, vertex) in positions.into_iter().zip(new_order) {
+            self.position[vertex as usize] = position;
             self.moved.push(vertex);
         }
         Ok(())

@@ -28,19 +28,30 @@ impl Reasons {
         self.0.truncate(self.0.partition_point(|(edge, _)| (*edge as usize) < edges));
     }
 
+    /// Returns the reason of an edge, or `None` if the solver did not add the edge.
+    fn of(&self, edge: u32) -> Option<&Reason> {
+        let index = self.0.binary_search_by_key(&edge, |(number, _)| *number).ok()?;
+        let (_, reason) = &self.0[index];
+        Some(reason)
+    }
+
     /// Expands the edges of a reason transitively into the transactions and assumptions that they
     /// depend on. The `path` of the result holds the edges that the solver did not add.
     pub(crate) fn trace(&self, reason: Reason) -> Reason {
         let mut traced = Reason::default();
-        let mut met = Table::<u32, ()>::default();
+        let mut visited_edges = Table::<u32, ()>::default();
         let mut open = vec![&reason];
         while let Some(Reason { path, transactions, assumptions }) = open.pop() {
             traced.transactions.extend(transactions);
             traced.assumptions.extend(assumptions);
-            for edge in path.iter().filter(|edge| met.insert(**edge, ()).is_none()) {
-                match self.0.binary_search_by_key(edge, |(edge, _)| *edge) {
-                    Ok(found) => open.push(&self.0[found].1),
-                    Err(_) => traced.path.push(*edge),
+            for &edge in path {
+                let was_visited = visited_edges.insert(edge, ()).is_some();
+                if was_visited {
+                    continue;
+                }
+                match self.of(edge) {
+                    Some(reason_of_edge) => open.push(reason_of_edge),
+                    None => traced.path.push(edge),
                 }
             }
         }

@@ -159,15 +159,8 @@ impl Versions {
                 let version = self.first[key as usize] + position;
                 self.of_op[place] = version;
                 is_ok_or_read = true;
-                let writer = &mut self.writer[version as usize];
-                if *writer == NONE {
-                    *writer = txn;
-                } else {
-                    // Two appends of one value can be told apart only if one of them failed.
-                    let is_resolved = choose_writer(history, writer, txn);
-                    if !is_resolved {
-                        self.ambiguous.push((key, op.data));
-                    }
+                if !self.record_writer(history, version, txn) {
+                    self.ambiguous.push((key, op.data));
                 }
             }
             let is_committed = is_ok_or_read && outcome != Outcome::Fail;
@@ -176,6 +169,18 @@ impl Versions {
                 self.add_to_tails(history, txn);
             }
         }
+    }
+
+    /// Records that `txn` appended the last value of a version. Returns false if the value was
+    /// appended twice, and neither append failed.
+    #[inline]
+    fn record_writer(&mut self, history: &History, version: u32, txn: TxnId) -> bool {
+        let writer = &mut self.writer[version as usize];
+        if *writer == NONE {
+            *writer = txn;
+            return true;
+        }
+        choose_writer(history, writer, txn)
     }
 
     /// Adds a transaction to the tail of each key for which no read shows its append.
@@ -193,19 +198,16 @@ impl Versions {
     /// Finds versions without a writer, and removes writers that failed.
     fn check_writers(&mut self, history: &History) {
         for (key, list) in (0..).zip(&history.longest) {
-            for (version, value) in (self.first[key as usize] + 1..).zip(list) {
-                let writer = &mut self.writer[version as usize];
-                if *writer == NONE {
+            let empty_version = self.first[key as usize];
+            for (version, value) in (empty_version + 1..).zip(list) {
+                let writer = self.writer[version as usize];
+                if writer == NONE {
                     self.unwritten.push((key, *value));
-                } else if !self.committed[*writer as usize] {
-                    self.aborted.push((version, *writer));
-                    *writer = NONE;
-                } else {
-                    continue;
-                }
-                match self.gaps.last_mut() {
-                    Some(gap) if gap.end == version => gap.end += 1,
-                    _ => self.gaps.push(version..version + 1),
+                    self.add_to_gaps(version);
+                } else if !self.committed[writer as usize] {
+                    self.aborted.push((version, writer));
+                    self.writer[version as usize] = NONE;
+                    self.add_to_gaps(version);
                 }
             }
         }
@@ -215,25 +217,34 @@ impl Versions {
         self.unwritten.retain(|value| duplicates.binary_search(value).is_err());
     }
 
+    /// Records that a version has no committed writer. Versions must be added in ascending order.
+    fn add_to_gaps(&mut self, version: u32) {
+        match self.gaps.last_mut() {
+            Some(gap) if gap.end == version => gap.end += 1,
+            _ => self.gaps.push(version..version + 1),
+        }
+    }
+
     /// Returns the transaction that appended a value in an `OddRead`.
     pub(super) fn odd_writer(&self, key: KeyId, value: ValueId) -> Option<TxnId> {
         self.odd_writers.get(&(key, value)).copied().filter(|writer| *writer != NONE)
     }
 
-    /// Finds the writers of the values that each `OddRead` shows.
+    /// Finds the writers of the values in *odd* reads, which disagree with the longest list.
     fn match_odd_reads(&mut self, history: &History) {
-        let mut is_odd = vec![false; history.longest.len()];
+        let mut has_odd_read = vec![false; history.longest.len()];
         for read in &history.odd_reads {
-            is_odd[read.key as usize] = true;
+            has_odd_read[read.key as usize] = true;
             self.odd_writers.extend(read.list.iter().map(|value| ((read.key, *value), NONE)));
         }
         for txn in 0..history.len() as TxnId {
             for (_, op) in history.ops_of(txn) {
-                if op.is_write()
-                    && is_odd[op.key() as usize]
-                    && let Some(writer) = self.odd_writers.get_mut(&(op.key(), op.data))
-                    && !choose_writer(history, writer, txn)
-                {
+                if !op.is_write() || !has_odd_read[op.key() as usize] {
+                    continue;
+                }
+                let Some(writer) = self.odd_writers.get_mut(&(op.key(), op.data)) else { continue };
+                let is_unambiguous = choose_writer(history, writer, txn);
+                if !is_unambiguous {
                     self.ambiguous.push((op.key(), op.data));
                 }
             }
@@ -244,18 +255,8 @@ impl Versions {
     ///
     /// The reader of a tail is a transaction of the tail that also read the last known version.
     fn match_reads(&mut self, history: &History) {
-        for (op, version) in history.ops.iter().zip(&self.of_op) {
-            if !op.is_write() {
-                self.readers_from[*version as usize] += 1;
-            }
-        }
-        // Turn the counts into end offsets. Filling each range backwards then leaves its start.
-        let mut sum = 0;
-        for offset in &mut self.readers_from {
-            sum += *offset;
-            *offset = sum;
-        }
-        self.readers = vec![NONE; sum as usize];
+        self.allocate_readers(history);
+        // Each range is filled from its end, so `readers_from` is left at its start.
         for txn in (0..history.len() as TxnId).rev() {
             for (place, op) in history.ops_of(txn) {
                 if op.is_write() {
@@ -265,7 +266,9 @@ impl Versions {
                 let offset = &mut self.readers_from[version as usize];
                 *offset -= 1;
                 self.readers[*offset as usize] = txn;
-                if self.next_writer(version, self.tail_version(op.key())).is_none()
+                let is_last_known =
+                    self.next_writer(version, self.tail_version(op.key())).is_none();
+                if is_last_known
                     && let Some(tail) = self.tails.get_mut(&op.key())
                     && tail.txns.binary_search(&txn).is_ok()
                 {
@@ -273,6 +276,21 @@ impl Versions {
                 }
             }
         }
+    }
+
+    /// Gives each version a range of `readers` for its reads, and sets `readers_from` to its end.
+    fn allocate_readers(&mut self, history: &History) {
+        for (op, version) in history.ops.iter().zip(&self.of_op) {
+            if !op.is_write() {
+                self.readers_from[*version as usize] += 1;
+            }
+        }
+        let mut sum = 0;
+        for offset in &mut self.readers_from {
+            sum += *offset;
+            *offset = sum;
+        }
+        self.readers = vec![NONE; sum as usize];
     }
 }
 

@@ -60,33 +60,23 @@ impl<'a> Logs<'a> {
         needs_reads: bool,
         budget: &mut Budget<'_>,
     ) -> Result<Self, Halt> {
-        let (writes, logs, indexes, by_value, odd_reads) = Default::default();
-        let all = 0..history.len() as TxnId;
         let mut new = Self {
             history,
-            sessions: all.clone().collect(),
-            writes,
-            logs,
-            indexes,
-            by_value,
-            odd_reads,
+            sessions: (0..history.len() as TxnId).collect(),
+            writes: Vec::new(),
+            logs: Table::default(),
+            indexes: Table::default(),
+            by_value: Table::default(),
+            odd_reads: Table::default(),
         };
         for read in &history.odd_reads {
             new.odd_reads.entry(read.txn).or_default().push(read);
         }
-        for txn in all.filter(|txn| history.outcome[*txn as usize] != Outcome::Fail) {
-            budget.spend(1)?;
-            // A session is named after its first transaction. Pass the name on to the next one.
-            let session = new.sessions[txn as usize];
-            if let Some(next) = new.sessions.get_mut(history.next_in_process[txn as usize] as usize)
-            {
-                *next = session;
-            }
-            for (point, key, access) in new.accesses(txn) {
-                if let Access::Write(value) = access {
-                    new.by_value.insert((key, value), new.writes.len() as u32);
-                    new.writes.push(Write { point, key, value });
-                }
+        for txn in 0..history.len() as TxnId {
+            if history.outcome[txn as usize] != Outcome::Fail {
+                budget.spend(1)?;
+                new.continue_session(txn);
+                new.collect_writes(txn);
             }
         }
         for write in 0..new.writes.len() {
@@ -97,6 +87,25 @@ impl<'a> Logs<'a> {
         }
         budget.reserve(BYTES_PER_ENTRY * new.indexes.len() as u64)?;
         Ok(new)
+    }
+
+    /// Puts the next transaction of the same process, if any, into the session of `txn`.
+    fn continue_session(&mut self, txn: TxnId) {
+        let session = self.sessions[txn as usize];
+        let next = self.history.next_in_process[txn as usize];
+        if let Some(session_of_next) = self.sessions.get_mut(next as usize) {
+            *session_of_next = session;
+        }
+    }
+
+    /// Numbers the writes of a transaction, and indexes them by their values.
+    fn collect_writes(&mut self, txn: TxnId) {
+        for (point, key, access) in self.accesses(txn) {
+            if let Access::Write(value) = access {
+                self.by_value.insert((key, value), self.writes.len() as u32);
+                self.writes.push(Write { point, key, value });
+            }
+        }
     }
 
     /// Enters each write that a read shows into the log of the reader's session.

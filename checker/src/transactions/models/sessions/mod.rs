@@ -32,6 +32,7 @@ pub(super) fn check(
     let Guarantees { own, carried } = guarantees;
     let needs_reads = own.contains(&Source::Read) || carried == Some(Source::Read);
     let logs = Logs::new(history, needs_reads, budget)?;
+    // Lists show the order of their writes. For registers, the check has to build that order.
     let mut order = (history.data_type == DataType::Register).then(|| WriteOrder::new(&logs));
     // A session that sees its own writes sees them in their order.
     let ordering_source = match carried {
@@ -44,10 +45,9 @@ pub(super) fn check(
         return Ok(Some(finding));
     }
     let mut transactions = Vec::from_iter(0..history.len() as TxnId);
-    sort::by_key(&mut transactions, |txn| logs.sessions[*txn as usize].into());
-    for session in
-        transactions.chunk_by(|a, b| logs.sessions[*a as usize] == logs.sessions[*b as usize])
-    {
+    let session_of = |txn: &TxnId| logs.sessions[*txn as usize];
+    sort::by_key(&mut transactions, |txn| session_of(txn).into());
+    for session in transactions.chunk_by(|a, b| session_of(a) == session_of(b)) {
         if let Some(finding) = check_session(&logs, session, guarantees, &mut order, budget)? {
             return Ok(Some(finding));
         }

@@ -28,15 +28,24 @@ pub(super) struct WriteOrder<'a> {
 }
 
 impl<'a> WriteOrder<'a> {
+    /// Builds a graph of the writes and the log entries, in which no two writes are ordered yet.
+    /// Each entry follows its write and the previous entry of its log.
     pub(super) fn new(logs: &'a Logs<'a>) -> Self {
-        let mut graph = Graph::new(Vec::new(), logs.writes.len() + logs.indexes.len(), false);
+        let write_count = logs.writes.len();
+        let entry_count = logs.indexes.len();
+        let mut graph =
+            Graph::new(Vec::new(), write_count + entry_count, /* is_split */ false);
         for log in logs.logs.values() {
-            log.iter().for_each(|entry| graph.add(entry.write, entry.number, Kind::Read, NONE));
-            log.windows(2)
-                .for_each(|pair| graph.add(pair[0].number, pair[1].number, Kind::Process, NONE));
+            for entry in log {
+                graph.add(entry.write, entry.number, Kind::Read, NONE);
+            }
+            for pair in log.windows(2) {
+                graph.add(pair[0].number, pair[1].number, Kind::Process, NONE);
+            }
         }
         let common = graph.edges.len();
-        let priority = |vertex| logs.writes.get(vertex as usize).map_or(0, |_| vertex + 1);
+        // The writes start in the order of the history, and each entry comes as early as it can.
+        let priority = |vertex: u32| if (vertex as usize) < write_count { vertex + 1 } else { 0 };
         let order = OrderedGraph::new(graph, priority).expect("no edge leads to a write");
         Self { logs, order, common, causes: Table::default() }
     }

@@ -22,24 +22,8 @@ pub(super) struct Clocks {
 impl Clocks {
     /// Finds the longest processes of a graph. Call [`update`](Self::update) to set the clocks.
     pub(super) fn new(graph: &Graph) -> Self {
-        let is_process = |kind| kind == Kind::Process;
-        let next_in_process = |vertex: &u32| {
-            graph.leaving(*vertex).find_map(|(_, edge)| is_process(edge.kind).then_some(edge.to))
-        };
-        // The vertices below `count` are commits. A split graph also has a start for each
-        // transaction. Its processes pass through the starts, unless they join commits directly.
-        let count = graph.transactions.len() as u32;
-        let joins_commits = |edge: &Edge| is_process(edge.kind) && edge.from.max(edge.to) < count;
-        let has_starts = graph.is_split && !graph.edges.iter().any(joins_commits);
-        // The edge from a start to its own commit does not count as a predecessor.
-        let has_predecessor = |vertex: u32| {
-            graph.entering(vertex).any(|edge| is_process(edge.kind) && edge.from < count)
-        };
-        let mut processes: Vec<Vec<u32>> = (0..count)
-            .map(|place| if has_starts { graph.start(place) } else { place })
-            .filter(|first| !has_predecessor(*first))
-            .map(|first| std::iter::successors(Some(first), next_in_process).collect())
-            .collect();
+        let has_starts = processes_include_starts(graph);
+        let mut processes = vertices_by_process(graph, has_starts);
         // The complement of the length sorts the longest processes first.
         sort::by_key(&mut processes, |vertices| !(vertices.len() as u64));
         processes.truncate(MOST_PROCESSES);
@@ -82,18 +66,26 @@ impl Clocks {
     /// Estimates for each vertex how many vertices precede it: halfway between the vertices that
     /// must precede it and those that may.
     pub(super) fn ranks(mut self, graph: &Graph, sorted: &[u32]) -> Vec<u32> {
-        let sums = |clocks: &Self| -> Vec<u32> {
-            (0..graph.len() as u32).map(|vertex| clocks.of(vertex).iter().sum()).collect()
-        };
         self.update(graph, sorted);
-        let before = sums(&self);
-        // With the numbers and the edges reversed, the clocks count the vertices that must follow.
+        let must_precede = self.sums();
+        self.update_backwards(graph, sorted);
+        let must_follow = self.sums();
+        let all: u32 = self.lengths.iter().sum();
+        let may_precede = must_follow.into_iter().map(|following| all - following);
+        must_precede.into_iter().zip(may_precede).map(|(must, may)| must.midpoint(may)).collect()
+    }
+
+    /// Returns for each vertex how many vertices its clock counts in all processes together.
+    fn sums(&self) -> Vec<u32> {
+        (0..self.spots.len() as u32).map(|vertex| self.of(vertex).iter().sum()).collect()
+    }
+
+    /// Numbers each process from its end, and sets the clocks to count the vertices that must follow.
+    fn update_backwards(&mut self, graph: &Graph, sorted: &[u32]) {
         for (process, number) in self.spots.iter_mut().filter(|(process, _)| *process != NONE) {
             *number = self.lengths[*process as usize] + 1 - *number;
         }
         self.spread(sorted.iter().rev(), |vertex| graph.leaving(vertex).map(|(_, edge)| edge.to));
-        let all: u32 = self.lengths.iter().sum();
-        before.iter().zip(sums(&self)).map(|(before, after)| before.midpoint(all - after)).collect()
     }
 
     /// Sets the clock of each vertex from those of its `sources`, which come earlier in `vertices`.
@@ -124,6 +116,35 @@ impl Clocks {
             self.counts[*vertex as usize * width..][..width].copy_from_slice(&clock);
         }
     }
+}
+
+/// Returns whether transactions have separate start vertices, and process order passes through
+/// these instead of joining the commits directly.
+fn processes_include_starts(graph: &Graph) -> bool {
+    let is_commit = |vertex: u32| (vertex as usize) < graph.transactions.len();
+    let joins_commits =
+        |edge: &Edge| edge.kind == Kind::Process && is_commit(edge.from) && is_commit(edge.to);
+    graph.is_split && !graph.edges.iter().any(joins_commits)
+}
+
+/// Returns the vertices of each process in order: its commits, and with `has_starts` its starts too.
+fn vertices_by_process(graph: &Graph, has_starts: bool) -> Vec<Vec<u32>> {
+    let commits = 0..graph.transactions.len() as u32;
+    let next_in_process = |vertex: &u32| {
+        let (_, edge) = graph.leaving(*vertex).find(|(_, edge)| edge.kind == Kind::Process)?;
+        Some(edge.to)
+    };
+    // The edge from a start to its own commit does not count.
+    let is_from_predecessor =
+        |edge: &Edge| edge.kind == Kind::Process && commits.contains(&edge.from);
+    let mut processes = Vec::new();
+    for commit in commits.clone() {
+        let first = if has_starts { graph.start(commit) } else { commit };
+        if !graph.entering(first).any(is_from_predecessor) {
+            processes.push(std::iter::successors(Some(first), next_in_process).collect());
+        }
+    }
+    processes
 }
 
 /// Raises each entry of `clock` to that of `other`.
