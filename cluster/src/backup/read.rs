@@ -37,33 +37,7 @@ pub(super) fn read(
     mut progress: impl FnMut(Progress),
 ) -> Result<(Summary, Store), BackupError> {
     let mut reader = Reader::open(file)?;
-    let mut next_part = |reader: &mut Reader| {
-        let (bytes, total) = reader.extent();
-        progress(Progress::Reading { bytes, total });
-        reader.next_part()
-    };
-    // The entries that were committed while the state was being copied.
-    let mut early_entries = Vec::new();
-    let blocks = std::iter::from_fn(|| {
-        loop {
-            match next_part(&mut reader) {
-                Ok(Some(Part::Block(block))) => return Some(Ok(block.into())),
-                Ok(Some(Part::Entries(batch))) => early_entries.extend(batch.entries),
-                Ok(Some(Part::End(_)) | None) => return None,
-                Ok(Some(_)) => {}
-                Err(error) => return Some(Err(io::Error::other(error))),
-            }
-        }
-    });
-    // `import` takes only I/O errors, so an error of the reader was wrapped and is unwrapped here.
-    let mut store = Store::import(Bugs::NONE, blocks).map_err(|error| {
-        error.downcast::<BackupError>().unwrap_or_else(|error| reader.damaged(error.to_string()))
-    })?;
-    let claimed = reader.contents.first_revision();
-    let held = store.applied();
-    if claimed != held {
-        return Err(reader.damaged(format!("it claims revision {claimed} and holds {held}")));
-    }
+    let (mut store, early_entries) = read_state(&mut reader, &mut progress)?;
     let mut apply = |entries: Vec<Entry>| {
         let is_wanted = |entry: &Entry| revision.is_none_or(|revision| entry.index <= revision);
         for entry in entries.into_iter().take_while(is_wanted) {
@@ -71,7 +45,7 @@ pub(super) fn read(
         }
     };
     apply(early_entries);
-    while let Some(part) = next_part(&mut reader)? {
+    while let Some(part) = next_part(&mut reader, &mut progress)? {
         if let Part::Entries(batch) = part {
             apply(batch.entries);
         }
@@ -87,4 +61,44 @@ pub(super) fn read(
         return Err(BackupError::Refused(message));
     }
     Ok((summary, store))
+}
+
+/// Reads up to the end of the copied state. Returns the state, and the entries that were committed
+/// while it was being copied.
+fn read_state(
+    reader: &mut Reader,
+    progress: &mut dyn FnMut(Progress),
+) -> Result<(Store, Vec<Entry>), BackupError> {
+    let mut early_entries = Vec::new();
+    let blocks = std::iter::from_fn(|| {
+        loop {
+            match next_part(reader, progress) {
+                Ok(Some(Part::Block(block))) => return Some(Ok(block.into())),
+                Ok(Some(Part::Entries(batch))) => early_entries.extend(batch.entries),
+                Ok(Some(Part::End(_)) | None) => return None,
+                Ok(Some(_)) => {}
+                Err(error) => return Some(Err(io::Error::other(error))),
+            }
+        }
+    });
+    // `import` takes only I/O errors, so an error of the reader was wrapped and is unwrapped here.
+    let store = Store::import(Bugs::NONE, blocks).map_err(|error| {
+        error.downcast::<BackupError>().unwrap_or_else(|error| reader.damaged(error.to_string()))
+    })?;
+    let claimed = reader.contents.first_revision();
+    let held = store.applied();
+    if claimed != held {
+        return Err(reader.damaged(format!("it claims revision {claimed} and holds {held}")));
+    }
+    Ok((store, early_entries))
+}
+
+/// Reports the progress, and reads the next record.
+fn next_part(
+    reader: &mut Reader,
+    progress: &mut dyn FnMut(Progress),
+) -> Result<Option<Part>, BackupError> {
+    let (bytes, total) = reader.extent();
+    progress(Progress::Reading { bytes, total });
+    reader.next_part()
 }

@@ -22,22 +22,12 @@ use crate::wal::{Directory, WalError, is_segment};
 /// Returns an error if the directory is in use, damaged or not that of node `id`, or if the file exists
 /// or cannot be written.
 pub fn salvage(data: &Path, id: NodeId, file: &Path) -> Result<Summary, BackupError> {
-    let entries = std::fs::read_dir(data).map_err(BackupError::io("read", data))?.flatten();
-    let names: Vec<String> =
-        entries.map(|entry| entry.file_name().to_string_lossy().into()).collect();
-    if !names.iter().any(|name| is_segment(name)) {
+    if !has_log_segment(data)? {
         let message = format!("{} is not the data directory of a node", data.display());
         return Err(BackupError::Refused(message));
     }
     let mut writer = Writer::create(file)?;
-    let disk = Directory::inspect(data).map_err(NodeError::from)?;
-    let remains = Remains::read(Arc::new(disk), id).map_err(|error| match error {
-        NodeError::Wal(WalError::WrongNode { place, owner, .. }) => BackupError::Refused(format!(
-            "{place} holds the log of node {owner}: use `--id {owner}`"
-        )),
-        other => other.into(),
-    });
-    let Remains { cluster, snapshot, store, entries, has_shards } = remains?;
+    let Remains { cluster, snapshot, store, entries, has_shards } = read_remains(data, id)?;
     if has_shards {
         let message = format!("{} holds shards, and a backup cannot hold them", data.display());
         return Err(BackupError::Refused(message));
@@ -65,4 +55,20 @@ pub fn salvage(data: &Path, id: NodeId, file: &Path) -> Result<Summary, BackupEr
         append(Part::Entries(BackupEntries { entries: vec![wire::encode_entry(entry)] }))?;
     }
     writer.seal(/* is_closed */ true)
+}
+
+fn has_log_segment(data: &Path) -> Result<bool, BackupError> {
+    let files = std::fs::read_dir(data).map_err(BackupError::io("read", data))?;
+    Ok(files.flatten().any(|file| is_segment(&file.file_name().to_string_lossy())))
+}
+
+/// Reads the snapshot and the log that node `id` left in its data directory.
+fn read_remains(data: &Path, id: NodeId) -> Result<Remains, BackupError> {
+    let disk = Directory::inspect(data).map_err(NodeError::from)?;
+    Remains::read(Arc::new(disk), id).map_err(|error| match error {
+        NodeError::Wal(WalError::WrongNode { place, owner, .. }) => BackupError::Refused(format!(
+            "{place} holds the log of node {owner}: use `--id {owner}`"
+        )),
+        other => other.into(),
+    })
 }

@@ -182,6 +182,11 @@ impl Interruption {
     }
 }
 
+fn list_reasons(problems: &BTreeMap<SocketAddr, Interruption>) -> String {
+    let reasons = problems.iter().map(|(node, problem)| format!("{node}: {}", problem.reason));
+    reasons.collect::<Vec<_>>().join("; ")
+}
+
 /// A backup in progress.
 struct Transfer<'a, P> {
     source: &'a Source,
@@ -215,29 +220,37 @@ impl<P: FnMut(Progress)> Transfer<'_, P> {
             }
             problems.insert(node, problem);
             let is_late = last_served_at.elapsed() >= self.source.timeout;
-            let reasons =
-                problems.iter().map(|(node, problem)| format!("{node}: {}", problem.reason));
-            let reason = reasons.collect::<Vec<_>>().join("; ");
             if self.writer.lock().contents.has_state {
                 if has_served {
                     self.seal().await?;
                 }
-                let is_final = |node| problems.get(node).is_some_and(|problem| problem.is_final);
-                let are_all_final = self.source.nodes.iter().all(is_final);
-                let is_any_final = self.source.nodes.iter().any(is_final);
-                // A node that is down may have the entries, but an archive must not stall unnoticed.
-                if are_all_final || (is_late && is_any_final) {
-                    let revision = self.writer.lock().contents.last.index;
-                    return Err(BackupError::Behind { revision, reason });
-                }
+                self.check_resumable(&problems, is_late)?;
             } else {
                 broken_copies += usize::from(has_served);
                 if is_late || broken_copies >= BROKEN_COPIES_MAX {
-                    return Err(BackupError::Unavailable(reason));
+                    return Err(BackupError::Unavailable(list_reasons(&problems)));
                 }
                 self.writer.run(Writer::clear).await?;
             }
             sleep(RETRY_PAUSE).await;
+        }
+        Ok(())
+    }
+
+    /// Fails if no node will ever have the next entries. Once the timeout has passed (`is_late`), a
+    /// single node that says so is enough.
+    fn check_resumable(
+        &self,
+        problems: &BTreeMap<SocketAddr, Interruption>,
+        is_late: bool,
+    ) -> Result<(), BackupError> {
+        let is_final = |node| problems.get(node).is_some_and(|problem| problem.is_final);
+        let are_all_final = self.source.nodes.iter().all(is_final);
+        let is_any_final = self.source.nodes.iter().any(is_final);
+        // A node that is down may have the entries, but an archive must not stall unnoticed.
+        if are_all_final || (is_late && is_any_final) {
+            let revision = self.writer.lock().contents.last.index;
+            return Err(BackupError::Behind { revision, reason: list_reasons(problems) });
         }
         Ok(())
     }
@@ -281,12 +294,15 @@ impl<P: FnMut(Progress)> Transfer<'_, P> {
             silence_limit = if has_state { self.source.attempt() } else { self.source.timeout };
             if !has_state {
                 (self.progress)(Progress::Copying { bytes, total: total.max(bytes) });
-            } else if !self.source.follow {
+                continue;
+            }
+            if !self.source.follow {
                 return Ok(None);
-            } else if last_sealed_at
-                .is_none_or(|at| has_unsealed_records && at.elapsed() >= SEAL_INTERVAL)
-            {
-                // Sealing makes the records durable: at once the first time, then at intervals.
+            }
+            // Sealing makes the records durable: at once the first time, then at intervals.
+            let is_seal_due = last_sealed_at
+                .is_none_or(|at| has_unsealed_records && at.elapsed() >= SEAL_INTERVAL);
+            if is_seal_due {
                 self.seal().await?;
                 last_sealed_at = Some(Instant::now());
                 has_unsealed_records = false;

@@ -138,25 +138,7 @@ impl Command {
     /// Encodes the command for the log. The module documentation lists the kinds.
     pub fn encode(&self) -> Arc<[u8]> {
         const HEADER_BYTES: usize = 1 + 3 * size_of::<u64>();
-        let (kind, fields): (u8, [Option<&Bytes>; 3]) = match &self.action {
-            Action::Write { key, value } => (8, [Some(key), Some(value), None]),
-            Action::Delete { key } => (9, [Some(key), None, None]),
-            Action::Cas { key, from: Some(from), to, decided } => {
-                (if *decided { 12 } else { 10 }, [Some(key), Some(from), Some(to)])
-            }
-            Action::Cas { key, from: None, to, decided } => {
-                (if *decided { 13 } else { 11 }, [Some(key), Some(to), None])
-            }
-            Action::OpenSession => (7, [None; 3]),
-            Action::WriteWithLease { key, value, .. } => (14, [Some(key), Some(value), None]),
-            Action::Transaction { .. } => (15, [None; 3]),
-            Action::GrantLease { .. } => (16, [None; 3]),
-            Action::RenewLease { .. } => (17, [None; 3]),
-            Action::RevokeLease { .. } => (18, [None; 3]),
-            Action::EndLease { .. } => (19, [None; 3]),
-            Action::AcquireLock { name, value, .. } => (20, [Some(name), Some(value), None]),
-            Action::ReleaseLock { name, .. } => (21, [Some(name), None, None]),
-        };
+        let (kind, fields) = self.action.kind_and_fields();
         let size =
             fields.iter().flatten().map(|field| size_of::<u32>() + field.len()).sum::<usize>();
         let mut bytes = Vec::with_capacity(HEADER_BYTES + size);
@@ -226,6 +208,30 @@ impl Action {
             | Action::RevokeLease { lease: number }
             | Action::AcquireLock { lease: number, .. }
             | Action::ReleaseLock { token: number, .. } => put_number(bytes, *number),
+        }
+    }
+
+    /// Returns the number of the action's kind, as listed in the module documentation, and its up
+    /// to three keys and values in the order of their encoding.
+    fn kind_and_fields(&self) -> (u8, [Option<&Bytes>; 3]) {
+        match self {
+            Action::Write { key, value } => (8, [Some(key), Some(value), None]),
+            Action::Delete { key } => (9, [Some(key), None, None]),
+            Action::Cas { key, from: Some(from), to, decided } => {
+                (if *decided { 12 } else { 10 }, [Some(key), Some(from), Some(to)])
+            }
+            Action::Cas { key, from: None, to, decided } => {
+                (if *decided { 13 } else { 11 }, [Some(key), Some(to), None])
+            }
+            Action::OpenSession => (7, [None; 3]),
+            Action::WriteWithLease { key, value, .. } => (14, [Some(key), Some(value), None]),
+            Action::Transaction { .. } => (15, [None; 3]),
+            Action::GrantLease { .. } => (16, [None; 3]),
+            Action::RenewLease { .. } => (17, [None; 3]),
+            Action::RevokeLease { .. } => (18, [None; 3]),
+            Action::EndLease { .. } => (19, [None; 3]),
+            Action::AcquireLock { name, value, .. } => (20, [Some(name), Some(value), None]),
+            Action::ReleaseLock { name, .. } => (21, [Some(name), None, None]),
         }
     }
 

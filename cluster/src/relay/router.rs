@@ -123,7 +123,8 @@ impl Router {
         self.groups.retain(|group| group.followers.len() > 1);
     }
 
-    /// Records a follower's message, before the core gets it.
+    /// Records a follower's message, before the core gets it. `is_direct` is false if the message
+    /// came through a relay.
     pub(super) fn observe(&mut self, message: &Message, is_direct: bool, now: Micros) {
         let found = self.groups.iter_mut().find_map(|group| group.followers.get_mut(&message.from));
         let Some(follower) = found else { return };
@@ -136,9 +137,11 @@ impl Router {
         follower.has_answered_heartbeat = matches!(message.body, Body::HeartbeatAnswer { .. });
         if let Body::AppendAccepted { matched } = message.body {
             follower.matched = follower.matched.max(matched);
-            let before = follower.in_flight.len();
+            let in_flight_before = follower.in_flight.len();
             follower.in_flight.retain(|append| append.last > matched);
-            if follower.in_flight.len() < before {
+            let has_relay_delivered = follower.in_flight.len() < in_flight_before;
+            if has_relay_delivered {
+                // Forget an old loss, so that the next loss does not count as the second in a row.
                 follower.lost_at.take_if(|at| now > *at + RECOVERY_TIMEOUTS * self.election);
             }
         }

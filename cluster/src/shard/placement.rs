@@ -198,21 +198,31 @@ impl ShardMap {
         if let (Some(&newcomer), Some(&busiest)) = (newcomer, busiest)
             && self.load(busiest) >= self.load(newcomer) + 2
         {
-            let is_movable =
-                |shard: &&Shard| shard.nodes.contains(&busiest) && !shard.nodes.contains(&newcomer);
-            return self.shards.iter().filter(is_movable).find_map(|shard| {
-                let mut nodes = vec![newcomer];
-                nodes.extend(shard.nodes.iter().copied().filter(|node| *node != busiest));
-                if !nodes.iter().all(is_responsive) {
-                    return None;
-                }
-                self.relocate_if_reachable(shard, nodes, voters, silent)
-            });
+            return self.move_replica(busiest, newcomer, voters, silent);
         }
         if !newcomers().all(is_responsive) {
             return None;
         }
         Some(ShardMap { supplied: voters.clone(), ..self.successor() })
+    }
+
+    /// Returns a map that moves a replica between two nodes, for the first shard that can move now.
+    fn move_replica(
+        &self,
+        from: NodeId,
+        to: NodeId,
+        voters: &Voters,
+        silent: &Voters,
+    ) -> Option<ShardMap> {
+        let is_movable = |shard: &&Shard| shard.nodes.contains(&from) && !shard.nodes.contains(&to);
+        self.shards.iter().filter(is_movable).find_map(|shard| {
+            let mut nodes = vec![to];
+            nodes.extend(shard.nodes.iter().copied().filter(|node| *node != from));
+            if nodes.iter().any(|node| silent.contains(node)) {
+                return None;
+            }
+            self.relocate_if_reachable(shard, nodes, voters, silent)
+        })
     }
 
     /// Moves `shard` to `nodes`, if each added node and a majority of both groups answer.

@@ -257,9 +257,15 @@ impl Replica {
         if context.is_backlogged {
             return Some(Refusal::Overloaded);
         }
+        self.meets_pending_locks(request, claimed).then_some(Refusal::Blocked)
+    }
+
+    /// Returns whether a request conflicts with locks that are not held yet: the `claimed` locks,
+    /// and for a read-only prepare also the locks of waiting writers.
+    fn meets_pending_locks(&self, request: &Request, claimed: &[Locks]) -> bool {
         let mut writers = Vec::new();
         match request {
-            Request::Prepare { id, .. } if self.machine.prepared.contains_key(id) => return None,
+            Request::Prepare { id, .. } if self.machine.prepared.contains_key(id) => return false,
             // Readers share their locks, so a stream of them could keep a writer out for good.
             Request::Prepare { part, .. } if part.is_read() => {
                 let waiting = self.blocked.iter().filter_map(|call| call.request.part());
@@ -268,10 +274,10 @@ impl Replica {
             _ => {}
         }
         if claimed.is_empty() && writers.is_empty() {
-            return None;
+            return false;
         }
-        let part = request.part()?;
-        part.locks().conflict_with_any(claimed.iter().chain(&writers)).then_some(Refusal::Blocked)
+        let Some(part) = request.part() else { return false };
+        part.locks().conflict_with_any(claimed.iter().chain(&writers))
     }
 
     /// Checks whether [`Replica::flush`] has more to do.

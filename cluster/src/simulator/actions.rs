@@ -187,9 +187,9 @@ pub(super) fn draw(plan: &Plan, settings: &RandomSettings, end: Time) -> Vec<Tim
             nodes: plan.nodes + settings.spares,
             numbers: [(); 8].map(|()| random.next()),
         };
-        actions.extend(
-            drawn.actions(settings).into_iter().map(|(later, action)| (time + later, action)),
-        );
+        for (delay, action) in drawn.actions(settings) {
+            actions.push((time + delay, action));
+        }
         time += random.between(settings.gap / 4, 2 * settings.gap);
     }
     if plan.has_leases() {
@@ -348,9 +348,11 @@ impl ActionNumbers {
     ///
     /// Returns each action with its delay from the start of the partition, which lasts for `time`.
     fn fork(&self) -> Vec<Timed> {
-        // These are random numbers, whose remainders choose the variant.
-        let [_, kind_draw, follower, _, delay_draw, next_leader_draw, ..] = self.numbers;
-        let follower = follower % (self.nodes - 1).max(1);
+        // The remainders of these random numbers choose the variant.
+        let kind_draw = self.numbers[Self::TARGET];
+        let delay_draw = self.numbers[Self::DETAIL];
+        let next_leader_draw = self.numbers[Self::DIRECTION_OR_VOTERS];
+        let follower = self.numbers[Self::NODE] % (self.nodes - 1).max(1);
         let time = self.duration(500, 1500);
         let mut actions =
             vec![(0, Action::Fork { follower, time, hold: kind_draw.is_multiple_of(2) })];
@@ -358,11 +360,10 @@ impl ActionNumbers {
             let down = (400 + delay_draw % 800) * MS;
             actions.push((time, Action::Crash { victim: Target::Leader, down }));
         }
-        if next_leader_draw.is_multiple_of(4) {
-            actions.push((time, Action::CrashWinner { down: self.duration(200, 1200) }));
-        }
-        if next_leader_draw % 4 == 1 {
-            actions.push((time, Action::CrashCommitter { down: self.duration(400, 1500) }));
+        match next_leader_draw % 4 {
+            0 => actions.push((time, Action::CrashWinner { down: self.duration(200, 1200) })),
+            1 => actions.push((time, Action::CrashCommitter { down: self.duration(400, 1500) })),
+            _ => {}
         }
         if kind_draw % 3 == 1 {
             let later = time + (100 + delay_draw % 700) * MS;

@@ -188,20 +188,26 @@ impl Clients {
             return self.send_request(now, client, RequestKind::OpenSession, queue);
         }
         if is_idle {
-            let call = self.choose_call(only_reads);
-            let client = &mut self.clients[client];
-            client.sequence += 1;
-            client.target = client.pinned.unwrap_or(client.target);
-            client.current = Some(CurrentOperation {
-                call,
-                deadline: now + OPERATION_TIMEOUT,
-                may_have_happened: false,
-            });
-            self.history.push(client.event(now, Kind::Invoke, call));
+            self.start_operation(now, client);
         }
         if let Some(CurrentOperation { call, .. }) = self.clients[client].current {
             self.send_request(now, client, RequestKind::Call(call), queue);
         }
+    }
+
+    /// Chooses the next operation of an idle client, and records its invocation.
+    fn start_operation(&mut self, now: Time, client: usize) {
+        let only_reads = self.clients[client].only_reads;
+        let call = self.choose_call(only_reads);
+        let client = &mut self.clients[client];
+        client.sequence += 1;
+        client.target = client.pinned.unwrap_or(client.target);
+        client.current = Some(CurrentOperation {
+            call,
+            deadline: now + OPERATION_TIMEOUT,
+            may_have_happened: false,
+        });
+        self.history.push(client.event(now, Kind::Invoke, call));
     }
 
     /// Sends a new attempt of client `number` to its target node, and schedules its timeout.
@@ -294,7 +300,8 @@ impl Clients {
         let nodes = self.nodes;
         let client = &mut self.clients[number];
         if client.pinned.is_none() {
-            client.target = leader.unwrap_or(1 + client.target % nodes);
+            let next_node = 1 + client.target % nodes;
+            client.target = leader.unwrap_or(next_node);
         }
         if let Some(current) = &mut client.current {
             let is_write = !matches!(current.call, Call::Read { .. });

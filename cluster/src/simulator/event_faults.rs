@@ -61,7 +61,10 @@ impl World {
         }
     }
 
-    /// Cuts the leader and one follower off from the other nodes.
+    /// Cuts the leader and one follower off from the other nodes for `time`.
+    ///
+    /// `after` chooses the follower: 0 is the node after the leader, and node 1 comes after the
+    /// last node. With `hold`, the follower's messages to the leader are held back.
     pub(super) fn fork(&mut self, leader: NodeId, after: u64, time: Time, hold: bool) {
         let count = self.nodes.len() as u64;
         let places_after_leader = 1 + after % (count - 1).max(1);

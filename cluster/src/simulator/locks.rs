@@ -151,8 +151,19 @@ impl World {
         }
         self.locks.applied = entry.index;
         let Some(Command { action, .. }) = Command::decode(command) else { return };
-        if let Action::EndLease { lease, renewed } = action
-            && let Some(renewal) = self.locks.renewals.get(&lease)
+        if let Action::EndLease { lease, renewed } = action {
+            self.check_lease_end(entry, lease, renewed);
+        }
+        let is_answer_allowed = self.locks.apply(entry.index, self.now, action, answer);
+        self.oracle.check(is_answer_allowed, Promise::LocksKept, || {
+            format!("{entry} is answered with {answer:?}")
+        });
+    }
+
+    /// Checks that the time to live of a lease has passed when `entry` ends it. The entry takes
+    /// effect only if `renewed` is the index of the last renewal.
+    fn check_lease_end(&mut self, entry: &Entry, lease: u64, renewed: Index) {
+        if let Some(renewal) = self.locks.renewals.get(&lease)
             && renewal.index == renewed
         {
             self.oracle.facts.leases_ended += 1;
@@ -164,9 +175,5 @@ impl World {
                 || format!("{entry} ends lease {lease} {} ms after its renewal", lasted / MS);
             self.oracle.check(is_over, Promise::LocksKept, text);
         }
-        let is_answer_allowed = self.locks.apply(entry.index, self.now, action, answer);
-        self.oracle.check(is_answer_allowed, Promise::LocksKept, || {
-            format!("{entry} is answered with {answer:?}")
-        });
     }
 }

@@ -51,11 +51,7 @@ impl Network {
         from: NodeId,
         to: NodeId,
     ) -> (Option<Time>, Option<Time>) {
-        let is_reliable = self.is_reliable;
-        let loss = self.loss;
-        let repeat = self.repeat;
-        let late = self.late;
-        let late_by = self.late_by;
+        let Network { is_reliable, loss, repeat, late, late_by, .. } = *self;
         let Link { random, cut_until } = self.link(from, to);
         // Always draw the same number of random values, so that the fate of a message depends only
         // on its position in the link's sequence.
@@ -64,13 +60,13 @@ impl Network {
         if *cut_until > now {
             return (None, None);
         }
-        let usual_delay = |draw: u64| MS / 5 + draw % (3 * MS);
         let delay = |draw: u64, is_late: bool| {
-            let lateness = if is_late { 20 * MS + (draw >> 20) % late_by } else { 0 };
-            usual_delay(draw) + lateness
+            let usual = MS / 5 + draw % (3 * MS);
+            let lateness_draw = draw >> 20;
+            if is_late { usual + 20 * MS + lateness_draw % late_by } else { usual }
         };
         if is_reliable {
-            return (Some(usual_delay(delay_draw)), None);
+            return (Some(delay(delay_draw, /* is_late */ false)), None);
         }
         // One draw serves four decisions: each one shifts it by a different number of bits.
         let chance = |shift: u32, per_thousand: u64| (fate_draw >> shift) % 1000 < per_thousand;

@@ -83,7 +83,6 @@ impl RandomSettings {
         if random.chance(300) {
             sync.fill_with(|| random.one_of(&[1, 4, 20, 60]) * MS);
         }
-        let bug_needs = plan.bugs.needs();
         // Delayed messages must have arrived before the liveness phase expects stability.
         let longest_delay = plan.length / 20;
         let changes = random.chance(500);
@@ -118,20 +117,23 @@ impl RandomSettings {
             broken: random.below(plan.nodes.div_ceil(2)),
             rates,
             spread: random.one_of(&[300, 300, 40]) * MS,
-            limits: Limits {
-                append_entries: {
-                    let drawn = random.one_of(&[1, 2, 8, 1024]) as usize;
-                    bug_needs.append_entries.map_or(drawn, |most| drawn.min(most))
-                },
-                append_bytes: random.one_of(&[100, 1 << 20, 1 << 20]) as usize,
-                appends_in_flight: random.one_of(&[1, 2, 4, 16]) as usize,
-                uncommitted_bytes: random.one_of(&[500, 1 << 20, 1 << 20]) as usize,
-                // Apply all committed entries at once, because applying takes no simulated time.
-                apply_entries: usize::MAX,
-                tail_entries: random.one_of(&[0, 1, 20, 4096]),
-                catch_up_entries: random.one_of(&[0, 20, 256]),
-                ..Limits::default()
-            },
+            limits: Self::draw_limits(plan, random),
+        }
+    }
+
+    /// Draws the limits of the Raft core. A deliberate bug may need short appends to show.
+    fn draw_limits(plan: &Plan, random: &mut Random) -> Limits {
+        let append_entries_max = plan.bugs.needs().append_entries.unwrap_or(usize::MAX);
+        Limits {
+            append_entries: append_entries_max.min(random.one_of(&[1, 2, 8, 1024]) as usize),
+            append_bytes: random.one_of(&[100, 1 << 20, 1 << 20]) as usize,
+            appends_in_flight: random.one_of(&[1, 2, 4, 16]) as usize,
+            uncommitted_bytes: random.one_of(&[500, 1 << 20, 1 << 20]) as usize,
+            // Apply all committed entries at once, because applying takes no simulated time.
+            apply_entries: usize::MAX,
+            tail_entries: random.one_of(&[0, 1, 20, 4096]),
+            catch_up_entries: random.one_of(&[0, 20, 256]),
+            ..Limits::default()
         }
     }
 }

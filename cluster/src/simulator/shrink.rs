@@ -27,27 +27,38 @@ pub fn shrink_with(
     runs: usize,
     mut still_fails: impl FnMut(&Outcome) -> bool,
 ) -> Option<(Plan, Outcome)> {
-    let simulate = |plan: &Plan| simulate_with(plan, layers);
-    let original = simulate(plan);
-    if !still_fails(&original) {
+    let mut outcome = simulate_with(plan, layers);
+    if !still_fails(&outcome) {
         return None;
     }
-    // Try without the actions that follow the violation.
-    let end = original.violation.as_ref().map_or(u64::MAX, |violation| violation.time);
-    let precedes_violation = |(time, _): &&Timed| *time <= end;
-    let mut kept: Vec<Timed> =
-        original.actions.iter().filter(precedes_violation).copied().collect();
-    let shortened = simulate(&Plan { actions: Some(kept.clone()), ..plan.clone() });
-    // The original plan and the shortened one have taken a run each.
-    let mut runs_left = runs.saturating_sub(2);
-    let mut outcome = if still_fails(&shortened) {
-        shortened
-    } else {
-        kept.clone_from(&original.actions);
-        original
+    let all_actions = outcome.actions.clone();
+    let end = outcome.violation.as_ref().map_or(u64::MAX, |violation| violation.time);
+    let mut until_violation = all_actions.clone();
+    until_violation.retain(|(time, _)| *time <= end);
+    // `outcome` is always that of the last run that failed.
+    let mut fails_with = |actions: &[Timed]| {
+        let tried =
+            simulate_with(&Plan { actions: Some(actions.to_vec()), ..plan.clone() }, layers);
+        let fails = still_fails(&tried);
+        if fails {
+            outcome = tried;
+        }
+        fails
     };
+    let failing = if fails_with(&until_violation) { until_violation } else { all_actions };
+    // The original plan and the shortened plan have taken a run each.
+    let kept = needed_actions(failing, runs.saturating_sub(2), &mut fails_with);
+    Some((Plan { actions: Some(kept), ..plan.clone() }, outcome))
+}
+
+/// Removes groups of actions as long as the episode `fails_with` the rest, and returns that rest.
+/// First tries to remove all actions at once, then halves, quarters and so on.
+fn needed_actions(
+    mut kept: Vec<Timed>,
+    mut runs_left: usize,
+    fails_with: &mut dyn FnMut(&[Timed]) -> bool,
+) -> Vec<Timed> {
     let mut groups = 1;
-    // First remove all actions at once, then halves, quarters and so on.
     while !kept.is_empty() && runs_left > 0 {
         let group_size = kept.len().div_ceil(groups);
         let mut start = 0;
@@ -55,11 +66,9 @@ pub fn shrink_with(
         while start < kept.len() && runs_left > 0 {
             let end = (start + group_size).min(kept.len());
             let rest: Vec<Timed> = [&kept[..start], &kept[end..]].concat();
-            let tried = simulate(&Plan { actions: Some(rest.clone()), ..plan.clone() });
             runs_left -= 1;
-            if still_fails(&tried) {
+            if fails_with(&rest) {
                 kept = rest;
-                outcome = tried;
                 has_shrunk = true;
             } else {
                 start = end;
@@ -71,5 +80,5 @@ pub fn shrink_with(
         }
         groups = if group_size == 1 { kept.len().max(1) } else { groups * 2 };
     }
-    Some((Plan { actions: Some(kept), ..plan.clone() }, outcome))
+    kept
 }

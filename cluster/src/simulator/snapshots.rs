@@ -95,13 +95,14 @@ impl World {
         let chance = |shift: u32, per_thousand: u64| (fate_draw >> shift) % 1000 < per_thousand;
         let duration = MS + duration_draw % self.settings.transfer_time;
         let breaks = is_cut || receiver.raft.is_none() || chance(0, self.settings.broken_transfers);
+        let mut arrival = self.now + duration;
         if breaks && !self.network.is_reliable {
-            return self.end_transfer(&transfer, self.now + duration, snapshot.last.index, false);
+            self.end_transfer(&transfer, arrival, snapshot.last.index, /* arrived */ false);
+            return;
         }
         transfer.abandoned = chance(16, self.settings.late_transfers) && !self.network.is_reliable;
-        let mut arrival = self.now + duration;
         if transfer.abandoned {
-            self.end_transfer(&transfer, arrival, snapshot.last.index, false);
+            self.end_transfer(&transfer, arrival, snapshot.last.index, /* arrived */ false);
             arrival += delay_draw % self.settings.transfers_late_by;
         }
         self.queue.add(arrival, SimulationEvent::SnapshotArrived(Box::new(transfer)));

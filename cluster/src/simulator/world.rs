@@ -493,23 +493,16 @@ impl World {
             && !reads_locally
             && let Some(leader) = raft.leader()
         {
-            let request = Request { forward: false, ..request };
-            if let (Some(delay), _) = self.network.send(self.now, id, leader) {
-                self.queue
-                    .add(self.now + delay, SimulationEvent::Request { node: leader, request });
-            }
-            return;
+            return self.forward_request(id, leader, request);
         }
         let tag = self.new_tag();
-        let node = &mut self.nodes[place(id)];
-        node.server.add(tag, request);
+        self.nodes[place(id)].server.add(tag, request);
         if is_read {
             self.oracle.read_begins(id, tag);
             if let Some(leader) = leader_of_learner {
                 return self.read_on_learner(id, tag, leader);
             }
-            let by_lease = request.by_lease;
-            let read = if by_lease { Event::ReadByLease } else { Event::Read };
+            let read = if request.by_lease { Event::ReadByLease } else { Event::Read };
             return self.event(id, read(vec![tag]));
         }
         // With the bug, the leader compares now, and not when the entry is applied.
@@ -518,11 +511,19 @@ impl World {
             && bugs.has(Bug::CasAtLeader)
             && let RequestKind::Call(Call::Cas { key, from, .. }) = request.kind
         {
-            decided = server::matches(&node.store, key, from);
+            decided = server::matches(&self.nodes[place(id)].store, key, from);
             self.reached += 1;
         }
         let command = server::command(&request, decided);
         self.event(id, Event::Propose(vec![Proposal { tag, command }]));
+    }
+
+    /// Sends a request from node `id` on to the leader. The network may lose it, but not repeat it.
+    fn forward_request(&mut self, id: NodeId, leader: NodeId, request: Request) {
+        let request = Request { forward: false, ..request };
+        if let (Some(delay), _) = self.network.send(self.now, id, leader) {
+            self.queue.add(self.now + delay, SimulationEvent::Request { node: leader, request });
+        }
     }
 
     /// Returns a unique tag for a request.

@@ -330,14 +330,7 @@ fn compare(
     if agrees {
         return Ok(None);
     }
-    let alternative = if is_blank(recovered) {
-        "If its first start was wrong, delete the directory: it holds no data".to_owned()
-    } else if members.len() == 1 {
-        format!("If its first start was wrong, {SAVE_WRITES}")
-    } else {
-        "If the node is meant for another cluster, it needs another directory: check `--data`"
-            .to_owned()
-    };
+    let alternative = advice_if_flags_are_right(recovered, members.len());
     if members.is_empty() {
         let problem = "belongs to a node that joins a cluster: start it with `--join`";
         if is_blank(recovered) {
@@ -364,6 +357,18 @@ fn compare(
          `--peer` for each other member, and no `--join`",
         list(&members)
     )))
+}
+
+/// Says what to do with a directory that does not belong to the cluster that the flags name.
+fn advice_if_flags_are_right(recovered: &Recovered, member_count: usize) -> String {
+    if is_blank(recovered) {
+        "If its first start was wrong, delete the directory: it holds no data".to_owned()
+    } else if member_count == 1 {
+        format!("If its first start was wrong, {SAVE_WRITES}")
+    } else {
+        "If the node is meant for another cluster, it needs another directory: check `--data`"
+            .to_owned()
+    }
 }
 
 /// Words the flags that founder `id` needs, to follow "start node N".

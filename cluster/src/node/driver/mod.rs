@@ -377,6 +377,11 @@ impl Driver {
         if !proposals.is_empty() {
             self.step(Event::Propose(proposals))?;
         }
+        self.submit_reads(reads, lease_reads)
+    }
+
+    /// Passes the tags of waiting reads to the Raft core, unless this node serves them as a learner.
+    fn submit_reads(&mut self, reads: Vec<u64>, lease_reads: Vec<u64>) -> Result<(), NodeError> {
         if reads.len() + lease_reads.len() > 0
             && let Some(leader) = self.leader_of_learner()
         {

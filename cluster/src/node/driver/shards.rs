@@ -4,7 +4,7 @@ use super::Driver;
 use crate::advice::REJOIN_WITH_SHARDS;
 use crate::node::NodeError;
 use crate::node::reply::{RequestKind, not_applied};
-use crate::node::shards::view::{MAP_KEY, MapView, proposed_map};
+use crate::node::shards::view::{MAP_KEY, MapLink, MapView, proposed_map};
 use crate::proto::{Error, Reason};
 use crate::raft::{Change, NodeId, Role};
 use crate::shard::{Shard, ShardMap, Voters};
@@ -116,12 +116,19 @@ impl Driver {
                 return refusal;
             }
         };
+        self.refusal_of_any_shard(link, &next_voters)
+    }
+
+    /// Checks a change of the voters against each shard of the applied map, and of a proposed map
+    /// that is not applied yet.
+    fn refusal_of_any_shard(&self, link: &MapLink, next_voters: &Voters) -> Option<Error> {
+        let voters = &self.raft.configuration().voters;
         let view = link.view.borrow();
         let silent = self.silent_voters();
         let applied_version = view.map.as_ref().map(|map| map.version);
         let unapplied_map = link.proposed.iter().filter(|map| Some(map.version) > applied_version);
         let mut groups = view.map.iter().chain(unapplied_map).flat_map(ShardMap::groups);
-        groups.find_map(|shard| refusal_of_voters(shard, voters, &next_voters, &silent))
+        groups.find_map(|shard| refusal_of_voters(shard, voters, next_voters, &silent))
     }
 }
 
@@ -156,34 +163,46 @@ fn refusal_of_voters(
     }
     let group = shard.group;
     let nodes = &shard.nodes;
-    let down = shard.nodes_in(silent);
+    let (reason, remedy) = remedy_for_lost_majority(shard, voters, next, silent);
+    let message = format!("group {group} on nodes {nodes:?} would lose its majority: {remedy}");
+    Some(not_applied(reason, message))
+}
+
+/// Returns why `shard` would lose its majority in the change from `voters` to `next`, and what the
+/// operator can do. The reason is `ChangePending` if the same change can succeed later.
+fn remedy_for_lost_majority(
+    shard: &Shard,
+    voters: &Voters,
+    next: &Voters,
+    silent: &Voters,
+) -> (Reason, String) {
     let advice_to_wait =
         |id: &NodeId| format!("wait until `harness client shards` no longer lists node {id}");
-    let mut reason = Reason::ChangePending;
-    let remedy = if let Some(removed) = nodes.iter().find(|id| !voters.contains(id)) {
-        format!("keep all its nodes running, and {}", advice_to_wait(removed))
-    } else if shard.has_majority(|id| next.contains(id)) {
+    if let Some(removed) = shard.nodes.iter().find(|id| !voters.contains(id)) {
+        let remedy = format!("keep all its nodes running, and {}", advice_to_wait(removed));
+        return (Reason::ChangePending, remedy);
+    }
+    if shard.has_majority(|id| next.contains(id)) {
         // Enough nodes would remain, but some of them are down.
-        match down[..] {
+        let down = shard.nodes_in(silent);
+        let remedy = match down[..] {
             [id] => format!(
                 "node {id} does not answer. Start it again; or first run \
                  `harness client members remove {id}`, and {}",
                 advice_to_wait(&id)
             ),
             _ => format!("nodes {down:?} do not answer. Start them again"),
-        }
-    } else if nodes.len() > 2 {
-        reason = Reason::InvalidChange;
-        "remove one node at a time".to_owned()
+        };
+        return (Reason::ChangePending, remedy);
+    }
+    let remedy = if shard.nodes.len() > 2 {
+        "remove one node at a time"
     } else {
-        reason = Reason::InvalidChange;
         "it needs all of them. First give the cluster three voters, with \
          `harness client members add NEW_ID ADDRESS` and `harness client members promote NEW_ID`, \
          and wait until `harness client shards` lists three nodes for every shard"
-            .to_owned()
     };
-    let message = format!("group {group} on nodes {nodes:?} would lose its majority: {remedy}");
-    Some(not_applied(reason, message))
+    (Reason::InvalidChange, remedy.to_owned())
 }
 
 #[cfg(test)]

@@ -145,12 +145,18 @@ impl Shards {
             }
             if let Some(checkpoint) = stored_checkpoint {
                 driver.host.checkpoint_stored(&checkpoint);
+                // Freeing a large checkpoint would stall the loop.
                 tokio::task::spawn_blocking(move || drop(checkpoint));
             }
-            frames.extend(std::iter::from_fn(|| self.frames.try_recv().ok()).take(FRAME_QUEUE));
-            frames.drain(..).for_each(|(from, frame)| driver.receive(from, &frame));
+            let queued_frames = std::iter::from_fn(|| self.frames.try_recv().ok());
+            frames.extend(queued_frames.take(FRAME_QUEUE));
+            for (from, frame) in frames.drain(..) {
+                driver.receive(from, &frame);
+            }
             let last_index = view.borrow().last_index;
-            requests.drain(..).for_each(|request| driver.submit(request, last_index));
+            for request in requests.drain(..) {
+                driver.submit(request, last_index);
+            }
             let is_tick = now_us >= next_tick_us;
             if is_tick {
                 next_tick_us = (now_us / tick_us + 1) * tick_us;
@@ -250,20 +256,14 @@ impl ShardDriver {
             info!("shards: {}", view::describe(map));
             self.host.learn(map);
         }
-        // `founding` is the number that `--shards` gives. It is compared with the map only once.
         if let Some(map) = &view.map
-            && std::mem::take(&mut self.must_compare_count)
-            && self.founding != map.founded
-            && self.founding as usize != map.shards.len()
+            && self.must_compare_count
         {
-            warning!(
-                "`--shards {}` has no effect: the cluster was founded with {} shards. \
-                 `harness client shards split KEY` adds one",
-                self.founding,
-                map.founded
-            );
+            self.must_compare_count = false;
+            self.warn_if_count_differs(map);
         }
         let version = view.map.as_ref().map(|map| map.version);
+        // A node `directs` if it leads, is up to date, and is not changing the members.
         if !view.directs || version < host_version {
             return;
         }
@@ -273,6 +273,18 @@ impl ShardDriver {
         };
         if let Some(next) = next {
             self.propose_map(view, next);
+        }
+    }
+
+    /// Warns if `--shards` (`founding`) is neither the first nor the current number of shards.
+    fn warn_if_count_differs(&self, map: &ShardMap) {
+        if self.founding != map.founded && self.founding as usize != map.shards.len() {
+            warning!(
+                "`--shards {}` has no effect: the cluster was founded with {} shards. \
+                 `harness client shards split KEY` adds one",
+                self.founding,
+                map.founded
+            );
         }
     }
 

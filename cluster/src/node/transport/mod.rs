@@ -24,6 +24,7 @@ use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_stream::Stream;
+use tonic::metadata::MetadataMap;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request as Call, Status};
 
@@ -258,8 +259,6 @@ async fn keep_connected<M: Streamed>(
     queue: Queue<M>,
     election_timeout: Duration,
 ) {
-    // An address such as 0.0.0.0 cannot be dialled, so it is not announced.
-    let own_peer_address = (!own.peer.ip().is_unspecified()).then_some((PEER_ADDRESS, own.peer));
     let mut pause = RECONNECT_PAUSE_MIN;
     // A restarted node should hear from the leader before its election timeout ends.
     let longest_pause = (election_timeout / 2).clamp(RECONNECT_PAUSE_MIN, RECONNECT_PAUSE_MAX);
@@ -275,13 +274,7 @@ async fn keep_connected<M: Streamed>(
                     info!("connected to node {peer}");
                 }
                 let mut call = admission.greeting(peer).call(queue.stream(hello.clone()));
-                for (key, address) in
-                    own_peer_address.into_iter().chain([(CLIENT_ADDRESS, own.client)])
-                {
-                    if let Ok(address) = address.to_string().parse() {
-                        call.metadata_mut().insert(key, address);
-                    }
-                }
+                announce_addresses(&own, call.metadata_mut());
                 let answer = M::stream(channel, call).await;
                 was_refused = answer.as_ref().is_err_and(|s| s.code() == Code::FailedPrecondition);
                 match answer {
@@ -302,6 +295,20 @@ async fn keep_connected<M: Streamed>(
         pause = if was_stable { RECONNECT_PAUSE_MIN } else { (pause * 2).min(longest_pause) };
         sleep(pause).await;
     }
+}
+
+/// Adds this node's addresses to the metadata of a stream.
+fn announce_addresses(own: &Addresses, metadata: &mut MetadataMap) {
+    let mut announce = |key: &'static str, address: SocketAddr| {
+        if let Ok(value) = address.to_string().parse() {
+            metadata.insert(key, value);
+        }
+    };
+    // An address such as 0.0.0.0 cannot be dialled.
+    if !own.peer.ip().is_unspecified() {
+        announce(PEER_ADDRESS, own.peer);
+    }
+    announce(CLIENT_ADDRESS, own.client);
 }
 
 /// A peer's send queue.

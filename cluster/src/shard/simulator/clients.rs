@@ -116,40 +116,54 @@ impl Clients {
                 continue;
             }
             self.counter += 1;
-            let mut invocation = self.clients[place].current.take().unwrap_or_else(|| {
-                let number = self.counter;
-                let transaction = self.transaction();
-                self.oracle.invoke(number, transaction.clone());
-                Invocation { number, transaction, attempts: 0, awaited: None, is_doubtful: false }
-            });
-            let client = &mut self.clients[place];
+            let mut invocation =
+                self.clients[place].current.take().unwrap_or_else(|| self.invoke());
             // An attempt that never got an outcome may have taken effect.
             invocation.is_doubtful |= invocation.awaited.is_some();
             // Without a session (0), a retry could execute the transaction twice.
-            let attempts_max = if client.session == 0 { 1 } else { ATTEMPTS };
+            let attempts_max = if self.clients[place].session == 0 { 1 } else { ATTEMPTS };
             if invocation.attempts == attempts_max {
-                if invocation.is_doubtful {
-                    world.count("unknown outcomes");
-                    self.oracle.abandon(invocation.number);
-                } else {
-                    world.count("refusals");
-                    self.oracle.fail(invocation.number)?;
-                }
-                continue;
+                self.give_up(&invocation, world)?;
+            } else {
+                self.send_attempt(place, invocation, world);
             }
-            let voters: Vec<NodeId> = world.voters.iter().copied().collect();
-            let sequence = invocation.number;
-            let deadline = world.now + DEADLINE;
-            let session =
-                SessionTag { session: client.session, sequence, acknowledged: sequence - 1 };
-            let node = self.random.one_of(&voters);
-            world.submit(node, self.counter, session, invocation.transaction.clone(), deadline);
-            invocation.attempts += 1;
-            invocation.awaited = Some(self.counter);
-            client.current = Some(invocation);
-            client.wake = deadline + 100 * MS;
         }
         Ok(())
+    }
+
+    /// Draws a new transaction, and announces it to the oracle.
+    fn invoke(&mut self) -> Invocation {
+        let number = self.counter;
+        let transaction = self.transaction();
+        self.oracle.invoke(number, transaction.clone());
+        Invocation { number, transaction, attempts: 0, awaited: None, is_doubtful: false }
+    }
+
+    /// Tells the oracle that a transaction ends with an unknown outcome, or was refused.
+    fn give_up(&mut self, invocation: &Invocation, world: &mut World) -> Result<(), Broken> {
+        if invocation.is_doubtful {
+            world.count("unknown outcomes");
+            self.oracle.abandon(invocation.number);
+        } else {
+            world.count("refusals");
+            self.oracle.fail(invocation.number)?;
+        }
+        Ok(())
+    }
+
+    /// Sends the transaction of the client at `place` to a random voter, with `counter` as its tag.
+    fn send_attempt(&mut self, place: usize, mut invocation: Invocation, world: &mut World) {
+        let client = &mut self.clients[place];
+        let voters: Vec<NodeId> = world.voters.iter().copied().collect();
+        let sequence = invocation.number;
+        let deadline = world.now + DEADLINE;
+        let session = SessionTag { session: client.session, sequence, acknowledged: sequence - 1 };
+        let node = self.random.one_of(&voters);
+        world.submit(node, self.counter, session, invocation.transaction.clone(), deadline);
+        invocation.attempts += 1;
+        invocation.awaited = Some(self.counter);
+        client.current = Some(invocation);
+        client.wake = deadline + 100 * MS;
     }
 
     /// Passes a commit, or the result of an attempt that a client still awaits, to the oracle. If

@@ -213,21 +213,31 @@ impl Episode {
         self.clients.stop();
         self.await_that("a handover does not end", |episode| episode.world.map.handover.is_none())?;
         self.await_that("a transaction stays open", |episode| {
-            let hosts = episode.world.nodes.values().filter_map(|node| node.host.as_ref());
-            let mut replicas = hosts.flat_map(|host| host.replicas().values());
-            replicas.all(|replica| {
-                let [_, prepared, undelivered] = replica.machine.counts();
-                prepared == 0 && undelivered == 0
-            })
+            Self::are_transactions_finished(&episode.world)
         })?;
-        self.await_that("the replicas of a shard differ", |Episode { world, .. }| {
-            world.map.shards.iter().all(|shard| {
-                let hosts = shard.nodes.iter().filter_map(|id| world.nodes.get(id)?.host.as_ref());
-                let machines: Vec<_> = hosts
-                    .map(|host| host.replicas().get(&shard.group).map(|replica| &replica.machine))
-                    .collect();
-                machines.iter().all(|machine| machine.is_some() && *machine == machines[0])
-            })
+        self.await_that("the replicas of a shard differ", |episode| {
+            Self::do_replicas_agree(&episode.world)
+        })
+    }
+
+    /// Returns whether no running replica has a prepared transaction or an undelivered decision.
+    fn are_transactions_finished(world: &World) -> bool {
+        let hosts = world.nodes.values().filter_map(|node| node.host.as_ref());
+        let mut replicas = hosts.flat_map(|host| host.replicas().values());
+        replicas.all(|replica| {
+            let [_, prepared, undelivered] = replica.machine.counts();
+            prepared == 0 && undelivered == 0
+        })
+    }
+
+    /// Returns whether all running nodes of each shard have a replica, with the same state.
+    fn do_replicas_agree(world: &World) -> bool {
+        world.map.shards.iter().all(|shard| {
+            let hosts = shard.nodes.iter().filter_map(|id| world.nodes.get(id)?.host.as_ref());
+            let machines: Vec<_> = hosts
+                .map(|host| host.replicas().get(&shard.group).map(|replica| &replica.machine))
+                .collect();
+            machines.iter().all(|machine| machine.is_some() && *machine == machines[0])
         })
     }
 

@@ -36,8 +36,10 @@ fn writes_per_second(groups: u32, measured: Time) -> f64 {
     let value = Bytes::from(vec![7; 1024]);
     let mut sequence = 0;
     let mut write = |world: &mut World, client: u64| {
-        let start = founding_key(world.random.below(groups.into()) as u32, groups);
-        let key = [&start[..], &[b'0' + world.random.below(32) as u8]].concat().into();
+        let group = world.random.below(groups.into()) as u32;
+        let first_key_of_group = founding_key(group, groups);
+        let suffix = b'0' + world.random.below(32) as u8;
+        let key = [&first_key_of_group[..], &[suffix]].concat().into();
         let then = vec![Operation::Write { key, value: value.clone(), lease: 0 }];
         sequence += 1;
         let session = SessionTag { session: client, sequence, acknowledged: sequence - 1 };
@@ -85,24 +87,31 @@ fn assert_nearly_linear(counts: &[u32], measured: Time) {
 
 #[test]
 fn readers_across_shards_do_not_keep_a_writer_out() {
+    const NODES: u64 = 6;
+    const SHARDS: u32 = 2;
+    const WRITER: u64 = 0;
+    const READERS: u64 = 20;
     let random = Random::new(1, 0, Purpose::Timers);
-    let mut world = World::new(6, 2, hardware(), Bugs::NONE, random);
+    let mut world = World::new(NODES, SHARDS, hardware(), Bugs::NONE, random);
     let submit = |world: &mut World, client: u64| {
         let then = match client {
-            0 => vec![Operation::Delete("a".into())],
+            WRITER => vec![Operation::Delete("a".into())],
             _ => vec![Operation::Read("a".into()), Operation::Read("z".into())],
         };
         let transaction = Transaction { then, ..Transaction::default() };
         let deadline = world.now + SECOND;
-        world.submit(1 + client % 6, client, SessionTag::default(), transaction, deadline);
+        world.submit(1 + client % NODES, client, SessionTag::default(), transaction, deadline);
     };
     world.run_until(WARM_UP);
-    (0..=20).for_each(|client| submit(&mut world, client));
+    submit(&mut world, WRITER);
+    for reader in 1..=READERS {
+        submit(&mut world, reader);
+    }
     let mut writes = 0;
     while world.now < WARM_UP + SECOND / 2 {
         for observation in world.run_until(WARM_UP + SECOND) {
             if let Observation::Outcome(client, Outcome::Executed { .. }) = observation {
-                writes += u32::from(client == 0);
+                writes += u32::from(client == WRITER);
                 submit(&mut world, client);
             }
         }

@@ -240,6 +240,7 @@ impl World {
     }
 
     /// Ticks a host, and stands in for the ordinary group: the host may learn the map or replace it.
+    /// The `directors` believe that they lead that group, and the map spreads from the first.
     fn tick(&mut self, id: NodeId, host: &mut Host) {
         let hears_leader =
             self.directors.first().is_some_and(|leader| !self.cuts.contains(&(*leader, id)));
@@ -274,19 +275,7 @@ impl World {
     fn carry_out(&mut self, id: NodeId, output: Output) {
         let Output { letters, records, outcomes, elected, commits, marks, .. } = output;
         for (to, letters) in letters {
-            // The constant stands for the headers of TCP, HTTP/2 and gRPC.
-            let transmission_time = self.duration_of(100 + self.size_of(&letters));
-            let node = self.nodes.entry(id).or_default();
-            // A node sends one frame at a time. `link_free` is when its last frame has left.
-            node.link_free = node.link_free.max(self.now) + transmission_time;
-            let departure = node.link_free + self.delays.get(&id).copied().unwrap_or(0);
-            let Hardware { latency: (shortest, longest), losses_per_thousand, .. } = self.hardware;
-            if self.cuts.contains(&(id, to)) || self.random.chance(losses_per_thousand) {
-                self.count("lost frames");
-            } else {
-                let arrival = departure + self.random.between(shortest, longest);
-                self.schedule(arrival, to, Input::Frame(id, letters));
-            }
+            self.send_frame(id, to, letters);
         }
         if !records.is_empty() {
             let bytes = self.size_of(&records);
@@ -309,16 +298,33 @@ impl World {
         self.observations.extend(commits.chain(outcomes));
     }
 
+    /// Sends letters from node `id` in a single frame, which may be lost.
+    fn send_frame(&mut self, id: NodeId, to: NodeId, letters: Vec<Letter>) {
+        // The constant stands for the headers of TCP, HTTP/2 and gRPC.
+        let transmission_time = self.duration_of(100 + self.size_of(&letters));
+        let node = self.nodes.entry(id).or_default();
+        // A node sends one frame at a time. `link_free` is when its last frame has left.
+        node.link_free = node.link_free.max(self.now) + transmission_time;
+        let departure = node.link_free + self.delays.get(&id).copied().unwrap_or(0);
+        let Hardware { latency: (shortest, longest), losses_per_thousand, .. } = self.hardware;
+        if self.cuts.contains(&(id, to)) || self.random.chance(losses_per_thousand) {
+            self.count("lost frames");
+        } else {
+            let arrival = departure + self.random.between(shortest, longest);
+            self.schedule(arrival, to, Input::Frame(id, letters));
+        }
+    }
+
     /// Starts the next sync of the journal, and a checkpoint if one is due.
     fn use_disk(&mut self, id: NodeId, host: &Host) {
+        self.sync_journal(id);
+        self.checkpoint_if_due(id, host);
+    }
+
+    /// Starts to sync the new writes of a journal, unless a sync is running.
+    fn sync_journal(&mut self, id: NodeId) {
         let (shortest, longest) = self.hardware.sync;
         let node = self.nodes.entry(id).or_default();
-        let has_received_snapshot = host.needs_checkpoint();
-        let is_due = has_received_snapshot || node.journal.len() >= self.hardware.checkpoint_every;
-        let starts_checkpoint = is_due && !node.is_storing;
-        if starts_checkpoint {
-            node.is_storing = true;
-        }
         let journal_end = node.checkpoint.position + node.journal.len() as u64;
         if journal_end > node.durable && !node.is_syncing {
             node.is_syncing = true;
@@ -327,7 +333,16 @@ impl World {
                 self.now + self.duration_of(bytes) + self.random.between(shortest, longest);
             self.schedule(synced_at, id, Input::Synced(journal_end));
         }
-        if starts_checkpoint {
+    }
+
+    /// Starts to store a checkpoint after a snapshot or enough writes, unless that is under way.
+    fn checkpoint_if_due(&mut self, id: NodeId, host: &Host) {
+        let (shortest, longest) = self.hardware.sync;
+        let node = self.nodes.entry(id).or_default();
+        let has_received_snapshot = host.needs_checkpoint();
+        let is_due = has_received_snapshot || node.journal.len() >= self.hardware.checkpoint_every;
+        if is_due && !node.is_storing {
+            node.is_storing = true;
             self.count(if has_received_snapshot { "snapshots received" } else { "checkpoints" });
             let stored_at = self.now + self.random.between(shortest, 10 * longest);
             self.schedule(stored_at, id, Input::Stored(Box::new(host.checkpoint())));
