@@ -118,18 +118,23 @@ impl Overlap {
         }
         let shape = PartitionShape::ALL.into_iter().find(|known| Some(known.name()) == shape_name);
         let nodes = named_nodes(nodes);
-        let all = named_nodes(sides);
-        // Every link between two different sides is cut.
-        let mut cut = Vec::new();
-        for side in sides.split('┃').map(named_nodes) {
-            for to in all.iter().filter(|node| !side.contains(node)) {
-                cut.extend(side.iter().map(|from| Link::new(*from, *to)));
-            }
-        }
+        let cut = links_between_sides(sides);
         let form =
             detail.split(' ').next().and_then(|name| serde_json::from_value(name.into()).ok());
         Injection { fault, nodes, cut, shape, form, detail, start, end, ..Injection::default() }
     }
+}
+
+/// Returns the links from each side of a text such as `n1 ┃ n2 n3` to every other side.
+fn links_between_sides(sides: &str) -> Vec<Link> {
+    let all = named_nodes(sides);
+    let mut cut = Vec::new();
+    for side in sides.split('┃').map(named_nodes) {
+        for to in all.iter().filter(|node| !side.contains(node)) {
+            cut.extend(side.iter().map(|from| Link::new(*from, *to)));
+        }
+    }
+    cut
 }
 
 fn named_nodes(text: &str) -> Vec<NodeId> {

@@ -66,6 +66,30 @@ struct ScreenState {
     faults: BTreeMap<String, u64>,
 }
 
+/// The times that decide whether a progress event gets a line when the terminal cannot redraw.
+struct ProgressTiming {
+    /// How long the event's task has run.
+    elapsed: Duration,
+    /// The time between two lines.
+    interval: Duration,
+}
+
+impl ProgressTiming {
+    /// Returns `None` if the event at time `at` reports no progress.
+    fn of(event: &Event, at: Duration) -> Option<Self> {
+        let (shortest, longest) = PROGRESS_INTERVALS;
+        match event {
+            Event::Progress(progress) => {
+                let interval = (progress.total / 4).clamp(shortest, longest);
+                Some(Self { elapsed: progress.elapsed, interval })
+            }
+            Event::Busy { elapsed, .. } => Some(Self { elapsed: *elapsed, interval: shortest }),
+            Event::Simulated { .. } => Some(Self { elapsed: at, interval: shortest }),
+            _ => None,
+        }
+    }
+}
+
 impl Terminal {
     /// Creates a terminal, detecting its capabilities from stderr and the environment.
     #[must_use]
@@ -79,21 +103,10 @@ impl Terminal {
     ///
     /// Updates `state`: the counts of faults, the time of the last progress line, and whether a live line is on screen.
     fn show(&self, state: &mut ScreenState, at: Duration, event: &Event) -> Option<String> {
-        let (shortest, longest) = PROGRESS_INTERVALS;
-        // For a progress event: how long its task has run, and the interval between its lines outside a terminal.
-        let progress = match event {
-            Event::Progress(progress) => {
-                Some((progress.elapsed, (progress.total / 4).clamp(shortest, longest)))
-            }
-            Event::Busy { elapsed, .. } => Some((*elapsed, shortest)),
-            Event::Simulated { .. } => Some((at, shortest)),
-            Event::Injected { fault, .. } => {
-                *state.faults.entry(fault.clone()).or_default() += 1;
-                None
-            }
-            _ => None,
-        };
-        if let Some((elapsed, interval)) = progress {
+        if let Event::Injected { fault, .. } = event {
+            *state.faults.entry(fault.clone()).or_default() += 1;
+        }
+        if let Some(ProgressTiming { elapsed, interval }) = ProgressTiming::of(event, at) {
             let every = if self.live { REDRAW } else { interval };
             let is_too_soon = state.last_progress.is_some_and(|last| at < last + every);
             let is_in_first_interval = !self.live && elapsed < interval;

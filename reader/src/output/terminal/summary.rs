@@ -87,35 +87,11 @@ pub fn findings(document: &VerdictDocument, style: &Style) -> Vec<String> {
 /// checks if `is_verbose`. Skipped checks and warnings follow.
 fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<String> {
     let shown = ShownChecks::new(&document.checks);
-    let is_invalid = document.verdict == Verdict::Invalid;
-    let has_row = |check: &&Check| {
-        if is_verbose {
-            return true;
-        }
-        match check.verdict {
-            Verdict::Valid if is_about_the_test(check) => false,
-            Verdict::Valid => shown.rows.len() == 1 || (!is_invalid && has_news(check, document)),
-            // The story of the failure shows these.
-            Verdict::Invalid => false,
-            Verdict::Unknown | Verdict::Error => true,
-        }
-    };
+    let has_row = |check: &&Check| is_verbose || needs_row(check, &shown, document);
+    let (with_row, without_row): (Vec<&Check>, Vec<&Check>) = shown.rows.iter().partition(has_row);
     let mut lines = vec!["────────────".to_owned()];
-    let passed = shown.rows.iter().filter(|check| {
-        let is_irrelevant = is_invalid && is_about_the_test(check);
-        if is_irrelevant || has_row(check) {
-            return false;
-        }
-        check.verdict == Verdict::Valid
-    });
-    let names = Vec::from_iter(passed.clone().map(Check::plain_name)).join(", ");
-    if !names.is_empty() {
-        lines.push(style.labelled(&style.good("      Passed"), &names));
-    }
-    for check in passed.filter(|check| is_about_the_test(check) && has_news(check, document)) {
-        lines.push(style.labelled("Tested", &printable(&check.message)));
-    }
-    for check in shown.rows.iter().filter(has_row) {
+    lines.extend(passed_lines(&without_row, document, style));
+    for check in with_row {
         let mut text = check.message.clone();
         if is_verbose && let Some(by) = algorithms(check) {
             text += &format!(" · by {by}");
@@ -128,6 +104,35 @@ fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<St
         lines.extend(document.checks.iter().flat_map(|check| levels::table(check, style)));
     }
     lines.extend(undecided(document, style));
+    lines
+}
+
+/// Returns whether a check gets a row of its own even without `--verbose`.
+fn needs_row(check: &Check, shown: &ShownChecks, document: &VerdictDocument) -> bool {
+    let is_invalid = document.verdict == Verdict::Invalid;
+    match check.verdict {
+        Verdict::Valid if is_about_the_test(check) => false,
+        Verdict::Valid => shown.rows.len() == 1 || (!is_invalid && has_news(check, document)),
+        // The story of the failure shows these.
+        Verdict::Invalid => false,
+        Verdict::Unknown | Verdict::Error => true,
+    }
+}
+
+/// Returns a line that names the passed checks among `checks`, followed by their news about what was tested.
+fn passed_lines(checks: &[&Check], document: &VerdictDocument, style: &Style) -> Vec<String> {
+    let passed = checks.iter().copied().filter(|check| {
+        let is_irrelevant = document.verdict == Verdict::Invalid && is_about_the_test(check);
+        check.verdict == Verdict::Valid && !is_irrelevant
+    });
+    let mut lines = Vec::new();
+    let names = Vec::from_iter(passed.clone().map(Check::plain_name)).join(", ");
+    if !names.is_empty() {
+        lines.push(style.labelled(&style.good("      Passed"), &names));
+    }
+    for check in passed.filter(|check| is_about_the_test(check) && has_news(check, document)) {
+        lines.push(style.labelled("Tested", &printable(&check.message)));
+    }
     lines
 }
 
@@ -340,15 +345,7 @@ fn hints(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<St
         Verdict::Valid | Verdict::Error => false,
     };
     let mut lines = Vec::new();
-    if let [check] = &document.checks[..]
-        && check.verdict != Verdict::Valid
-        && check.has(fact::LEVELS)
-    {
-        let level = check.strongest_level().map(|level| format!("{level}, and no stronger level"));
-        let mut text = level.unwrap_or("none of the levels that were decided".to_owned());
-        if check.is(CheckName::Isolation) && check.verdict == Verdict::Invalid {
-            text += &format!(" · {}", printable(&check.message));
-        }
+    if let Some(text) = level_that_holds(document) {
         lines.push(style.unbroken_in_pipes().labelled("Holds", &text));
     }
     for check in document.checks.iter().filter(is_wanted) {
@@ -361,6 +358,21 @@ fn hints(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<St
     let unreached = document.checks.iter().flat_map(Check::unreached);
     lines.extend(unreached.map(|text| style.labelled("Not seen", &printable(&text))));
     lines
+}
+
+/// Names the strongest consistency level that holds. Returns `None` unless the document has a single check, which
+/// judged levels and did not pass.
+fn level_that_holds(document: &VerdictDocument) -> Option<String> {
+    let [check] = &document.checks[..] else { return None };
+    if check.verdict == Verdict::Valid || !check.has(fact::LEVELS) {
+        return None;
+    }
+    let level = check.strongest_level().map(|level| format!("{level}, and no stronger level"));
+    let mut text = level.unwrap_or("none of the levels that were decided".to_owned());
+    if check.is(CheckName::Isolation) && check.verdict == Verdict::Invalid {
+        text += &format!(" · {}", printable(&check.message));
+    }
+    Some(text)
 }
 
 /// Returns the report and the next command.

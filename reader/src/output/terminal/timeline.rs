@@ -21,16 +21,22 @@ impl Axis<'_> {
     /// Returns the column of a position. Each gap takes [`GAP_WIDTH`] columns, and the rest of the axis is linear.
     fn column(&self, at: u64) -> usize {
         let Drawing { gaps, length, .. } = self.drawing;
-        let hidden: u64 = gaps.iter().map(|(from, to)| to - from).sum();
-        let scale = (self.width - 1 - gaps.len() * GAP_WIDTH) as f64 / (length - hidden) as f64;
-        let mut linear = at;
-        let mut compressed = 0.0;
+        let length_of_gaps: u64 = gaps.iter().map(|(from, to)| to - from).sum();
+        let last_column = self.width - 1;
+        let linear_columns = last_column - gaps.len() * GAP_WIDTH;
+        let columns_per_unit = linear_columns as f64 / (length - length_of_gaps) as f64;
+
+        // Split the distance up to `at` into the parts outside and inside the gaps.
+        let mut units_outside_gaps = at;
+        let mut columns_in_gaps = 0.0;
         for &(from, to) in gaps {
-            let inside = at.clamp(from, to) - from;
-            linear -= inside;
-            compressed += inside as f64 / (to - from) as f64 * GAP_WIDTH as f64;
+            let units_in_gap = at.clamp(from, to) - from;
+            let share_of_gap = units_in_gap as f64 / (to - from) as f64;
+            units_outside_gaps -= units_in_gap;
+            columns_in_gaps += share_of_gap * GAP_WIDTH as f64;
         }
-        ((linear as f64 * scale + compressed).round() as usize).min(self.width - 1)
+        let column = units_outside_gaps as f64 * columns_per_unit + columns_in_gaps;
+        (column.round() as usize).min(last_column)
     }
 
     /// Returns the labels of both ends.
@@ -65,8 +71,37 @@ impl Axis<'_> {
     }
 }
 
+/// A row of a drawing: a caller and a text in the left column, and a picture on the axis.
+#[derive(Default)]
+struct DrawingRow<'a> {
+    caller: &'a str,
+    caller_width: usize,
+    text: &'a str,
+    picture: &'a str,
+}
+
+impl DrawingRow<'_> {
+    /// Wraps the text in the left column. Only the first line has the caller and the picture.
+    fn render(&self, left_width: usize, style: &Style) -> Vec<String> {
+        const MIN_TEXT_WIDTH: usize = 8;
+        let text_width = left_width.saturating_sub(self.caller_width).max(MIN_TEXT_WIDTH);
+        let keeps_paths = false;
+        let parts = lines(&style.plain(self.text), text_width, keeps_paths);
+        let mut out = Vec::new();
+        for (number, part) in parts.iter().enumerate() {
+            let caller = if number == 0 { self.caller } else { "" };
+            let picture = if number == 0 { self.picture } else { "" };
+            let left = padded(&style.plain(caller), self.caller_width) + part;
+            let line = format!("  {}  {}", padded(&left, left_width), style.plain(picture));
+            out.push(line.trim_end().to_owned());
+        }
+        out
+    }
+}
+
 /// Draws a counterexample, indented by two columns.
 pub(crate) fn draw(drawing: &Drawing, explanation: &Explanation, style: &Style) -> Vec<String> {
+    // Two spaces precede each of the two columns.
     let total = style.width().min(WIDTH_LIMIT) - 4;
     let caller_width =
         drawing.bars.iter().map(|bar| width(&style.plain(&bar.caller)) + 2).max().unwrap_or(0);
@@ -76,25 +111,16 @@ pub(crate) fn draw(drawing: &Drawing, explanation: &Explanation, style: &Style) 
     let axis = Axis { drawing, width: axis_width(total, longest_text) };
     let left_width = if has_axis { total - axis.width } else { total };
     let mut out = Vec::new();
-    // Wraps a text in the left column. Only its first line has the caller and the picture.
-    let beside = |caller: &str, indent: usize, text: &str, picture: &str| -> Vec<String> {
-        let keeps_paths = false;
-        let parts =
-            lines(&style.plain(text), left_width.saturating_sub(indent).max(8), keeps_paths);
-        let rows = parts.iter().enumerate().map(|(number, part)| {
-            let (caller, picture) = if number == 0 { (caller, picture) } else { ("", "") };
-            let label = padded(&(padded(&style.plain(caller), indent) + part), left_width);
-            format!("  {label}  {}", style.plain(picture)).trim_end().to_owned()
-        });
-        rows.collect()
-    };
     if has_axis {
-        // The labels of the axis have an empty left column.
-        out.extend(beside("", 0, "", &style.dim(&axis.labels())));
+        let labels = style.dim(&axis.labels());
+        let row = DrawingRow { picture: &labels, ..DrawingRow::default() };
+        out.extend(row.render(left_width, style));
     }
     for bar in &drawing.bars {
         let picture = if has_axis { axis.bar(bar) } else { String::new() };
-        out.extend(beside(&bar.caller, caller_width, &description(bar), &picture));
+        let text = description(bar);
+        let row = DrawingRow { caller: &bar.caller, caller_width, text: &text, picture: &picture };
+        out.extend(row.render(left_width, style));
         if explanation.culprit == Some(bar.index) {
             let objection = style.bad(&format!("✗ {}", explanation.objection));
             out.push(style.hanging(&" ".repeat(caller_width + 2), &objection));
@@ -105,7 +131,9 @@ pub(crate) fn draw(drawing: &Drawing, explanation: &Explanation, style: &Style) 
     }
     for band in &drawing.bands {
         let picture: String = axis.row(band.start, band.end, '░').into_iter().collect();
-        out.extend(beside("fault", caller_width.max(7), &band.text, &picture));
+        let caller_width = caller_width.max("fault  ".len());
+        let row = DrawingRow { caller: "fault", caller_width, text: &band.text, picture: &picture };
+        out.extend(row.render(left_width, style));
     }
     out.extend(drawing.mark_legend().map(|legend| style.hanging("  ", &style.dim(legend))));
     out.extend(gap_legend(drawing).map(|legend| style.hanging("  ", &style.dim(&legend))));

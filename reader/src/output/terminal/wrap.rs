@@ -77,22 +77,30 @@ pub(super) fn indented(prefix: &str, lines: &[String], columns: usize) -> String
 
 /// Breaks a command between its words, which are quoted by [`history::shell_word`]. A long word stays whole.
 pub(super) fn command_lines(command: &str, columns: usize) -> Vec<String> {
-    // A space within a quoted word is escaped, or follows `printf`.
-    let is_gap =
-        |at: &usize| !command[..*at].ends_with('\\') && !command[..*at].ends_with("\"$(printf");
-    let ends = command.match_indices(' ').map(|(at, _)| at).filter(is_gap).chain([command.len()]);
     let mut lines = Vec::new();
-    let mut start = 0;
-    let mut last_end = 0;
-    for end in ends {
-        if last_end > start && width(&command[start..end]) > columns {
-            lines.push(command[start..last_end].to_owned());
-            start = last_end + 1;
+    let mut line_start = 0;
+    let mut line_end = 0;
+    for word_end in word_ends(command) {
+        let has_word = line_end > line_start;
+        if has_word && width(&command[line_start..word_end]) > columns {
+            lines.push(command[line_start..line_end].to_owned());
+            line_start = line_end + 1;
         }
-        last_end = end;
+        line_end = word_end;
     }
-    lines.push(command[start..].to_owned());
+    lines.push(command[line_start..].to_owned());
     lines
+}
+
+/// Returns the byte offset at which each word of a command ends.
+fn word_ends(command: &str) -> impl Iterator<Item = usize> {
+    let spaces = command.match_indices(' ').map(|(at, _)| at);
+    let between_words = spaces.filter(move |&at| {
+        // A space within a quoted word is escaped, or follows `printf`.
+        let before = &command[..at];
+        !before.ends_with('\\') && !before.ends_with("\"$(printf")
+    });
+    between_words.chain([command.len()])
 }
 
 /// Breaks a text into lines. With `keeps_paths`, a line that holds only a path or a command may be longer than `columns`.
@@ -134,18 +142,26 @@ fn is_command(text: &str) -> bool {
 /// Splits a text after each unescaped space. A span in backticks stays whole if it fits on one line, and with
 /// `keeps_commands` also if it is a command.
 fn words(text: &str, columns: usize, keeps_commands: bool) -> impl Iterator<Item = &str> {
+    split_outside_backticks(text).flat_map(move |part| {
+        let is_long_span = part.contains('`') && width(part) > columns;
+        let must_split = is_long_span && !(keeps_commands && is_command(part));
+        part.split_inclusive(move |c| must_split && c == ' ')
+    })
+}
+
+/// Splits a text after each space that is neither escaped by a backslash nor between backticks.
+fn split_outside_backticks(text: &str) -> impl Iterator<Item = &str> {
     let mut is_quoted = false;
     let mut is_escaped = false;
-    let parts = text.split_inclusive(move |c| {
-        let was_escaped = is_escaped;
-        is_escaped = c == '\\' && !was_escaped;
-        is_quoted ^= c == '`' && !was_escaped;
-        c == ' ' && !was_escaped && !is_quoted
-    });
-    parts.flat_map(move |part| {
-        let is_long =
-            part.contains('`') && width(part) > columns && !(keeps_commands && is_command(part));
-        part.split_inclusive(move |c| is_long && c == ' ')
+    text.split_inclusive(move |c: char| {
+        match c {
+            _ if is_escaped => is_escaped = false,
+            '\\' => is_escaped = true,
+            '`' => is_quoted = !is_quoted,
+            ' ' => return !is_quoted,
+            _ => {}
+        }
+        false
     })
 }
 

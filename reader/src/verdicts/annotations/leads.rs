@@ -144,28 +144,38 @@ fn lasting_errors(folder: &RunFolder, facts: &Facts<'_>) -> Vec<String> {
     let work = facts.phase(Phase::Work).unwrap_or_default();
     // A kind of error is new if no node logged it before the first fault, or in the first `CALM_NANOS` of the work.
     let new_from = first_fault.max(Nanos(work.0 + CALM_NANOS));
-    let describe = |(node, Occurrences { first_message, times })| {
-        let period = periods.iter().find(|period| {
-            period.is_filled_by(times.iter().copied()) && !period.has_client_errors(node)
-        })?;
-        let first_logged = times[0];
-        let [since, from, to] =
-            [first_logged, period.from.max(first_logged), period.to].map(Nanos::as_seconds);
-        let text = format!(
-            "{node} logged a new error at {since:.1} s, and went on without a fault from {from:.1} to {to:.1} s: {}",
-            label(&first_message, QUOTED_CHARACTERS)
-        );
-        Some((first_logged, text))
-    };
     let mut leads = BTreeSet::new();
     for by_node in read_errors(folder, facts.nodes).into_values() {
         let is_new = by_node.values().all(|lines| lines.times[0] >= new_from);
-        // Each kind is described once, for the first node on which it lasted.
-        if is_new && let Some(lead) = by_node.into_iter().find_map(describe) {
-            leads.insert(lead);
+        if !is_new {
+            continue;
         }
+        // Each kind is described once, for the first node on which it lasted.
+        let lead = by_node.iter().find_map(|(node, lines)| lasting_error(*node, lines, &periods));
+        leads.extend(lead);
     }
     leads.into_iter().map(|(_, text)| text).collect()
+}
+
+/// If a node's error lasted through a calm period, returns when it was first logged and its description.
+fn lasting_error(
+    node: NodeId,
+    occurrences: &Occurrences,
+    periods: &[CalmPeriod<'_>],
+) -> Option<(Nanos, String)> {
+    let Occurrences { first_message, times } = occurrences;
+    let period = periods.iter().find(|period| {
+        period.is_filled_by(times.iter().copied()) && !period.has_client_errors(node)
+    })?;
+    let first_logged = times[0];
+    let since = first_logged.as_seconds();
+    let from = period.from.max(first_logged).as_seconds();
+    let to = period.to.as_seconds();
+    let text = format!(
+        "{node} logged a new error at {since:.1} s, and went on without a fault from {from:.1} to {to:.1} s: {}",
+        label(first_message, QUOTED_CHARACTERS)
+    );
+    Some((first_logged, text))
 }
 
 #[cfg(test)]

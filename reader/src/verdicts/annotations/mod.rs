@@ -11,6 +11,7 @@ use super::evidence::Evidence;
 use super::explanation::{ORIGIN, Origin, add_fault_bars, add_shards, effects, scene};
 use super::{Check, CheckName, Verdict, VerdictDocument};
 use crate::verdicts::fact;
+use history::Nanos;
 use records::plan::built_in::{self, KnownBug};
 
 pub(super) fn add(document: &mut VerdictDocument, evidence: &Evidence<'_>) {
@@ -61,15 +62,16 @@ fn name_known_bugs(checks: &mut [Check], evidence: &Evidence<'_>) {
 }
 
 /// Completes the [`Origin`] of the failure with its faults and the kinds of its nodes, and records the last strike.
-fn complete_origin(
-    document: &mut VerdictDocument,
-    Evidence { facts, receipts, plan, .. }: &Evidence<'_>,
-) -> Option<()> {
+///
+/// Stops and returns `None` as soon as the records lack something.
+fn complete_origin(document: &mut VerdictDocument, evidence: &Evidence<'_>) -> Option<()> {
+    let Evidence { facts, receipts, plan, .. } = evidence;
     if facts.observations.is_empty() {
         return None;
     }
     let scene = scene(document, facts.injections, facts.observations)?;
     let invalid = document.checks.iter_mut().filter(|check| check.verdict == Verdict::Invalid);
+    // Prefer the first check that has a counterexample.
     let check = invalid.min_by_key(|check| check.violations.is_empty())?;
     let mut origin = Origin::of(check);
     if let Some(violation) = check.violations.first_mut() {
@@ -78,10 +80,17 @@ fn complete_origin(
     origin.name_faults(check, scene.to, facts, receipts);
     origin.name_kinds(plan.iter().flat_map(|plan| &plan.kinds).map(|planned| &planned.kind));
     origin.store(check);
+    note_last_strike(check, scene.to, evidence)
+}
+
+/// Records the strike of the last fault before the failure: the moment in a node's work at which the fault was aimed.
+/// Returns `None` if there was no strike.
+fn note_last_strike(check: &mut Check, failed_at: Nanos, evidence: &Evidence<'_>) -> Option<()> {
+    let Evidence { facts, receipts, .. } = evidence;
     let effects = effects(facts.injections, facts.observations);
-    let last = effects.iter().rfind(|fault| fault.start <= scene.to)?;
+    let last = effects.iter().rfind(|fault| fault.start <= failed_at)?;
     let receipt = receipts.iter().find(|receipt| receipt.id == last.id)?;
-    let sentence = last.strike_sentence(receipt, scene.to, facts.observations)?;
+    let sentence = last.strike_sentence(receipt, failed_at, facts.observations)?;
     check.set(fact::LAST_STRIKE, receipt.strike());
     if check.violations.is_empty() {
         check.warnings.insert(0, format!("before that, {sentence}"));

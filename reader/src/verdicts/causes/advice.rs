@@ -23,24 +23,30 @@ pub(in crate::verdicts) fn for_coverage(facts: &Facts<'_>, coverage: &Coverage) 
     if !facts.observations.is_empty() && facts.phase(Phase::Settle).is_none() {
         return Vec::new();
     }
-    let faults = |class: &String| {
-        Vec::from_iter(facts.injections.iter().filter(|fault| fault.fault == *class))
-    };
-    let untested = facts.requested.iter().map(faults);
-    let (idle, others): (Vec<_>, Vec<_>) = untested
-        .filter(|class| class.iter().all(|fault| fault.ineffective.is_some()))
-        .partition(|class| !class.is_empty() && class.iter().copied().all(had_no_traffic));
-    let (failed, others): (Vec<_>, Vec<_>) = others
-        .into_iter()
-        .partition(|class| class.iter().any(|fault| fault.command_failure.is_some()));
+    let mut has_idle_class = false;
+    let mut has_failed_command = false;
+    let mut has_rare_class = false;
+    for class in facts.requested {
+        let faults = Vec::from_iter(facts.injections.iter().filter(|fault| fault.fault == *class));
+        let had_effect = faults.iter().any(|fault| fault.ineffective.is_none());
+        if had_effect {
+            continue;
+        }
+        if !faults.is_empty() && faults.iter().copied().all(had_no_traffic) {
+            has_idle_class = true;
+        } else if faults.iter().any(|fault| fault.command_failure.is_some()) {
+            has_failed_command = true;
+        } else if (faults.len() as u64) < ENOUGH_FAULTS {
+            has_rare_class = true;
+        }
+    }
     let effective: u64 = coverage.faults.values().map(|class| class.effective).sum();
-    let has_rare_class = others.iter().any(|class| (class.len() as u64) < ENOUGH_FAULTS);
+    let has_few_faults = (1..ENOUGH_FAULTS).contains(&effective);
     let served_only_after_heal = coverage.ok_during_faults == 0 && coverage.ok_after_heal > 0;
-    let is_short =
-        has_rare_class || served_only_after_heal && (1..ENOUGH_FAULTS).contains(&effective);
+    let is_short = has_rare_class || (served_only_after_heal && has_few_faults);
     let hints = [
-        (!failed.is_empty()).then_some(COMMAND),
-        (!idle.is_empty()).then_some(NO_PEERS),
+        has_failed_command.then_some(COMMAND),
+        has_idle_class.then_some(NO_PEERS),
         is_short.then_some(LONGER),
     ];
     hints.into_iter().flatten().map(str::to_owned).collect()

@@ -25,34 +25,71 @@ pub(super) fn unjudged(evidence: &Evidence<'_>) -> Vec<String> {
     }
 }
 
-/// Returns the check, or the reasons why no state was judged.
-/// `has_own_model` says that the history is judged by the consistency model of the run's plan.
-fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<String>> {
-    let mut started = 0_u64;
-    let mut read = 0_u64;
-    let mut failed = Vec::new();
-    let mut unconfirmed = None;
-    let mut moments = BTreeSet::new();
-    let mut unknown = Vec::new();
-    let mut given_up = None;
-    for record in records {
-        match record {
-            StateRecord::GivenUp { why } => given_up = given_up.or(Some(why.as_str())),
-            StateRecord::Trial { result: TrialResult::Unknown(why), .. } => unknown.push(why),
-            StateRecord::Trial { result: TrialResult::Unconfirmed(why), .. } => {
-                unconfirmed = unconfirmed.or(Some(why));
-                unknown.push(why);
+/// The results of starting a server on each crash state.
+#[derive(Default)]
+struct Trials<'a> {
+    /// On how many states the server started and showed nothing wrong.
+    started: u64,
+    /// How many of those states also had their data judged.
+    read: u64,
+    /// The moments at which those states were taken.
+    moments: BTreeSet<&'a Moment>,
+    failed: Vec<FailedTrial<'a>>,
+    /// Why each undecided trial proves nothing.
+    unknown: Vec<&'a str>,
+    /// The first failure that could not be confirmed.
+    unconfirmed: Option<&'a str>,
+    /// Why the run stopped trying states.
+    given_up: Option<&'a str>,
+}
+
+struct FailedTrial<'a> {
+    /// The folder that keeps the files of the state.
+    folder: String,
+    state: &'a CrashState,
+    failure: &'a StateFailure,
+}
+
+impl<'a> Trials<'a> {
+    fn new(records: &'a [StateRecord]) -> Self {
+        let mut trials = Self::default();
+        for record in records {
+            match record {
+                StateRecord::GivenUp { why } => {
+                    trials.given_up.get_or_insert(why.as_str());
+                }
+                StateRecord::Trial { state, result } => trials.add(state, result),
             }
-            StateRecord::Trial { state, result: TrialResult::Invalid(why) } => {
-                failed.push((StateFolder::name(failed.len()), state, why));
+        }
+        trials
+    }
+
+    /// Counts the result of a trial. An unconfirmed failure counts as undecided.
+    fn add(&mut self, state: &'a CrashState, result: &'a TrialResult) {
+        match result {
+            TrialResult::Unknown(why) => self.unknown.push(why),
+            TrialResult::Unconfirmed(why) => {
+                self.unconfirmed.get_or_insert(why.as_str());
+                self.unknown.push(why);
             }
-            StateRecord::Trial { state, result } => {
-                started += 1;
-                read += u64::from(*result == TrialResult::Valid);
-                moments.insert(&state.moment);
+            TrialResult::Invalid(failure) => {
+                let folder = StateFolder::name(self.failed.len());
+                self.failed.push(FailedTrial { folder, state, failure });
+            }
+            TrialResult::Started | TrialResult::Valid => {
+                self.started += 1;
+                self.read += u64::from(*result == TrialResult::Valid);
+                self.moments.insert(&state.moment);
             }
         }
     }
+}
+
+/// Returns the check, or the reasons why no state was judged.
+/// `has_own_model` says that the history is judged by the consistency model of the run's plan.
+fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<String>> {
+    let Trials { started, read, moments, mut failed, unknown, unconfirmed, given_up } =
+        Trials::new(records);
     let doubts = unknown
         .first()
         .map(|why| and_more(&format!("a crash state proves nothing: {why}"), unknown.len() - 1));
@@ -75,26 +112,13 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
         .with(fact::READ, read)
         .with(fact::UNDECIDED, unknown.len() as u64);
     // Wrong answers come last if the model that judged them is not available here.
-    failed.sort_by_key(|(.., why)| why.kind == StateFailureKind::WrongAnswer && !has_own_model);
-    if let [(folder, state, failure), further @ ..] = &failed[..] {
-        check.message = format!("on the files in {folder}/, {}", failure.what);
-        check.warnings.extend(further.iter().map(|(folder, _, failure)| {
+    failed
+        .sort_by_key(|trial| trial.failure.kind == StateFailureKind::WrongAnswer && !has_own_model);
+    if let [first, further @ ..] = &failed[..] {
+        check.warnings.extend(further.iter().map(|FailedTrial { folder, failure, .. }| {
             format!("a further crash state failed: on the files in {folder}/, {}", failure.what)
         }));
-        let is_wrong_answer = failure.kind == StateFailureKind::WrongAnswer;
-        if is_wrong_answer && !has_own_model {
-            let hint =
-                format!("the run judged that by its own model; check {folder}/trial.jsonl too");
-            check.verdict = Verdict::Unknown;
-            check.hints = vec![hint];
-        } else {
-            check.verdict = Verdict::Invalid;
-            check.set_reason(is_wrong_answer.then_some(Reason::WrongData));
-            let symptom =
-                if is_wrong_answer { "a crash state has wrong data" } else { &failure.what };
-            check = check.at_nodes(&[state.node]).with_symptom(Some(symptom.to_owned()));
-            explain(&mut check, folder, state, failure);
-        }
+        check = with_failure(check, first, has_own_model);
     } else if let Some(why) = unconfirmed {
         check.verdict = Verdict::Unknown;
         check.message = format!("on a crash state, {why}");
@@ -103,6 +127,25 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
     }
     check.warnings.extend(given_up.map(|why| format!("crash states were given up: {why}")));
     Ok(check)
+}
+
+/// Makes the check invalid because of `trial`, or unknown if another consistency model found its answer wrong.
+fn with_failure(mut check: Check, trial: &FailedTrial<'_>, has_own_model: bool) -> Check {
+    let FailedTrial { folder, state, failure } = trial;
+    check.message = format!("on the files in {folder}/, {}", failure.what);
+    let is_wrong_answer = failure.kind == StateFailureKind::WrongAnswer;
+    if is_wrong_answer && !has_own_model {
+        let hint = format!("the run judged that by its own model; check {folder}/trial.jsonl too");
+        check.verdict = Verdict::Unknown;
+        check.hints = vec![hint];
+        return check;
+    }
+    check.verdict = Verdict::Invalid;
+    check.set_reason(is_wrong_answer.then_some(Reason::WrongData));
+    let symptom = if is_wrong_answer { "a crash state has wrong data" } else { &failure.what };
+    check = check.at_nodes(&[state.node]).with_symptom(Some(symptom.to_owned()));
+    explain(&mut check, folder, state, failure);
+    check
 }
 
 /// Adds the violation of a failed crash state to the check, with the simulated power loss as its fault.

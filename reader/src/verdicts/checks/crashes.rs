@@ -42,74 +42,101 @@ const STORAGE_ERRORS: [&str; 14] = [
 /// ready after a restart, the verdict is invalid too, or unknown if a busy machine explains that.
 #[must_use]
 pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
-    let mut unexplained = Vec::new();
-    let mut doubtful = Vec::new();
-    let mut ready = 0_u64;
-    let mut by_fault = 0_u64;
-    let mut permitted = Vec::new();
-    let mut errors = Vec::<String>::new();
-    let mut restarts = 0_u64;
-    for observation in facts.observations {
-        match &observation.what {
-            Observed::Ready { .. } => ready += 1,
-            Observed::Exit { node, status, cause, log } => {
-                let at = observation.time.as_seconds();
-                let exit = format!("{node} ended by itself at {at:.1} s ({status})");
-                match cause {
-                    ExitCause::Stop => {}
-                    ExitCause::Fault => by_fault += 1,
-                    ExitCause::Permitted if status.ends_with(TO_BE_RESTARTED) => restarts += 1,
-                    ExitCause::Permitted => match uncaught_error(log) {
-                        Some(error) if !is_related(facts, *node, observation.time, &error) => {
-                            doubtful.push(format!("{exit}: {error}; {UNRELATED}"));
-                        }
-                        error => {
-                            errors.extend(error.map(|error| format!("{exit}, as it may: {error}")));
-                            permitted.push(exit);
-                        }
-                    },
-                    ExitCause::NotReady => {
-                        let late = late_start(*node, status, at);
-                        if is_excused(facts, observation.time) {
-                            doubtful.push(format!("{late}; but a machine of the run was starved"));
-                        } else {
-                            unexplained.push((*node, late));
-                        }
-                    }
-                    ExitCause::Unexplained if is_sanitizer_report(log) => {
-                        let report = format!("{SANITIZER} in {node} at {at:.1} s");
-                        unexplained.push((*node, with_reason(report, log)));
-                    }
-                    ExitCause::Unexplained => unexplained.push((*node, with_reason(exit, log))),
-                }
-            }
-            _ => {}
-        }
-    }
+    let Exits {
+        unexplained,
+        first_crashed,
+        mut doubtful,
+        permitted,
+        permitted_errors,
+        by_fault,
+        restarts,
+    } = Exits::new(facts);
     doubtful.extend(left_down(facts));
-    let (mut nodes, unexplained): (Vec<_>, Vec<_>) = unexplained.into_iter().unzip();
-    // Like the message, the check names only the node of the first unexplained exit.
-    nodes.truncate(1);
+    let was_any_ready =
+        facts.observations.iter().any(|seen| matches!(seen.what, Observed::Ready { .. }));
     let (verdict, message) = if let Some(message) = first_of(&unexplained) {
         (Verdict::Invalid, message)
     } else if let Some(first) = doubtful.first() {
         (Verdict::Unknown, first.clone())
-    } else if ready == 0 {
+    } else if !was_any_ready {
         (Verdict::Unknown, "nothing was recorded of the nodes".to_owned())
     } else {
         (Verdict::Valid, explained_exits(by_fault, permitted.len(), restarts))
     };
     let check = Check {
         hints: Vec::from_iter(restart_hint(facts)),
-        warnings: Vec::from_iter(first_of(&errors)),
+        warnings: Vec::from_iter(first_of(&permitted_errors)),
         ..Check::of(CheckName::Crashes, verdict, message)
     }
-    .at_nodes(&nodes)
+    .at_nodes(first_crashed.as_slice())
     .with_symptom(unexplained.first().cloned())
     .fact("by_fault", by_fault)
     .fact("permitted", permitted)
     .with(fact::UNEXPLAINED, unexplained);
     if restarts > 0 { check.fact("restarts", restarts) } else { check }
+}
+
+/// The exits of a run, grouped by what explains them. Each text describes an exit.
+#[derive(Default)]
+struct Exits {
+    unexplained: Vec<String>,
+    /// The node of the first unexplained exit.
+    first_crashed: Option<NodeId>,
+    /// The exits that a fault or a busy machine may or may not explain.
+    doubtful: Vec<String>,
+    /// The exits of nodes that a fault allowed to stop.
+    permitted: Vec<String>,
+    /// The uncaught errors of those nodes.
+    permitted_errors: Vec<String>,
+    /// How many processes a fault ended.
+    by_fault: u64,
+    /// How many processes exited in order to be started again.
+    restarts: u64,
+}
+
+impl Exits {
+    /// Sorts each observed exit by its cause. The exits at the run's own stop are left out.
+    fn new(facts: &Facts<'_>) -> Self {
+        let mut exits = Self::default();
+        for observation in facts.observations {
+            let Observed::Exit { node, status, cause, log } = &observation.what else { continue };
+            let at = observation.time.as_seconds();
+            let exit = format!("{node} ended by itself at {at:.1} s ({status})");
+            match cause {
+                ExitCause::Stop => {}
+                ExitCause::Fault => exits.by_fault += 1,
+                ExitCause::Permitted if status.ends_with(TO_BE_RESTARTED) => exits.restarts += 1,
+                ExitCause::Permitted => match uncaught_error(log) {
+                    None => exits.permitted.push(exit),
+                    Some(error) if is_related(facts, *node, observation.time, &error) => {
+                        exits.permitted_errors.push(format!("{exit}, as it may: {error}"));
+                        exits.permitted.push(exit);
+                    }
+                    Some(error) => exits.doubtful.push(format!("{exit}: {error}; {UNRELATED}")),
+                },
+                ExitCause::NotReady => {
+                    let late = late_start(*node, status, at);
+                    if is_excused(facts, observation.time) {
+                        let excused = format!("{late}; but a machine of the run was starved");
+                        exits.doubtful.push(excused);
+                    } else {
+                        exits.add_unexplained(*node, late);
+                    }
+                }
+                ExitCause::Unexplained if is_sanitizer_report(log) => {
+                    let report = format!("{SANITIZER} in {node} at {at:.1} s");
+                    exits.add_unexplained(*node, with_reason(report, log));
+                }
+                ExitCause::Unexplained => exits.add_unexplained(*node, with_reason(exit, log)),
+            }
+        }
+        exits
+    }
+
+    fn add_unexplained(&mut self, node: NodeId, text: String) {
+        self.first_crashed.get_or_insert(node);
+        self.unexplained.push(text);
+    }
 }
 
 /// Describes a node that has exited in order to be started again, and never became ready.

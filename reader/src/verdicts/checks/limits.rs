@@ -194,24 +194,7 @@ pub(in crate::verdicts) fn qualify(check: Check, evidence: &Evidence<'_>) -> Che
 impl Rule {
     /// Makes the check unknown if this rule's limit bears on it. A check that is unknown already gets a warning.
     fn apply(&self, mut check: Check, evidence: &Evidence<'_>) -> Check {
-        let contacts = || self.sign.contacts(evidence, &check).into_iter();
-        let message = match self.effect {
-            Effect::Causes(can_fail) if check.verdict == Verdict::Invalid && can_fail(&check) => {
-                let cause =
-                    contacts().find(|contact| precedes_failure(contact, &check, &evidence.facts));
-                cause.map(|cause| format!("{}; but {}", check.message, cause.text))
-            }
-            Effect::Hides(applies, why) if check.is(CheckName::Coverage) && applies(evidence) => {
-                contacts().next().map(|contact| format!("{}, {why}", contact.text))
-            }
-            Effect::HidesLoss(applies) if check.is(CheckName::Coverage) => {
-                let why = "so data may have survived that a real disk would lose";
-                let contact = contacts().find(|contact| applies(evidence, contact));
-                contact.map(|contact| format!("{}, {why}", contact.text))
-            }
-            _ => None,
-        };
-        let Some(message) = message else { return check };
+        let Some(message) = self.doubt(&check, evidence) else { return check };
         if matches!(self.effect, Effect::HidesLoss(_))
             && check.get(fact::DURABILITY) == Some(Durability::PowerLoss)
         {
@@ -224,6 +207,27 @@ impl Rule {
         }
         let hints = vec![self.remedy.to_owned()];
         Check { verdict: Verdict::Unknown, message, hints, violations: Vec::new(), ..check }
+    }
+
+    /// Says how this rule's limit may have caused the check's failure, or hidden a failure. `None` if it cannot have.
+    fn doubt(&self, check: &Check, evidence: &Evidence<'_>) -> Option<String> {
+        let contacts = || self.sign.contacts(evidence, check).into_iter();
+        match self.effect {
+            Effect::Causes(can_fail) if check.verdict == Verdict::Invalid && can_fail(check) => {
+                let cause =
+                    contacts().find(|contact| precedes_failure(contact, check, &evidence.facts));
+                cause.map(|cause| format!("{}; but {}", check.message, cause.text))
+            }
+            Effect::Hides(applies, why) if check.is(CheckName::Coverage) && applies(evidence) => {
+                contacts().next().map(|contact| format!("{}, {why}", contact.text))
+            }
+            Effect::HidesLoss(applies) if check.is(CheckName::Coverage) => {
+                let why = "so data may have survived that a real disk would lose";
+                let contact = contacts().find(|contact| applies(evidence, contact));
+                contact.map(|contact| format!("{}, {why}", contact.text))
+            }
+            _ => None,
+        }
     }
 }
 
@@ -259,15 +263,16 @@ fn has_network_faults(evidence: &Evidence<'_>) -> bool {
 /// Returns whether a contact may have come before the earliest failure of a check was complete.
 fn precedes_failure(contact: &Contact, check: &Check, facts: &Facts<'_>) -> bool {
     if check.is(CheckName::Crashes) {
-        return first_crash(facts).is_none_or(|crash| {
-            contact.time <= crash.time && contact.node.is_none_or(|node| node == crash.node)
-        });
+        let Some(crash) = first_crash(facts) else { return true };
+        let may_affect_node = contact.node.is_none_or(|node| node == crash.node);
+        return may_affect_node && contact.time <= crash.time;
     }
-    let ends = check.violations.iter().enumerate().filter_map(|(at, violation)| {
+    // A violation is complete with its last operation. Without operations, it has a recorded moment.
+    let ends = check.violations.iter().enumerate().filter_map(|(number, violation)| {
         let times = violation.operations.iter().map(|row| row.completed.unwrap_or(row.invoked));
-        times.max().or_else(|| check.moment(at))
+        times.max().or_else(|| check.moment(number))
     });
-    ends.min().is_none_or(|failed| contact.time <= failed)
+    ends.min().is_none_or(|first_failure| contact.time <= first_failure)
 }
 
 struct Crash<'a> {

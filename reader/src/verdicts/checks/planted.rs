@@ -50,18 +50,20 @@ fn judge_counts(counts: &[PlantedCounts], advice: String, is_stopped: bool) -> C
         kinds.insert((*kind).to_owned(), json!({ "planted": planted, "caught": caught }));
     }
     let mut check = Check::of(CheckName::Planted, Verdict::Unknown, message);
-    if planted < LEAST_PLANTED && !is_stopped {
+    let has_too_few = planted < LEAST_PLANTED;
+    let is_rate_below = |percent: u64| caught * 100 < planted * percent;
+    if has_too_few && !is_stopped {
         check.message = format!(
             "the history has places for only {planted} violations; {LEAST_PLANTED} are needed"
         );
         check.hints.push(
             "record more reads of changing values: `harness run` with a longer `--time` or fewer `--keys`".to_owned(),
         );
-    } else if planted < LEAST_PLANTED || caught * 100 < planted * LEAST_PERCENT {
+    } else if has_too_few || is_rate_below(LEAST_PERCENT) {
         check.hints.push(advice);
     } else {
         check.verdict = Verdict::Valid;
-        if is_stopped || caught * 100 < planted * GOOD_PERCENT {
+        if is_stopped || is_rate_below(GOOD_PERCENT) {
             check.warnings.push(advice);
         }
     }

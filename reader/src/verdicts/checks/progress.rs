@@ -43,15 +43,20 @@ pub(crate) fn shortfalls(evidence: &Evidence<'_>, waiting_since: Option<Nanos>) 
         let remedy = if plan.rounds.is_empty() { Remedy::Operations } else { Remedy::Round(None) };
         untested.push(Shortfall { remedy, text: check.message });
     }
-    // Half of the time that `coverage` allows, because the wait goes on while the files are read.
-    let work_start = facts.phase(Phase::Work).unwrap_or_default();
-    let allowed_wait = |since| time_between(work_start, since).max(coverage::USUAL_WAIT) / 2;
-    if waiting_since.is_some_and(|since| time_between(since, facts.end()) > allowed_wait(since)) {
+    if waiting_since.is_some_and(|since| has_waited_too_long(facts, since)) {
         let text = "the cluster was not seen to recover".to_owned();
         untested.push(Shortfall { remedy: Remedy::Patience, text });
     }
     untested.extend(coverage::classes::awaited(plan, &conditions));
     untested
+}
+
+/// Returns whether the wait for the cluster that began at `since` is on its way to make `coverage` unknown.
+fn has_waited_too_long(facts: &Facts<'_>, since: Nanos) -> bool {
+    let work_start = facts.phase(Phase::Work).unwrap_or_default();
+    let allowed_wait = time_between(work_start, since).max(coverage::USUAL_WAIT);
+    // Half of the time that `coverage` allows, because the wait goes on while the files are read.
+    time_between(since, facts.end()) > allowed_wait / 2
 }
 
 /// Returns the failovers, upgrades and moments that the plan calls for, and that have not come.

@@ -22,28 +22,7 @@ use std::collections::BTreeSet;
 /// messages.
 #[must_use]
 pub(crate) fn protocol(facts: &Facts<'_>) -> Check {
-    let mut broken = 0;
-    let mut quoted_lines = Vec::new();
-    let mut fully_read: BTreeSet<NodeId> = BTreeSet::new();
-    let mut lost = LostOutput::default();
-    for observation in facts.observations {
-        let Observed::Protocol { node, broken: broken_by_node, lines, unread } = &observation.what
-        else {
-            continue;
-        };
-        broken += broken_by_node;
-        quoted_lines.extend(lines.iter().map(|line| format!("{node}: {line}")));
-        let is_read_to_end = !unread.end;
-        if is_read_to_end {
-            fully_read.insert(*node);
-        }
-        lost.killed_lives += unread.killed_lives;
-        lost.too_long += unread.too_long;
-        lost.dropped += unread.dropped;
-    }
-    let nodes = (1..=facts.nodes).map(NodeId);
-    let unread: Vec<String> =
-        nodes.filter(|node| !fully_read.contains(node)).map(|node| node.to_string()).collect();
+    let NodeOutput { broken, quoted_lines, unread, lost } = node_output(facts);
     let is_complete = unread.is_empty() && lost.killed_lives == 0;
     let (verdict, message) = match quoted_lines.first() {
         Some(first) if broken > 1 => {
@@ -69,6 +48,44 @@ pub(crate) fn protocol(facts: &Facts<'_>) -> Check {
     let check = Check::of(CheckName::Protocol, verdict, message).fact("broken", broken);
     let check = check.fact("lines", quoted_lines).fact("unread", unread);
     check.with(fact::KILLED_LIVES, lost.killed_lives).with(fact::DROPPED, lost.dropped)
+}
+
+/// What is known about the output of all nodes together.
+struct NodeOutput {
+    /// How many lines broke the protocol.
+    broken: u64,
+    /// Examples of those lines, each after the name of its node.
+    quoted_lines: Vec<String>,
+    /// The nodes with a last process that was not read to the end.
+    unread: Vec<String>,
+    lost: LostOutput,
+}
+
+/// Sums up what the readers of the nodes' output have recorded.
+fn node_output(facts: &Facts<'_>) -> NodeOutput {
+    let mut broken = 0;
+    let mut quoted_lines = Vec::new();
+    let mut fully_read: BTreeSet<NodeId> = BTreeSet::new();
+    let mut lost = LostOutput::default();
+    for observation in facts.observations {
+        let Observed::Protocol { node, broken: broken_by_node, lines, unread } = &observation.what
+        else {
+            continue;
+        };
+        broken += broken_by_node;
+        quoted_lines.extend(lines.iter().map(|line| format!("{node}: {line}")));
+        let is_read_to_end = !unread.end;
+        if is_read_to_end {
+            fully_read.insert(*node);
+        }
+        lost.killed_lives += unread.killed_lives;
+        lost.too_long += unread.too_long;
+        lost.dropped += unread.dropped;
+    }
+    let nodes = (1..=facts.nodes).map(NodeId);
+    let unread: Vec<String> =
+        nodes.filter(|node| !fully_read.contains(node)).map(|node| node.to_string()).collect();
+    NodeOutput { broken, quoted_lines, unread, lost }
 }
 
 /// Returns the prefix for a count: "at least " if some output was not read.

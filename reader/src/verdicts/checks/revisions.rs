@@ -61,17 +61,7 @@ pub(crate) fn name_known_bug(
     injections: &[Injection],
     bug: &str,
 ) {
-    let found = contradictions(revisions);
-    let Some((_, first)) = found.first() else { return };
-    let is_pause = |injection: &&Injection| {
-        let fault = faults::registry::by_name(&injection.fault);
-        injection.ineffective.is_none()
-            && fault.is_some_and(|fault| fault.power() == Capability::Pause)
-    };
-    let was_paused = injections.iter().filter(is_pause).any(|pause| pause.start <= first.end);
-    let is_read = |answer: &Revision| Properties::DEFAULT.reads.contains(&answer.f.as_str());
-    let is_explained = was_paused && found.iter().all(|(_, later)| is_read(later));
-    if !is_explained {
+    if !are_stale_reads_after_pause(revisions, injections) {
         return;
     }
     let names = [CheckName::Linearizable, CheckName::Isolation, CheckName::Revisions];
@@ -81,6 +71,20 @@ pub(crate) fn name_known_bug(
     for check in checks.iter_mut().filter(explained) {
         add_known_bug(check, bug);
     }
+}
+
+/// Returns whether revisions contradict each other, but only in reads, and a node was paused before the first of them.
+fn are_stale_reads_after_pause(revisions: &[Revision], injections: &[Injection]) -> bool {
+    let found = contradictions(revisions);
+    let Some((_, first)) = found.first() else { return false };
+    let is_pause = |injection: &&Injection| {
+        let fault = faults::registry::by_name(&injection.fault);
+        injection.ineffective.is_none()
+            && fault.is_some_and(|fault| fault.power() == Capability::Pause)
+    };
+    let was_paused = injections.iter().filter(is_pause).any(|pause| pause.start <= first.end);
+    let is_read = |answer: &Revision| Properties::DEFAULT.reads.contains(&answer.f.as_str());
+    was_paused && found.iter().all(|(_, later)| is_read(later))
 }
 
 /// Adds `bug`, a known bug of the tested version, to the message of a check that found a lease or lock ending early.
@@ -116,6 +120,7 @@ fn decreasing_revisions(revisions: &[Revision]) -> Vec<(&Revision, &Revision)> {
     let mut by_end = by_begin.clone();
     by_end.sort_by_key(|answer| answer.end);
     let mut by_end = by_end.into_iter().peekable();
+    // The highest revision among the answers that were read before the current request was sent.
     let mut highest: Option<&Revision> = None;
     let mut found = Vec::new();
     for answer in by_begin {

@@ -84,7 +84,8 @@ fn first_value<T: Copy>(values: &mut BTreeMap<u64, T>, key: u64, value: T) -> T 
 pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check {
     let check = |verdict, message: String| Check::of(CheckName::Shards, verdict, message);
     let mut comparison = ShardComparison::default();
-    let mut end = None;
+    let mut has_ended = false;
+    let mut unfinished_at_end = None;
     let mut has_faults = false;
     let mut while_prepared = 0_u64;
     let mut while_in_transit = 0_u64;
@@ -96,7 +97,10 @@ pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check 
                 .fact("differences", vec![text]);
         }
         match what {
-            ShardEvent::End { unfinished, .. } => end = Some(unfinished),
+            ShardEvent::End { unfinished, .. } => {
+                has_ended = true;
+                unfinished_at_end = unfinished.as_deref();
+            }
             ShardEvent::Fault { prepared, in_transit, .. } => {
                 has_faults = true;
                 while_prepared += u64::from(*prepared > 0);
@@ -110,25 +114,25 @@ pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check 
     let later_terms = groups.values().map(|group| group.leaders.len().saturating_sub(1) as u64);
     let elections = later_terms.sum();
     let agreements = comparison.agreements;
-    let (verdict, message) = match end {
-        None => (Verdict::Unknown, "the run ended before the shards were compared".to_owned()),
-        Some(Some(what)) => (Verdict::Unknown, format!("{what} within the recovery limit")),
-        Some(None) if agreements == 0 && nodes > 1 => {
-            (Verdict::Unknown, "no two replicas could be compared at the same index".to_owned())
-        }
-        Some(None) => {
-            let counts = [
-                count(groups.len() as u64, "group"),
-                count(handovers, "handover"),
-                count(elections, "later election"),
-                count(agreements, "equal digest"),
-                count(while_prepared, "fault") + " between prepare and commit",
-            ];
-            (Verdict::Valid, counts.join(" · "))
-        }
+    let mut check = if !has_ended {
+        check(Verdict::Unknown, "the run ended before the shards were compared".to_owned())
+    } else if let Some(what) = unfinished_at_end {
+        check(Verdict::Unknown, format!("{what} within the recovery limit"))
+    } else if agreements == 0 && nodes > 1 {
+        check(Verdict::Unknown, "no two replicas could be compared at the same index".to_owned())
+    } else {
+        let counts = [
+            count(groups.len() as u64, "group"),
+            count(handovers, "handover"),
+            count(elections, "later election"),
+            count(agreements, "equal digest"),
+            count(while_prepared, "fault") + " between prepare and commit",
+        ];
+        check(Verdict::Valid, counts.join(" · "))
     };
-    let mut check = check(verdict, message);
-    check.warnings.extend((has_faults && while_prepared == 0).then(|| NOT_PREPARED.to_owned()));
+    if has_faults && while_prepared == 0 {
+        check.warnings.push(NOT_PREPARED.to_owned());
+    }
     check
         .fact("groups", groups.len())
         .fact("handovers", handovers)

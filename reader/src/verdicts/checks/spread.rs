@@ -7,7 +7,7 @@
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::{completed, ok_operations};
 use crate::verdicts::{Check, CheckName, Verdict};
-use history::{NodeId, Operation, Outcome};
+use history::{Nanos, NodeId, Operation, Outcome};
 use records::values::text::duration;
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashMap};
@@ -32,12 +32,18 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     }
     let (latencies, unstable) = stable_latencies(&history.operations);
     if let Some(&max) = latencies.last() {
-        let [median, p99] = [50, 99].map(|percent| latencies[latencies.len() * percent / 100]);
-        let [median_text, p99_text, max_text] = [median, p99, max].map(duration);
-        check.message +=
-            &format!(" · stable latency: median {median_text}, p99 {p99_text}, maximum {max_text}");
-        let [median, p99, max] = [median, p99, max].map(|nanos| nanos as f64 / 1e6);
-        check = check.fact("stable_latency_ms", json!({"median": median, "p99": p99, "max": max}));
+        let percentile = |percent: usize| latencies[latencies.len() * percent / 100];
+        let median = percentile(50);
+        let p99 = percentile(99);
+        check.message += &format!(
+            " · stable latency: median {}, p99 {}, maximum {}",
+            duration(median),
+            duration(p99),
+            duration(max)
+        );
+        let millis = |nanos: u64| nanos as f64 / 1e6;
+        let figures = json!({"median": millis(median), "p99": millis(p99), "max": millis(max)});
+        check = check.fact("stable_latency_ms", figures);
     }
     if unstable > 0 {
         let were = if unstable == 1 { "value was" } else { "values were" };
@@ -58,19 +64,48 @@ struct Element {
 
 /// Returns the sorted stable latencies in nanoseconds, and how many known elements are not in the last read of every node.
 fn stable_latencies(operations: &[Operation]) -> (Vec<u64>, usize) {
-    let mut elements: HashMap<i64, Element> = HashMap::new();
-    for add in operations.iter().filter(|operation| operation.f.as_str() != "read") {
-        let Some(value) = add.input.as_i64() else { continue };
-        let is_acknowledged = matches!(add.outcome, Outcome::Ok { .. });
-        let known = if is_acknowledged { completed(add).map(|time| time.0) } else { None };
-        elements.insert(value, Element { known, streak: 0, holders: BTreeSet::new() });
-    }
     let mut reads: Vec<_> =
         ok_operations(operations).filter(|(operation, _)| operation.f.as_str() == "read").collect();
     // From the last read backwards, so that `streak` counts how many final reads in a row contain an element.
     reads.reverse();
     let nodes: BTreeSet<NodeId> =
         operations.iter().filter_map(|operation| operation.node).collect();
+    let mut elements = added_elements(operations);
+    note_reads(&mut elements, &reads, &nodes);
+
+    let mut latencies = Vec::new();
+    let mut unstable = 0;
+    for Element { known, streak, holders } in elements.into_values() {
+        let Some(known) = known else { continue };
+        let last_absent = reads.get(streak).map_or(0, |(read, _)| read.invoked.0);
+        if streak > 0 && holders == nodes {
+            latencies.push(last_absent.saturating_sub(known));
+        } else {
+            unstable += 1;
+        }
+    }
+    latencies.sort_unstable();
+    (latencies, unstable)
+}
+
+/// Returns each element that a client tried to add, by its value.
+fn added_elements(operations: &[Operation]) -> HashMap<i64, Element> {
+    let mut elements = HashMap::new();
+    for add in operations.iter().filter(|operation| operation.f.as_str() != "read") {
+        let Some(value) = add.input.as_i64() else { continue };
+        let is_acknowledged = matches!(add.outcome, Outcome::Ok { .. });
+        let known = if is_acknowledged { completed(add).map(|time| time.0) } else { None };
+        elements.insert(value, Element { known, streak: 0, holders: BTreeSet::new() });
+    }
+    elements
+}
+
+/// Records in each element what the reads show. `reads` begins with the last read, and has the time of each answer.
+fn note_reads(
+    elements: &mut HashMap<i64, Element>,
+    reads: &[(&Operation, Nanos)],
+    nodes: &BTreeSet<NodeId>,
+) {
     let mut nodes_without_read = nodes.clone();
     for (later_reads, (read, answered)) in reads.iter().enumerate() {
         let Outcome::Ok { value: Value::Array(values), .. } = &read.outcome else { continue };
@@ -87,19 +122,6 @@ fn stable_latencies(operations: &[Operation]) -> (Vec<u64>, usize) {
             element.holders.extend(holder);
         }
     }
-    let mut latencies = Vec::new();
-    let mut unstable = 0;
-    for Element { known, streak, holders } in elements.into_values() {
-        let Some(known) = known else { continue };
-        let last_absent = reads.get(streak).map_or(0, |(read, _)| read.invoked.0);
-        if streak > 0 && holders == nodes {
-            latencies.push(last_absent.saturating_sub(known));
-        } else {
-            unstable += 1;
-        }
-    }
-    latencies.sort_unstable();
-    (latencies, unstable)
 }
 
 #[cfg(test)]

@@ -217,29 +217,28 @@ impl<'a> Facts<'a> {
     #[must_use]
     pub(crate) fn leader_changes(&self) -> Vec<(Nanos, NodeId, u64)> {
         let work_start = self.phase(Phase::Work).unwrap_or_default();
-        let mut latest_leader = None;
+        let mut latest_leader: Option<NodeId> = None;
+        let mut latest_term = 0;
         let mut claimants = BTreeSet::new();
         let mut changes = Vec::new();
         for observation in self.observations {
-            let Some((node, role, term)) = &observation.status() else { continue };
-            if *role != Role::Leader {
-                claimants.remove(node);
+            let Some((node, role, term)) = observation.status() else { continue };
+            if role != Role::Leader {
+                claimants.remove(&node);
                 continue;
             }
-            let is_new_claim = claimants.insert(*node);
+            let is_new_claim = claimants.insert(node);
             // In a system without terms, the term is always 0.
-            let is_newer = latest_leader.is_none_or(|(latest_term, _)| {
-                *term > latest_term || (latest_term == 0 && is_new_claim)
-            });
+            let is_newer = term > latest_term || (latest_term == 0 && is_new_claim);
             if !is_newer {
                 continue;
             }
-            if latest_leader.is_some_and(|(_, leader)| leader != *node)
-                && observation.time >= work_start
-            {
-                changes.push((observation.time, *node, *term));
+            let replaces_other_node = latest_leader.is_some_and(|leader| leader != node);
+            if replaces_other_node && observation.time >= work_start {
+                changes.push((observation.time, node, term));
             }
-            latest_leader = Some((*term, *node));
+            latest_leader = Some(node);
+            latest_term = term;
         }
         changes
     }

@@ -18,18 +18,7 @@ const CAPTION_LIMIT: usize = 90;
 /// A receipt replaces the events of its fault. A command's failure is dropped if another fault interrupted it.
 #[must_use]
 pub fn injections(receipts: &[Receipt], nemesis: &[Event]) -> Vec<Injection> {
-    let mut by_id: BTreeMap<u64, Injection> = BTreeMap::new();
-    for event in nemesis {
-        let Some(id) = event.value.get("id").and_then(serde_json::Value::as_u64) else { continue };
-        let phase = event.value.get("phase").and_then(serde_json::Value::as_str);
-        match (phase, by_id.get_mut(&id)) {
-            (Some("start"), None) => {
-                by_id.insert(id, from_event(id, event));
-            }
-            (Some("end"), Some(injection)) => injection.end = Some(event.time),
-            _ => {}
-        }
-    }
+    let mut by_id = from_events(nemesis);
     for receipt in receipts {
         let mut injection = from_receipt(receipt);
         if injection.command_failure.is_some()
@@ -42,6 +31,23 @@ pub fn injections(receipts: &[Receipt], nemesis: &[Event]) -> Vec<Injection> {
     let mut all: Vec<Injection> = by_id.into_values().map(Injection::with_detail).collect();
     all.sort_by_key(|injection| (injection.start, injection.id));
     all
+}
+
+/// Pairs the start and end events of the nemesis, and returns the faults by id.
+fn from_events(nemesis: &[Event]) -> BTreeMap<u64, Injection> {
+    let mut by_id: BTreeMap<u64, Injection> = BTreeMap::new();
+    for event in nemesis {
+        let Some(id) = event.value.get("id").and_then(serde_json::Value::as_u64) else { continue };
+        let phase = event.value.get("phase").and_then(serde_json::Value::as_str);
+        match (phase, by_id.get_mut(&id)) {
+            (Some("start"), None) => {
+                by_id.insert(id, from_event(id, event));
+            }
+            (Some("end"), Some(injection)) => injection.end = Some(event.time),
+            _ => {}
+        }
+    }
+    by_id
 }
 
 /// Returns the last fault that had ended the process of `node` by `time`, among the `effects` of a run.
@@ -213,6 +219,7 @@ fn sides(cut: &[(NodeId, NodeId)]) -> Vec<Vec<NodeId>> {
     let mut unassigned: BTreeSet<NodeId> = cut.iter().flat_map(|(from, to)| [*from, *to]).collect();
     let mut sides = Vec::new();
     while let Some(first) = unassigned.pop_first() {
+        // A breadth-first search along the links that work in at least one direction.
         let mut side = vec![first];
         let mut visited = 0;
         while visited < side.len() {

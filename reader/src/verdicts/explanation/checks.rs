@@ -15,24 +15,29 @@ pub(crate) struct ShownChecks {
 
 impl ShownChecks {
     pub(crate) fn new(checks: &[Check]) -> Self {
-        let failed = || checks.iter().filter(|check| check.verdict == Verdict::Invalid);
-        let is_stuck = failed().any(|check| check.is(CheckName::Recovery));
-        let has_failed = failed().next().is_some();
-        let has_ended_early = checks.iter().any(|check| check.reason() == Some(Reason::EndedEarly));
-        let is_cut_short = is_stuck || (has_failed && has_ended_early);
-        let cause = if is_stuck { "the system was stuck" } else { "the run ended early" };
-        let (skipped, rows): (Vec<&Check>, Vec<&Check>) = checks.iter().partition(|check| {
-            is_cut_short && check.verdict == Verdict::Unknown && needs_the_end(check)
-        });
-        // The warnings of `power` only explain its verdict.
-        let warning = skipped.iter().filter(|check| !check.is(CheckName::Power));
-        let names: Vec<&str> = skipped.iter().map(|check| check.plain_name()).collect();
-        Self {
-            rows: rows.into_iter().map(row).collect(),
-            warnings: warning.flat_map(|check| check.other_warnings()).cloned().collect(),
-            skipped: (!names.is_empty())
-                .then(|| format!("Not judged, because {cause}: {}", names.join(", "))),
+        let mut shown = Self { rows: Vec::new(), warnings: Vec::new(), skipped: None };
+        let cause = why_cut_short(checks);
+        let mut skipped_names = Vec::new();
+        for check in checks {
+            let is_skipped =
+                cause.is_some() && check.verdict == Verdict::Unknown && needs_the_end(check);
+            if !is_skipped {
+                shown.rows.push(row(check));
+                continue;
+            }
+            skipped_names.push(check.plain_name());
+            // The warnings of `power` only explain its verdict.
+            if !check.is(CheckName::Power) {
+                shown.warnings.extend(check.other_warnings().cloned());
+            }
         }
+        if let Some(cause) = cause
+            && !skipped_names.is_empty()
+        {
+            shown.skipped =
+                Some(format!("Not judged, because {cause}: {}", skipped_names.join(", ")));
+        }
+        shown
     }
 
     /// Returns the warnings of all checks.
@@ -61,6 +66,17 @@ impl Check {
             _ => &self.name,
         }
     }
+}
+
+/// Says why a failed run did not reach its regular end. Returns `None` if it did, or if nothing failed.
+fn why_cut_short(checks: &[Check]) -> Option<&'static str> {
+    let failed = || checks.iter().filter(|check| check.verdict == Verdict::Invalid);
+    if failed().any(|check| check.is(CheckName::Recovery)) {
+        return Some("the system was stuck");
+    }
+    let has_failed = failed().next().is_some();
+    let has_ended_early = checks.iter().any(|check| check.reason() == Some(Reason::EndedEarly));
+    (has_failed && has_ended_early).then_some("the run ended early")
 }
 
 /// Returns whether an early end explains why a check is unknown.

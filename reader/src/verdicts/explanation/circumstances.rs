@@ -55,6 +55,24 @@ fn election(
 ) -> Option<String> {
     let start = violation.operations.first()?.invoked;
     let end = violation.operations.iter().filter_map(|row| row.completed).max()?;
+    let leaders = successive_leaders(start, end, observations)?;
+    let (first_leader, successors) = leaders.split_first()?;
+    if successors.is_empty() || (successors.len() == 1 && is_one_change_told) {
+        return None;
+    }
+    let later: Vec<String> = successors.iter().map(NodeId::to_string).collect();
+    let skipped = later.len().saturating_sub(LEADERS_LIMIT);
+    let others = if skipped > 0 { "others, then to " } else { "" };
+    let later = later[skipped..].join(", then to ");
+    Some(format!("Meanwhile the leader changed from {first_leader} to {others}{later}."))
+}
+
+/// Returns the leader at `start`, and then each node that took over until `end`. `None` if the first is unknown.
+fn successive_leaders(
+    start: Nanos,
+    end: Nanos,
+    observations: &[Observation],
+) -> Option<Vec<NodeId>> {
     let (mut highest_term, first_leader) = leader_at(start, observations)?;
     let mut leaders = vec![first_leader];
     let polls = observations.iter().filter(|observation| (start..=end).contains(&observation.time));
@@ -65,15 +83,7 @@ fn election(
         }
     }
     leaders.dedup();
-    let changes = leaders.len() - 1;
-    if changes == 0 || (changes == 1 && is_one_change_told) {
-        return None;
-    }
-    let later: Vec<String> = leaders[1..].iter().map(NodeId::to_string).collect();
-    let skipped = later.len().saturating_sub(LEADERS_LIMIT);
-    let others = if skipped > 0 { "others, then to " } else { "" };
-    let later = later[skipped..].join(", then to ");
-    Some(format!("Meanwhile the leader changed from {first_leader} to {others}{later}."))
+    Some(leaders)
 }
 
 /// Returns the newest leader that had been seen by `time`, with its term.
@@ -138,29 +148,21 @@ pub(super) fn role_at(
     let (before, after) =
         observations.split_at(observations.partition_point(|observation| observation.time <= time));
     // Polls count only within one life of the node's process.
-    let is_same_process = |observation: &&Observation| !is_exit_of(node, observation);
-    let next_status = after
-        .iter()
-        .take_while(|observation| observation.time.0.saturating_sub(time.0) < NEXT_POLL_NANOS)
-        .take_while(is_same_process)
-        .find_map(|observation| status_of(node, observation));
-    let mut earlier = before.iter().rev().take_while(is_same_process);
+    let mut earlier = before.iter().rev().take_while(|observation| !is_exit_of(node, observation));
     let last_status = earlier.clone().find_map(|observation| status_of(node, observation))?;
     let (role, term) = last_status;
     if role == Role::Running {
         return None;
     }
-    let mut polls = before.iter().rev().filter_map(Observation::status);
     if role == Role::Leader
-        && let Some((leader, _, other_term)) = polls.find(|(other, role, other_term)| {
-            *other != node && *role == Role::Leader && *other_term > term
-        })
+        && let Some((other_term, leader)) = newer_leader(node, term, before)
     {
         let sentence = format!(
             "{node} had last reported that it led term {term}, but {leader} already led term {other_term}."
         );
         return Some((format!("deposed {}", status_text(last_status)), Some(sentence)));
     }
+    let next_status = status_soon_after(node, time, after);
     // A node that has fallen silent keeps its role only if the next poll confirms it.
     let silence = Observed::Silent { node };
     let last_poll = earlier.find(|observation| {
@@ -176,6 +178,26 @@ pub(super) fn role_at(
         _ => status_text(last_status),
     };
     Some((text, None))
+}
+
+/// Returns the term and the node of the last poll in which another node than `node` led a term above `term`.
+fn newer_leader(node: NodeId, term: u64, observations: &[Observation]) -> Option<(u64, NodeId)> {
+    for (other, role, other_term) in observations.iter().rev().filter_map(Observation::status) {
+        if other != node && role == Role::Leader && other_term > term {
+            return Some((other_term, other));
+        }
+    }
+    None
+}
+
+/// Returns the role and the term in the node's first poll among the `later` observations, unless that poll came too
+/// long after `time` or from a new process.
+fn status_soon_after(node: NodeId, time: Nanos, later: &[Observation]) -> Option<(Role, u64)> {
+    later
+        .iter()
+        .take_while(|observation| observation.time.0.saturating_sub(time.0) < NEXT_POLL_NANOS)
+        .take_while(|observation| !is_exit_of(node, observation))
+        .find_map(|observation| status_of(node, observation))
 }
 
 /// Returns the role and the term of a node, if the observation is a poll of that node.

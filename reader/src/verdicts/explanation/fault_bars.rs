@@ -2,9 +2,9 @@
 
 use super::circumstances::FAULTS_LIMIT;
 use super::{EXPLAINED, Origin, effects, needed_rows};
-use crate::verdicts::Check;
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::fact::FactKey;
+use crate::verdicts::{Check, OperationRow};
 use history::Nanos;
 
 /// The fact of a check that has the [`FaultBar`]s of each explained violation.
@@ -15,23 +15,30 @@ type FaultBar = (String, Nanos, Option<Nanos>);
 
 /// Stores the faults to draw with each violation: those that its [`Origin`] names, or else the last ones.
 pub(in crate::verdicts) fn add_fault_bars(checks: &mut [Check], facts: &Facts<'_>) {
+    if facts.injections.is_empty() {
+        return;
+    }
     let effects = effects(facts.injections, facts.observations);
     for check in checks {
         let is_named = Origin::fault_filter(check);
         for number in 0..check.violations.len().min(EXPLAINED) {
-            let rows = needed_rows(check, number);
-            let from = rows.iter().map(|row| row.invoked).min();
-            let to = rows.iter().map(|row| row.completed.unwrap_or(row.invoked)).max();
+            // The origin describes only the first violation.
             let shown = effects.iter().filter(|fault| number > 0 || is_named(fault.start));
-            let mut bars = Vec::from_iter(shown.flat_map(Injection::bars));
-            bars.retain(|bar| from.zip(to).is_some_and(|(from, to)| bar.overlaps(from, to)));
-            let last = bars[bars.len().saturating_sub(FAULTS_LIMIT)..].iter();
-            let bars: Vec<FaultBar> = last.map(|bar| (bar.summary(), bar.start, bar.end)).collect();
-            if !facts.injections.is_empty() {
-                check.push(FAULT_BARS, bars);
-            }
+            let bars = Vec::from_iter(shown.flat_map(Injection::bars));
+            let bars = last_bars_during(bars, &needed_rows(check, number));
+            check.push(FAULT_BARS, bars);
         }
     }
+}
+
+/// Returns the last [`FAULTS_LIMIT`] bars that overlap the time span of these operations.
+fn last_bars_during(mut bars: Vec<Injection>, rows: &[&OperationRow]) -> Vec<FaultBar> {
+    let from = rows.iter().map(|row| row.invoked).min();
+    let to = rows.iter().map(|row| row.completed.unwrap_or(row.invoked)).max();
+    let Some((from, to)) = from.zip(to) else { return Vec::new() };
+    bars.retain(|bar| bar.overlaps(from, to));
+    let skipped = bars.len().saturating_sub(FAULTS_LIMIT);
+    bars[skipped..].iter().map(|bar| (bar.summary(), bar.start, bar.end)).collect()
 }
 
 /// Returns the faults to draw with a violation. The verdict of an earlier release has only its overlaps.

@@ -54,26 +54,29 @@ impl LevelTable {
                 }
             }
         }
-        let weakest = check.get(fact::WEAKEST_VIOLATED).flatten();
-        // The weakest violated model gets a proof of its own, unless it is the promised one.
-        let mut proof = None;
-        if let Some(violation) = weakest
-            && check.weaker_promise() != Some(&violation.level)
-        {
-            let is_shown = violation.operations.iter().all(|index| shown.contains(index));
-            let text = if is_shown && !may_rest_on_real_time(check) {
-                "the counterexample shows that too.".to_owned()
-            } else {
-                format!("{}. {}", violation.headline, violation.sentences.join(" "))
-            };
-            proof = Some(format!("The weakest violated model is {}: {text}", violation.level));
-        }
+        let proof = weakest_model_proof(check, shown);
         // Violated levels come first.
         rows.sort_by_key(|row| row.verdict != Verdict::Invalid);
         let title =
             if check.is(CheckName::Isolation) { "Isolation levels" } else { "Consistency models" };
         Some(Self { title, rows, proof })
     }
+}
+
+/// Returns the proof for the weakest violated model, unless that is the promised model. `shown` holds the operations
+/// of the counterexample that the reader sees.
+fn weakest_model_proof(check: &Check, shown: &[u64]) -> Option<String> {
+    let violation = check.get(fact::WEAKEST_VIOLATED).flatten()?;
+    if check.weaker_promise() == Some(&violation.level) {
+        return None;
+    }
+    let is_shown = violation.operations.iter().all(|index| shown.contains(index));
+    let text = if is_shown && !may_rest_on_real_time(check) {
+        "the counterexample shows that too.".to_owned()
+    } else {
+        format!("{}. {}", violation.headline, violation.sentences.join(" "))
+    };
+    Some(format!("The weakest violated model is {}: {text}", violation.level))
 }
 
 /// Returns whether the story of the first violation may rely on real time, which a weaker model ignores.

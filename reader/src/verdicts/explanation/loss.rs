@@ -54,7 +54,8 @@ pub(super) fn tell(
     recording: &Recording<'_>,
 ) -> Option<()> {
     let new_value = written(change).or_else(|| observed(change))?;
-    let loss = evidence(proof, (change, new_value), observed(proof.culprit), recording)?;
+    let missed = MissedChange::new(change, new_value, proof.culprit, recording.operations);
+    let loss = evidence(&missed, recording)?;
     let subject = match (change.f.as_str(), new_value.is_null()) {
         ("read", true) => "A delete that a read had seen".to_owned(),
         ("read", false) => format!("The value {}, which a read had returned,", shown(new_value)),
@@ -71,85 +72,148 @@ pub(super) fn tell(
     Some(())
 }
 
-/// Returns the evidence that a change to `new` is lost. The culprit has found `old` in its place, or an
-/// unknown value if it is a refused compare-and-set.
-fn evidence(
-    proof: &Proof<'_>,
-    (change, new): (&Operation, &Value),
-    old: Option<&Value>,
-    Recording { operations, injections, observations, .. }: &Recording<'_>,
-) -> Option<Loss> {
-    let culprit = proof.culprit;
-    let acknowledged = completed(change)?;
-    let after_change = operations.partition_point(|operation| operation.index <= change.index);
-    let mut rest = operations[after_change..].iter().filter(|operation| {
-        operation.key == culprit.key
-            && (!has_failed(operation)
-                || operation.index == culprit.index
-                || refutes(operation, old))
-    });
-    let later = Vec::from_iter(rest.by_ref().take(EXAMINED));
-    // A value that was written again proves nothing, if a read can have it from there.
-    let is_written = |since: &Operation, read: &Operation, is_wanted: &dyn Fn(&Value) -> bool| {
-        let mut between = later
+/// A change that the `culprit` did not see, and what happened to its key afterwards.
+struct MissedChange<'a> {
+    change: &'a Operation,
+    /// The value that the change left.
+    new: &'a Value,
+    culprit: &'a Operation,
+    /// The value that the culprit found instead. `None` if the culprit is a refused compare-and-set.
+    old: Option<&'a Value>,
+    /// The operations after the change that say something about the key's value.
+    later: Vec<&'a Operation>,
+    /// Whether `later` was cut after [`EXAMINED`] operations.
+    is_cut: bool,
+}
+
+impl<'a> MissedChange<'a> {
+    /// Collects the later operations on the key from all `operations` of the history.
+    fn new(
+        change: &'a Operation,
+        new: &'a Value,
+        culprit: &'a Operation,
+        operations: &'a [Operation],
+    ) -> Self {
+        let old = observed(culprit);
+        let after_change = operations.partition_point(|operation| operation.index <= change.index);
+        let mut rest = operations[after_change..].iter().filter(|operation| {
+            operation.key == culprit.key
+                && (!has_failed(operation)
+                    || operation.index == culprit.index
+                    || refutes(operation, old))
+        });
+        let later = Vec::from_iter(rest.by_ref().take(EXAMINED));
+        Self { change, new, culprit, old, later, is_cut: rest.next().is_some() }
+    }
+
+    fn before_culprit(&self) -> impl Iterator<Item = &'a Operation> {
+        self.later.iter().copied().filter(|operation| precedes(operation, self.culprit))
+    }
+
+    /// Returns the values that replaced `old` before the culprit: that of the change, and those of later writes.
+    fn newer_values(&self) -> Vec<&'a Value> {
+        let writes = self.before_culprit().filter(|operation| !has_failed(operation));
+        let values = writes.filter_map(written).chain([self.new]);
+        values.filter(|value| Some(*value) != self.old).collect()
+    }
+
+    /// Returns whether a wanted value may have been written between `since` and `read`.
+    fn is_written_between(
+        &self,
+        since: &Operation,
+        read: &Operation,
+        is_wanted: &dyn Fn(&Value) -> bool,
+    ) -> bool {
+        let mut between = self
+            .later
             .iter()
             .filter(|operation| !precedes(operation, since) && !precedes(read, operation));
         between.any(|operation| !has_failed(operation) && written(operation).is_some_and(is_wanted))
-    };
-    let finds = |read: &Operation, value: &Value, since: &Operation| {
-        observed(read) == Some(value) && !is_written(since, read, &|other| other == value)
-    };
-    let (before, afterwards): (Vec<&Operation>, Vec<_>) =
-        later.iter().copied().partition(|operation| precedes(operation, culprit));
-    let newer = before
-        .iter()
-        .filter(|operation| !has_failed(operation))
-        .filter_map(|operation| written(operation));
-    let newer = Vec::from_iter(newer.chain([new]).filter(|value| Some(*value) != old));
-    // The change is not lost if its value, or a newer one, shows again after the culprit.
-    let is_back = afterwards.iter().any(|operation| match observed(operation) {
-        Some(value) => newer.contains(&value) && finds(operation, value, culprit),
-        None => {
-            refutes(operation, old) && !is_written(culprit, operation, &|value| Some(value) != old)
-        }
-    });
-    if is_back || later.iter().all(|operation| operation.index != culprit.index) {
+    }
+
+    /// Returns whether `read` found `value`, and cannot have it from a write after `since`.
+    fn still_finds(&self, read: &Operation, value: &Value, since: &Operation) -> bool {
+        observed(read) == Some(value)
+            && !self.is_written_between(since, read, &|other| other == value)
+    }
+
+    /// Returns whether the change, or a newer value, shows again during or after the culprit. It is not lost then.
+    fn shows_again(&self) -> bool {
+        let Self { culprit, old, .. } = *self;
+        let newer = self.newer_values();
+        let mut afterwards = self.later.iter().filter(|operation| !precedes(operation, culprit));
+        afterwards.any(|operation| match observed(operation) {
+            Some(value) => newer.contains(&value) && self.still_finds(operation, value, culprit),
+            // A refused compare-and-set shows only that `old` is gone.
+            None => {
+                refutes(operation, old)
+                    && !self.is_written_between(culprit, operation, &|value| Some(value) != old)
+            }
+        })
+    }
+
+    /// Returns the operation that last showed a newer value than `old` before the culprit. It may be the change itself.
+    fn last_sighting(&self) -> &'a Operation {
+        let newer = self.newer_values();
+        let sightings = self
+            .before_culprit()
+            .filter(|operation| observed(operation).is_some_and(|value| newer.contains(&value)));
+        sightings.chain([self.change]).max_by_key(|operation| operation.end).unwrap_or(self.change)
+    }
+
+    /// Returns the culprit, and the operations after `sighting` that found the old value too.
+    fn misses_after(&self, sighting: &Operation) -> Vec<&'a Operation> {
+        let misses = self.later.iter().copied().filter(|operation| {
+            precedes(sighting, operation)
+                && self.old.is_some_and(|old| self.still_finds(operation, old, self.change))
+        });
+        misses.chain([self.culprit]).collect()
+    }
+}
+
+/// Returns the evidence that a missed change is lost: all nodes were down, or all nodes or a new leader missed it.
+fn evidence(missed: &MissedChange<'_>, recording: &Recording<'_>) -> Option<Loss> {
+    let Recording { operations, injections, observations, .. } = *recording;
+    let MissedChange { change, culprit, old, is_cut, .. } = *missed;
+    let acknowledged = completed(change)?;
+    let is_culprit_examined = missed.later.iter().any(|operation| operation.index == culprit.index);
+    if !is_culprit_examined || missed.shows_again() {
         return None;
     }
+    let proven_by = |evidence: &str| {
+        let is_proof = true;
+        Some(Loss::new(evidence, is_proof, is_cut))
+    };
+
     // The change existed until it was last seen, so earlier misses and crashes prove nothing.
-    let seen = before
-        .iter()
-        .filter(|operation| observed(operation).is_some_and(|value| newer.contains(&value)));
-    let last = seen.copied().chain([change]).max_by_key(|operation| operation.end)?;
-    let misses = later.iter().filter(|operation| {
-        precedes(last, operation) && old.is_some_and(|old| finds(operation, old, change))
-    });
-    let misses = Vec::from_iter(misses.copied().chain([culprit]));
+    let sighting = missed.last_sighting();
     let answering = operations.iter().filter(|operation| answer(operation).is_some());
-    let nodes = BTreeSet::from_iter(answering.map(|operation| operation.node));
-    let has_missed =
-        |node: Option<NodeId>| node.is_some() && misses.iter().any(|miss| miss.node == node);
-    let is_retested = misses.iter().any(|miss| precedes(culprit, miss));
-    let successor = new_leader(change, acknowledged, culprit.invoked, observations);
-    let old = old.filter(|old| !old.is_null()).map_or("no value".to_owned(), shown);
+    let serving = BTreeSet::from_iter(answering.map(|operation| operation.node));
     let all = started_nodes(observations);
     let effects = effects(injections, observations);
-    if let Some(evidence) = describe_outage(&all, &nodes, last, culprit.invoked, &effects) {
-        return Some(Loss::new(&evidence, true, rest.next().is_some()));
+    if let Some(outage) = describe_outage(&all, &serving, sighting, culprit.invoked, &effects) {
+        return proven_by(&outage);
     }
-    let (evidence, is_proof) = match successor {
-        _ if is_retested && nodes.iter().all(|node| has_missed(*node)) => {
-            let place = if nodes.len() > 1 && nodes == all { ", on every node" } else { "" };
-            (format!("Further reads found {old} too{place}"), true)
-        }
-        Some(leader) if is_retested && has_missed(Some(leader)) => {
-            (format!("Further reads found {old} too, and so did the new leader {leader}"), true)
-        }
-        Some(leader) if has_missed(Some(leader)) => ("The leader had changed".to_owned(), false),
-        Some(_) => return Some(Loss::Unknown),
-        None => return None,
-    };
-    Some(Loss::new(&evidence, is_proof, rest.next().is_some()))
+
+    let misses = missed.misses_after(sighting);
+    let has_missed =
+        |node: Option<NodeId>| node.is_some() && misses.iter().any(|miss| miss.node == node);
+    let is_missed_again = misses.iter().any(|miss| precedes(culprit, miss));
+    let old = old.filter(|old| !old.is_null()).map_or("no value".to_owned(), shown);
+    if is_missed_again && serving.iter().all(|node| has_missed(*node)) {
+        let place = if serving.len() > 1 && serving == all { ", on every node" } else { "" };
+        return proven_by(&format!("Further reads found {old} too{place}"));
+    }
+
+    let leader = new_leader(change, acknowledged, culprit.invoked, observations)?;
+    if !has_missed(Some(leader)) {
+        Some(Loss::Unknown)
+    } else if is_missed_again {
+        proven_by(&format!("Further reads found {old} too, and so did the new leader {leader}"))
+    } else {
+        let is_proof = false;
+        Some(Loss::new("The leader had changed", is_proof, is_cut))
+    }
 }
 
 /// Returns the leader at `time`, if the leadership has moved since a change.

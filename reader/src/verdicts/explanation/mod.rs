@@ -60,6 +60,8 @@ const SCOPE: &str =
     "These states count only the operations shown; the whole history may have others in between.";
 /// The maximum length of a headline, in characters.
 const HEADLINE_LIMIT: usize = 200;
+/// The maximum length of the text under a wrong answer, in characters.
+const OBJECTION_LIMIT: usize = 200;
 /// The fact of a check that lists the violations whose explanation has a shorter proof than their sentences.
 const SHORTER_PROOFS: FactKey<Vec<usize>> = FactKey::new("shorter_proofs");
 /// The fact of a check that lists the operations which an explanation does without, each after its violation's number.
@@ -95,12 +97,7 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) -> bool {
         }
         losses.push(diagnosis.is_loss);
     }
-    let mut shorter = Vec::new();
-    for (number, summary) in recording.summaries.iter().take(EXPLAINED).enumerate() {
-        if summary.is_some_and(|summary| !summary.reasons.is_empty()) {
-            shorter.push(number);
-        }
-    }
+    let shorter = violations_with_shorter_proofs(recording);
     if is_new && !shorter.is_empty() {
         check.set(SHORTER_PROOFS, shorter);
     }
@@ -113,6 +110,17 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) -> bool {
         origin.store(check);
     }
     losses.contains(&true)
+}
+
+/// Returns the numbers of the explained violations for which the workload's summary has a proof of its own.
+fn violations_with_shorter_proofs(recording: &Recording<'_>) -> Vec<usize> {
+    let mut shorter = Vec::new();
+    for (number, summary) in recording.summaries.iter().take(EXPLAINED).enumerate() {
+        if summary.is_some_and(|summary| !summary.reasons.is_empty()) {
+            shorter.push(number);
+        }
+    }
+    shorter
 }
 
 /// Returns the keys of the first violation: those of its summary, or else the key of its register.
@@ -199,6 +207,7 @@ fn explanation(
     let diagnosis = transactions::diagnose(violation, summary)
         .or_else(|| diagnose_object(check, number, proof.as_ref()?, properties.object, recording))
         .unwrap_or_else(|| general(check, number, proof.as_ref()));
+    // A violation among transactions has no opening sentences of advice.
     let advice_sentences = if summary.is_some() { Some(&0) } else { recording.advice.get(number) };
     let mut reasons = reasons(violation, &diagnosis, advice_sentences);
     if is_register
@@ -209,15 +218,13 @@ fn explanation(
     }
     let (roles, circumstances) =
         circumstances::describe(violation, recording.injections, recording.observations);
+    let objection = diagnosis.objection.clone().unwrap_or_else(|| objection(violation, culprit));
     let explanation = Explanation {
         headline: label(diagnosis.headline.trim_end_matches('.'), HEADLINE_LIMIT),
         promise: promise(check, recording.workload),
         culprit,
         contradicted: diagnosis.contradicted,
-        objection: label(
-            &diagnosis.objection.clone().unwrap_or_else(|| objection(violation, culprit)),
-            200,
-        ),
+        objection: label(&objection, OBJECTION_LIMIT),
         reasons: reasons.iter().map(|reason| printable(reason)).collect(),
         roles,
         circumstances,
@@ -230,19 +237,20 @@ fn explanation(
 /// A cycle has no single culprit. If the search was blocked, the culprit is the first blocked operation with an
 /// answer. Otherwise the workload's `rule` decides.
 fn culprit(violation: &Violation, rule: Culprit, recording: &Recording<'_>) -> Option<u64> {
-    let mut answered = violation.operations.iter().filter(|row| row.outcome != OutcomeKind::Info);
-    let blocked = &violation.blocked;
-    let all = recording.operations;
-    let operation_at =
-        |index: u64| all.get(all.binary_search_by_key(&index, |operation| operation.index).ok()?);
     if !violation.cycle.is_empty() {
         return None;
     }
-    if !blocked.is_empty() {
-        let row = answered
-            .find(|row| blocked.iter().any(|blocked| blocked.operation == row.operation))?;
-        return Some(row.operation);
+    let mut answered = violation.operations.iter().filter(|row| row.outcome != OutcomeKind::Info);
+    if !violation.blocked.is_empty() {
+        let is_blocked =
+            |index: &u64| violation.blocked.iter().any(|blocked| blocked.operation == *index);
+        return answered.map(|row| row.operation).find(is_blocked);
     }
+    let operation_at = |index: u64| {
+        let all = recording.operations;
+        let position = all.binary_search_by_key(&index, |operation| operation.index).ok()?;
+        all.get(position)
+    };
     let row = match rule {
         Culprit::Contradicting => answered.rfind(|row| violation.contradicts(row)),
         Culprit::LastOf(f) => answered.rfind(|row| {
@@ -262,19 +270,24 @@ fn general(check: &Check, number: usize, proof: Option<&Proof<'_>>) -> Diagnosis
     let violation = &check.violations[number];
     // A check's message describes only its first violation. For transactions, the message just names the anomaly.
     let has_message = number == 0 && !check.is(CheckName::Isolation);
-    let row = |index| violation.operations.iter().find(|row| row.operation == index);
-    Diagnosis::new(match (proof, &violation.sentences[..]) {
-        _ if has_message && check.is(CheckName::Watches) => capitalized(&check.message),
-        (_, [only]) => only.clone(),
-        (Some(proof), _) if !violation.blocked.is_empty() => format!(
-            "{} answered {}{}, which no order of the operations explains",
-            proof.node(),
-            row(proof.culprit.index).map_or(String::new(), |row| label(&row.text, 60)),
-            proof.key(" for ")
-        ),
-        (_, [first, ..]) if !has_message => first.clone(),
-        _ => capitalized(&check.message),
-    })
+    let headline = if has_message && check.is(CheckName::Watches) {
+        capitalized(&check.message)
+    } else if let [only] = &violation.sentences[..] {
+        only.clone()
+    } else if !violation.blocked.is_empty()
+        && let Some(proof) = proof
+    {
+        let row = violation.operations.iter().find(|row| row.operation == proof.culprit.index);
+        let answer = row.map_or(String::new(), |row| label(&row.text, 60));
+        let node = proof.node();
+        let for_key = proof.key(" for ");
+        format!("{node} answered {answer}{for_key}, which no order of the operations explains")
+    } else if !has_message && let Some(first) = violation.sentences.first() {
+        first.clone()
+    } else {
+        capitalized(&check.message)
+    };
+    Diagnosis::new(headline)
 }
 
 fn objection(violation: &Violation, culprit: Option<u64>) -> String {

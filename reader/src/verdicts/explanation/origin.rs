@@ -56,6 +56,20 @@ pub(crate) struct Origin {
     pub(super) keys: Vec<String>,
 }
 
+/// How likely a fault is to have caused a failure. Greater is likelier, and an earlier field outweighs all later fields.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Likelihood {
+    /// See [`Origin::moves_key`].
+    moves_key: Option<bool>,
+    explains_loss: bool,
+    hits_suspect: bool,
+    /// Whether the fault is a crash after the contradicted operation began.
+    may_lose_write: bool,
+    /// Whether the fault does more than slow things down.
+    is_severe: bool,
+    start: Nanos,
+}
+
 impl Origin {
     /// Returns the labelled lines for the failure that the headline names.
     pub(crate) fn lines(checks: &[Check]) -> Vec<(&'static str, String)> {
@@ -129,19 +143,31 @@ impl Origin {
             return origin;
         }
 
-        let wrong = culprit.and_then(|row| origin.add_node(row, explanation, observations));
+        origin.node = origin.add_answers(culprit, contradicted, explanation, observations);
+        origin
+    }
+
+    /// Records the nodes of the wrong answer and of the answer that it contradicts. Returns sentences that name them.
+    fn add_answers(
+        &mut self,
+        culprit: Option<&OperationRow>,
+        contradicted: Option<&OperationRow>,
+        explanation: &Explanation,
+        observations: &[Observation],
+    ) -> String {
+        let wrong = culprit.and_then(|row| self.add_node(row, explanation, observations));
         let wrong = wrong.as_deref().unwrap_or("a node that the client did not record");
-        origin.node = format!("The wrong answer came from {wrong}.");
+        let mut text = format!("The wrong answer came from {wrong}.");
         if let Some(row) = contradicted
-            && let Some(name) = origin.add_node(row, explanation, observations)
+            && let Some(name) = self.add_node(row, explanation, observations)
         {
             if culprit.is_some_and(|culprit| culprit.node == row.node) {
-                origin.node += " It contradicts its own earlier answer.";
+                text += " It contradicts its own earlier answer.";
             } else {
-                origin.node += &format!(" It contradicts an answer from {name}.");
+                text += &format!(" It contradicts an answer from {name}.");
             }
         }
-        origin
+        text
     }
 
     /// Records the node of an operation and the leader that it followed. Returns a description of the node.
@@ -202,51 +228,75 @@ impl Origin {
         let all = effects(facts.injections, facts.observations);
         let earlier = Vec::from_iter(all.into_iter().filter_map(|fault| fault.seen_at(to)));
         let suspects = self.suspects(check);
-        let own = Vec::from_iter(earlier.iter().filter(|fault| hits(fault, &suspects)));
-        // A replica keeps its damage, and a system that is stuck stays so.
-        let is_lasting = check.is(CheckName::Replicas) || check.is(CheckName::Recovery);
-        let mut named = Vec::from_iter(earlier.iter().filter(|fault| {
-            fault.overlaps(from, to)
-                || is_lasting && (suspects.is_empty() || hits(fault, &suspects))
-        }));
-        self.rank(&mut named, check, &leaders_between(from, to, facts.observations), receipts);
-        promote_partition(&mut named, from);
-        let restart = self.last_restart(check, &named);
-        named.truncate(if rows.is_empty() { 1 } else { NAMED_LIMIT });
-        if let Some(fault) = restart.filter(|fault| !named.contains(fault)) {
-            named.insert(if self.is_loss { named.len() } else { 0 }, fault);
-        }
+        let faults_of_suspects =
+            Vec::from_iter(earlier.iter().filter(|fault| hits(fault, &suspects)));
+
+        let mut named = self.likeliest_faults(&earlier, check, from, to, facts, receipts);
         if check.is(CheckName::Recovery) {
-            named = since_last_answer(&own, &suspects, facts).unwrap_or(named);
+            named = since_last_answer(&faults_of_suspects, &suspects, facts).unwrap_or(named);
         }
         if check.reason() == Some(Reason::DifferentStates)
             && let Some(start) = divergence::earliest_start(facts)
         {
-            named = while_diverging(&own, &named, start, to);
+            named = while_diverging(&faults_of_suspects, &named, start, to);
         }
+
         let describe = |fault: &&Injection| self.describe(fault, receipts, to, facts);
         let mut text = Vec::from_iter(named.iter().map(describe)).join(". Also: ");
         let aftermath = Nanos(from.0.saturating_sub(AFTERMATH_NANOS));
         if named.is_empty() {
-            text = match own.iter().rfind(|fault| fault.overlaps(aftermath, to)) {
+            text = match faults_of_suspects.iter().rfind(|fault| fault.overlaps(aftermath, to)) {
                 Some(last) => format!("None at that time. Shortly before: {}", describe(last)),
                 None if facts.injections.iter().all(|fault| fault.began > to) => {
                     "None had been injected".to_owned()
                 }
                 None => "None had an effect at that time".to_owned(),
             };
-        } else if check.is(CheckName::Replicas) && own.len() > named.len() {
-            text += &format!(". In all, {} faults had hit {}", own.len(), listed(&suspects));
+        } else if check.is(CheckName::Replicas) && faults_of_suspects.len() > named.len() {
+            let count = faults_of_suspects.len();
+            text += &format!(". In all, {count} faults had hit {}", listed(&suspects));
         }
         self.fault = text + ".";
         self.starts = Some(named.iter().map(|fault| fault.start).collect());
     }
 
+    /// Returns the few `faults` that most likely caused the failure of `check`. Its proof lasts from `from` to `to`.
+    fn likeliest_faults<'a>(
+        &self,
+        faults: &'a [Injection],
+        check: &Check,
+        from: Nanos,
+        to: Nanos,
+        facts: &Facts<'_>,
+        receipts: &[Receipt],
+    ) -> Vec<&'a Injection> {
+        let suspects = self.suspects(check);
+        // A replica keeps its damage, and a system that is stuck stays so.
+        let is_lasting = check.is(CheckName::Replicas) || check.is(CheckName::Recovery);
+        let mut named = Vec::from_iter(faults.iter().filter(|fault| {
+            let may_hit_suspect = suspects.is_empty() || hits(fault, &suspects);
+            fault.overlaps(from, to) || (is_lasting && may_hit_suspect)
+        }));
+        self.rank(&mut named, check, &leaders_between(from, to, facts.observations), receipts);
+        promote_partition(&mut named, from);
+        let restart = self.last_restart(check, &named);
+        let has_operations =
+            check.violations.first().is_some_and(|first| !first.operations.is_empty());
+        named.truncate(if has_operations { NAMED_LIMIT } else { 1 });
+        if let Some(restart) = restart
+            && !named.contains(&restart)
+        {
+            if self.is_loss {
+                named.push(restart);
+            } else {
+                named.insert(0, restart);
+            }
+        }
+        named
+    }
+
     /// Sorts the likeliest cause to the front. Faults that touched no node of the proof and no leader stay only if there
     /// are no others, because a request may pass through any node.
-    ///
-    /// In order of weight, a fault is likelier if it moved the key, explains a lost write, hit a suspect, is a crash
-    /// after the contradicted operation began, does more than slow things down, and began later.
     fn rank(
         &self,
         faults: &mut Vec<&Injection>,
@@ -273,10 +323,14 @@ impl Origin {
         faults.sort_by_key(|fault| {
             let may_lose_write =
                 fault.is_crash() && conflict.is_some_and(|row| row.invoked <= fault.start);
-            let is_severe = !matches!(fault.fault.as_str(), "slow" | "disk-slow");
-            let nearness = (hits(fault, &suspects), may_lose_write, is_severe, fault.start);
-            let explains_loss = self.is_loss && may_lose_write;
-            std::cmp::Reverse((moves_key(fault), explains_loss, nearness))
+            std::cmp::Reverse(Likelihood {
+                moves_key: moves_key(fault),
+                explains_loss: self.is_loss && may_lose_write,
+                hits_suspect: hits(fault, &suspects),
+                may_lose_write,
+                is_severe: !matches!(fault.fault.as_str(), "slow" | "disk-slow"),
+                start: fault.start,
+            })
         });
         self.promote_writer(faults, conflict.and_then(|row| row.node));
     }
@@ -382,12 +436,12 @@ impl Origin {
 /// Moves a partition that was in effect at the time of a write before a fault that came much later. A lost write may show
 /// only in the final reads, after many faults that have nothing to do with it.
 fn promote_partition(named: &mut [&Injection], written: Nanos) {
-    let soon = Nanos(written.0 + REPLICATION_NANOS);
-    let partition =
-        named.iter().position(|fault| !fault.cut.is_empty() && fault.overlaps(written, soon));
-    if let Some(place) = partition
-        && named[0].start.0 > written.0 + AFTERMATH_NANOS
-    {
+    let replicated_by = Nanos(written.0 + REPLICATION_NANOS);
+    let hinders_replication =
+        |fault: &&Injection| !fault.cut.is_empty() && fault.overlaps(written, replicated_by);
+    let Some(place) = named.iter().position(hinders_replication) else { return };
+    let is_first_much_later = named[0].start.0 > written.0 + AFTERMATH_NANOS;
+    if is_first_much_later {
         named[..=place].rotate_right(1);
     }
 }

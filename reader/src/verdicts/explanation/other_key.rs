@@ -18,20 +18,9 @@ pub(super) fn diagnose(proof: &Proof<'_>, history: &[Operation]) -> Option<Diagn
     }
     let seen = answer(culprit)?;
     let values = seen.as_array().map_or(std::slice::from_ref(seen), Vec::as_slice);
-    // For each value that was seen, the keys in which clients stored it.
-    let mut keys: HashMap<&Value, Vec<&str>> =
-        values.iter().map(|value| (value, Vec::new())).collect();
-    for operation in history {
-        if let Some(keys) = stored(operation).and_then(|value| keys.get_mut(value)) {
-            keys.extend(operation.key.as_deref());
-        }
-    }
-    let (value, home) = values.iter().filter(|value| !value.is_null()).find_map(|value| {
-        let (home, rest) = keys[value].split_first()?;
-        let is_foreign =
-            Some(*home) != culprit.key.as_deref() && rest.iter().all(|key| key == home);
-        is_foreign.then(|| (shown(value), label(home, 36)))
-    })?;
+    let (value, home) = foreign_value(values, culprit.key.as_deref(), history)?;
+    let value = shown(value);
+    let home = label(home, 36);
     let node = proof.node();
     let key = proof.key("key ");
     Some(Diagnosis {
@@ -41,6 +30,30 @@ pub(super) fn diagnose(proof: &Proof<'_>, history: &[Operation]) -> Option<Diagn
             "{node} returned {value} for {key}, a value that came from another key, {home}"
         ))
     })
+}
+
+/// Finds the first of `values` that clients stored in a single key other than `own_key`. Returns it with that key.
+fn foreign_value<'a>(
+    values: &'a [Value],
+    own_key: Option<&str>,
+    history: &'a [Operation],
+) -> Option<(&'a Value, &'a str)> {
+    // For each value that was seen, the keys in which clients stored it.
+    let mut keys: HashMap<&Value, Vec<&str>> =
+        values.iter().map(|value| (value, Vec::new())).collect();
+    for operation in history {
+        if let Some(keys) = stored(operation).and_then(|value| keys.get_mut(value)) {
+            keys.extend(operation.key.as_deref());
+        }
+    }
+    for value in values.iter().filter(|value| !value.is_null()) {
+        let Some((home, rest)) = keys[value].split_first() else { continue };
+        let has_single_key = rest.iter().all(|key| key == home);
+        if has_single_key && Some(*home) != own_key {
+            return Some((value, *home));
+        }
+    }
+    None
 }
 
 /// Returns the value that an operation asks to store.

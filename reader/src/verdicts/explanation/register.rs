@@ -12,13 +12,7 @@ const SEARCHED: usize = 50_000;
 /// Recognises a wrongly refused compare-and-set, a value that no write explains, a conflict or a stale read.
 pub(super) fn diagnose(proof: &Proof<'_>, recording: &Recording<'_>) -> Option<Diagnosis> {
     let Some(seen) = observed(proof.culprit) else { return refusal(proof, recording) };
-    let node = proof.node();
-    let value = shown(seen);
-    let wrong_answer = match proof.culprit.f.as_str() {
-        "read" if seen.is_null() => format!("{node} returned no value{}", proof.key(" for ")),
-        "read" => format!("{node} returned {value}{}", proof.key(" for ")),
-        _ => format!("{node} accepted a compare-and-set{} from {value}", proof.key(" of ")),
-    };
+    let wrong_answer = describe_answer(proof, seen);
     let on_key = proof.others.iter().copied().filter(|other| other.key == proof.culprit.key);
     let writers = on_key.filter(|other| written(other) == Some(seen));
     let (failed, sources): (Vec<_>, Vec<_>) = writers.partition(|writer| has_failed(writer));
@@ -38,6 +32,17 @@ pub(super) fn diagnose(proof: &Proof<'_>, recording: &Recording<'_>) -> Option<D
         return Some(diagnosis);
     }
     stale(proof, seen, &sources, &wrong_answer, recording)
+}
+
+/// Returns a clause that says how the culprit found the value `seen`, such as "n2 returned 3".
+fn describe_answer(proof: &Proof<'_>, seen: &Value) -> String {
+    let node = proof.node();
+    let value = shown(seen);
+    match proof.culprit.f.as_str() {
+        "read" if seen.is_null() => format!("{node} returned no value{}", proof.key(" for ")),
+        "read" => format!("{node} returned {value}{}", proof.key(" for ")),
+        _ => format!("{node} accepted a compare-and-set{} from {value}", proof.key(" of ")),
+    }
 }
 
 /// Recognises a stale read of `seen`, or a lost write. `sources` are the writes of that value.
@@ -67,29 +72,40 @@ fn stale(
     // The short proof needs all writes of the old value to precede `missed`. Otherwise one of them could have
     // taken effect after `missed`.
     if sources.iter().all(|source| precedes(source, missed)) {
-        let old = shown(seen);
-        let (objection, restored) = match seen {
-            Value::Null => ("the key had a value by then".to_owned(), "deleted the key".to_owned()),
-            _ => (format!("{old} was no longer the value"), format!("wrote {old} again")),
-        };
-        let source_order = sources.last().map(|source| {
-            format!("{} had finished before {} began.", proof.name(source), proof.name(missed))
-        });
-        let f = &proof.culprit.f;
-        let last = format!("Nothing {restored} in between, so the {f} must not find {old}.");
-        diagnosis.objection = Some(objection);
-        diagnosis.reasons =
-            source_order.into_iter().chain([proof.precedence(missed), last]).collect();
-        for other in &proof.others {
-            let is_needed = other.index == missed.index
-                || sources.iter().any(|source| source.index == other.index);
-            if !is_needed {
-                diagnosis.unneeded.push(other.index);
-            }
-        }
+        add_short_proof(&mut diagnosis, proof, seen, sources, missed);
         loss::tell(&mut diagnosis, proof, missed, wrong_answer, recording);
     }
     Some(diagnosis)
+}
+
+/// Adds the proof that `seen` was stale: its writes (`sources`) preceded `missed`, which preceded the culprit. Marks all
+/// other operations as unneeded.
+fn add_short_proof(
+    diagnosis: &mut Diagnosis,
+    proof: &Proof<'_>,
+    seen: &Value,
+    sources: &[&Operation],
+    missed: &Operation,
+) {
+    let old = shown(seen);
+    let (objection, restored) = match seen {
+        Value::Null => ("the key had a value by then".to_owned(), "deleted the key".to_owned()),
+        _ => (format!("{old} was no longer the value"), format!("wrote {old} again")),
+    };
+    let source_order = sources.last().map(|source| {
+        format!("{} had finished before {} began.", proof.name(source), proof.name(missed))
+    });
+    let f = &proof.culprit.f;
+    let last = format!("Nothing {restored} in between, so the {f} must not find {old}.");
+    diagnosis.objection = Some(objection);
+    diagnosis.reasons = source_order.into_iter().chain([proof.precedence(missed), last]).collect();
+    for other in &proof.others {
+        let is_needed =
+            other.index == missed.index || sources.iter().any(|source| source.index == other.index);
+        if !is_needed {
+            diagnosis.unneeded.push(other.index);
+        }
+    }
 }
 
 /// Recognises a compare-and-set that was refused, although it expected the value of the only other operation.
@@ -148,12 +164,14 @@ pub(super) fn latest_value(proof: &Proof<'_>, all: &[Operation]) -> Option<Strin
         on_key.filter(|operation| answer(operation).is_some() && precedes(operation, culprit));
     let changes = acknowledged.filter_map(|operation| Some((operation, written(operation)?)));
     let (latest, value) = changes.max_by_key(|(change, _)| change.end)?;
-    proof.others.iter().all(|other| other.index != latest.index).then(|| {
-        let change = if value.is_null() {
-            "a delete".to_owned()
-        } else {
-            format!("the write of {}", shown(value))
-        };
-        format!("The proof does not need the last acknowledged change, {change}.")
-    })
+    let is_in_proof = proof.others.iter().any(|other| other.index == latest.index);
+    if is_in_proof {
+        return None;
+    }
+    let change = if value.is_null() {
+        "a delete".to_owned()
+    } else {
+        format!("the write of {}", shown(value))
+    };
+    Some(format!("The proof does not need the last acknowledged change, {change}."))
 }

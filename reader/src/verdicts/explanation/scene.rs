@@ -53,7 +53,8 @@ pub fn scene(
     observations: &[Observation],
 ) -> Option<Scene> {
     let mut failed = document.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
-    let check = failed.clone().find(|check| !check.violations.is_empty()).or(failed.next())?;
+    let with_counterexample = failed.clone().find(|check| !check.violations.is_empty());
+    let check = with_counterexample.or(failed.next())?;
     let Scene { from, to, mut nodes, key, .. } =
         of_operations(check).or_else(|| of_moment(check, observations))?;
     let is_divergence = check.reason() == Some(Reason::DifferentStates);
@@ -64,16 +65,27 @@ pub fn scene(
         None => from,
     };
     let from = scene_start(from, to, injections);
+    add_involved_nodes(&mut nodes, from, to, injections, observations);
+    let limit = check.get(fact::LIMIT_SECONDS);
+    let limit_nanos = (limit.unwrap_or(0.0) * 1e9) as u64;
+    let until = Nanos(to.0.saturating_add(limit_nanos));
+    Some(Scene { from, to, until, agreement, nodes, key })
+}
+
+/// Appends the leaders and the targets of faults between two times, and keeps only the first mention of each node.
+fn add_involved_nodes(
+    nodes: &mut Vec<NodeId>,
+    from: Nanos,
+    to: Nanos,
+    injections: &[Injection],
+    observations: &[Observation],
+) {
     nodes.extend(leaders_between(from, to, observations));
     nodes.extend(
         injections.iter().filter(|fault| fault.overlaps(from, to)).flat_map(Injection::targets),
     );
     let mut seen = BTreeSet::new();
     nodes.retain(|node| seen.insert(*node));
-    let limit = check.get(fact::LIMIT_SECONDS);
-    let limit_nanos = (limit.unwrap_or(0.0) * 1e9) as u64;
-    let until = Nanos(to.0.saturating_add(limit_nanos));
-    Some(Scene { from, to, until, agreement, nodes, key })
 }
 
 /// Returns the scene of the first counterexample. It ends with the wrong answer, or else with the last one.

@@ -13,34 +13,42 @@ const NAMED_LIMIT: usize = 3;
 /// Replaces what the explanations say about leaders. That describes the group that keeps the map, which serves no keys.
 pub(in crate::verdicts) fn add_shards(checks: &mut [Check], records: &[ShardRecord]) {
     let groups: Vec<GroupHistory> = groups(records).into_values().collect();
-    for violation in checks.iter_mut().flat_map(|check| &mut check.violations) {
-        let from = violation.operations.iter().map(|row| row.invoked).min();
-        let to = violation.operations.iter().filter_map(|row| row.completed).max();
-        let (Some(explanation), Some((from, to))) = (&mut violation.explanation, from.zip(to))
-        else {
-            continue;
-        };
-        explanation.roles.clear();
-        explanation.circumstances = sentences(&groups, from, to);
-    }
     for check in checks {
-        let Some(first) = check.violations.first() else { continue };
-        let mut origin = Origin::of(check).without_leaders();
-        let keys = origin.keys.iter().take(NAMED_LIMIT);
-        let (holders, homes): (Vec<_>, Vec<_>) =
-            keys.filter_map(|key| home(key, &groups, answer_time(first)?)).unzip();
-        origin.groups = holders;
-        origin.shard = homes.join(" ");
-        let culprit = first.explanation.as_ref().and_then(|explanation| explanation.culprit);
-        let row = first.operations.iter().find(|row| Some(row.operation) == culprit);
-        if let Some(asked) = row.and_then(|row| row.node) {
-            origin.is_forwarded = true;
-            origin.node = format!(
-                "The client asked {asked}, which passes requests on to the group that holds the key."
-            );
+        for violation in &mut check.violations {
+            replace_circumstances(violation, &groups);
         }
-        origin.store(check);
+        replace_origin(check, &groups);
     }
+}
+
+/// Makes the explanation of a violation tell what the groups did meanwhile, in place of the roles of nodes.
+fn replace_circumstances(violation: &mut Violation, groups: &[GroupHistory]) {
+    let from = violation.operations.iter().map(|row| row.invoked).min();
+    let to = violation.operations.iter().filter_map(|row| row.completed).max();
+    let Some((from, to)) = from.zip(to) else { return };
+    let Some(explanation) = &mut violation.explanation else { return };
+    explanation.roles.clear();
+    explanation.circumstances = sentences(groups, from, to);
+}
+
+/// Makes the [`Origin`] of a check name the groups that held its keys, and the node that the client asked.
+fn replace_origin(check: &mut Check, groups: &[GroupHistory]) {
+    let Some(first) = check.violations.first() else { return };
+    let mut origin = Origin::of(check).without_leaders();
+    let keys = origin.keys.iter().take(NAMED_LIMIT);
+    let (holders, homes): (Vec<_>, Vec<_>) =
+        keys.filter_map(|key| home(key, groups, answer_time(first)?)).unzip();
+    origin.groups = holders;
+    origin.shard = homes.join(" ");
+    let culprit = first.explanation.as_ref().and_then(|explanation| explanation.culprit);
+    let row = first.operations.iter().find(|row| Some(row.operation) == culprit);
+    if let Some(asked) = row.and_then(|row| row.node) {
+        origin.is_forwarded = true;
+        origin.node = format!(
+            "The client asked {asked}, which passes requests on to the group that holds the key."
+        );
+    }
+    origin.store(check);
 }
 
 /// Returns the time of the wrong answer, or else that of the last one.
@@ -52,19 +60,8 @@ fn answer_time(violation: &Violation) -> Option<Nanos> {
 
 /// Returns the group that held a key at a time, and a sentence that also says from which group the key had come.
 fn home(key: &str, groups: &[GroupHistory], time: Nanos) -> Option<(u64, String)> {
-    let stored = String::from_utf8_lossy(&stored_key(key.as_bytes())).into_owned();
+    let holder = holder_at(key, groups, time)?;
     let key = printable(key);
-    // `None` for a group without a handover, which sorts before every time.
-    let held_since = |group: &GroupHistory| group.handover.map(|handover| handover.start);
-    let holders = groups
-        .iter()
-        .filter(|group| group.shard.contains(&stored) && held_since(group) <= Some(time));
-    let holder = holders.max_by_key(|group| held_since(group))?;
-    let name_with_leader = |group: &GroupHistory, time| {
-        let leader = group.leaders.iter().rfind(|(seen, ..)| *seen <= time);
-        let leader = leader.map(|(_, node, _)| format!(" (leader {node})"));
-        format!("{}{}", group.shard, leader.unwrap_or_default())
-    };
     let to = name_with_leader(holder, time);
     let Some(handover) = holder.handover else {
         return Some((holder.shard.group, format!("Key {key} was in {to}.")));
@@ -83,6 +80,24 @@ fn home(key: &str, groups: &[GroupHistory], time: Nanos) -> Option<(u64, String)
     Some((holder.shard.group, sentence))
 }
 
+/// Returns the group that had most recently been given a key by `time`.
+fn holder_at<'a>(key: &str, groups: &'a [GroupHistory], time: Nanos) -> Option<&'a GroupHistory> {
+    let stored = String::from_utf8_lossy(&stored_key(key.as_bytes())).into_owned();
+    // `None` for a group without a handover, which sorts before every time.
+    let held_since = |group: &GroupHistory| group.handover.map(|handover| handover.start);
+    let holders = groups
+        .iter()
+        .filter(|group| group.shard.contains(&stored) && held_since(group) <= Some(time));
+    holders.max_by_key(|group| held_since(group))
+}
+
+/// Names a group, with its leader at `time` if that is known.
+fn name_with_leader(group: &GroupHistory, time: Nanos) -> String {
+    let leader = group.leaders.iter().rfind(|(seen, ..)| *seen <= time);
+    let leader = leader.map(|(_, node, _)| format!(" (leader {node})"));
+    format!("{}{}", group.shard, leader.unwrap_or_default())
+}
+
 /// Describes the handovers and the changes of leader between two times.
 fn sentences(groups: &[GroupHistory], from: Nanos, to: Nanos) -> Vec<String> {
     let mut handovers = Vec::new();
@@ -96,7 +111,9 @@ fn sentences(groups: &[GroupHistory], from: Nanos, to: Nanos) -> Vec<String> {
             let source = handover.source;
             handovers.push((handover.start, format!("keys {verb} from group {source} to {shard}")));
         }
-        for ((_, old, _), (time, new, _)) in terms.iter().zip(terms.iter().skip(1)) {
+        for consecutive in terms.windows(2) {
+            let (_, old, _) = &consecutive[0];
+            let (time, new, _) = &consecutive[1];
             if old != new && (from..=to).contains(time) {
                 leaders.push((*time, format!("{new} followed {old} in group {}", shard.group)));
             }

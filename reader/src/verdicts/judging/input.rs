@@ -58,12 +58,7 @@ pub(super) fn read(path: &Path, limits: &ReadLimits<'_>) -> Result<History, Fail
         history::read_jsonl_parallel(LimitedReader::new(input.whole(), limits), super::threads())
     } else {
         let bytes = read_rest(path, &mut input, Some(format))?;
-        let workload = options.workload.as_deref().and_then(workloads::by_name);
-        let has_register_model =
-            options.consistency.as_deref().and_then(checker::registers::Model::from_name).is_some();
-        let needs_final_reads = has_register_model
-            || workload.is_some_and(|workload| workload.properties().is_eventual);
-        if needs_final_reads {
+        if needs_final_reads(options) {
             foreign_options(format, options).read_with_final_reads(&bytes, &stop)
         } else {
             foreign_options(format, options).read_until(&bytes, &stop)
@@ -72,6 +67,14 @@ pub(super) fn read(path: &Path, limits: &ReadLimits<'_>) -> Result<History, Fail
     let mut history = read.map_err(|error| malformed(path, &error))?;
     override_with(&mut history, options);
     Ok(history)
+}
+
+/// Returns whether the chosen model or workload must know which reads of a foreign history are the final reads.
+fn needs_final_reads(options: &CheckOptions) -> bool {
+    let workload = options.workload.as_deref().and_then(workloads::by_name);
+    let has_register_model =
+        options.consistency.as_deref().and_then(checker::registers::Model::from_name).is_some();
+    has_register_model || workload.is_some_and(|workload| workload.properties().is_eventual)
 }
 
 /// Detects the format. Reads on while the beginning may end within the first operation.
@@ -148,17 +151,26 @@ fn read_rest(
                 format!("{} is larger than {} GiB", name(path), FOREIGN_LIMIT_BYTES >> 30);
             return Err(Failure::usage(format!("{problem}, the limit for this format")));
         }
-        // Every window of the maximum length must contain a newline.
-        while has_lines && let Some(window) = bytes[line_start..].get(..LONGEST_LINE_BYTES as usize)
-        {
-            let newline = window.iter().rposition(|byte| *byte == b'\n');
-            line_start += 1 + newline.ok_or_else(|| long_line(path, &bytes[..line_start]))?;
+        if has_lines {
+            line_start = check_line_lengths(path, &bytes, line_start)?;
         }
         let read = input.rest.by_ref().take(CHUNK_BYTES).read_to_end(&mut bytes);
         if read.map_err(|e| unreadable(path, &e))? == 0 {
             return Ok(bytes);
         }
     }
+}
+
+/// Fails if a line from the offset `line_start` on is too long. Returns the offset at which to go on with more bytes.
+fn check_line_lengths(path: &Path, bytes: &[u8], mut line_start: usize) -> Result<usize, Failure> {
+    // Every window of the maximum length must contain a newline.
+    while let Some(window) = bytes[line_start..].get(..LONGEST_LINE_BYTES as usize) {
+        let Some(last_newline) = window.iter().rposition(|byte| *byte == b'\n') else {
+            return Err(long_line(path, &bytes[..line_start]));
+        };
+        line_start += last_newline + 1;
+    }
+    Ok(line_start)
 }
 
 /// Returns the error for a line that is too long. `before` holds the lines before it.

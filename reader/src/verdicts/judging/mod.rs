@@ -37,7 +37,9 @@ use super::evidence::Evidence;
 use super::evidence::facts::Facts;
 use super::evidence::injection::injections;
 use super::{annotations, checks};
-use crate::verdicts::{self, Check, CheckName, Seconds, Verdict, VerdictDocument, Violation};
+use crate::verdicts::{
+    self, Check, CheckName, OutcomeCounts, Seconds, Verdict, VerdictDocument, Violation,
+};
 use checker::{Halt, Limits, Order};
 use faults::disk::Confined;
 use figures::{harness_facts, seconds};
@@ -47,6 +49,7 @@ use records::values::duration;
 use records::values::exit::Failure;
 use records::{self, Observed, RunFolder, write_json};
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -326,8 +329,57 @@ fn judge_since(
         None => workload.functions().to_vec(),
     };
     let facts = recorded.facts(&requested, &functions, &injections);
-    let has_operations = recorded.plan.as_ref().is_none_or(|plan| !plan.has_only_programs());
     let started = Instant::now();
+    let WorkloadResult { check: workload_check, orders, planted, counts, seconds } =
+        judge_workload(workload, recorded, facts, options, since)?;
+
+    let effects = model::effects(recorded, workload_check.as_ref(), options);
+    let facts = Facts { effects: effects.as_ref(), ..facts };
+    let watched_kind = recorded.plan.as_ref().and_then(|plan| plan.watched_kind());
+    let observations = &records::Observation::of_kind(facts.observations, watched_kind);
+    let evidence = Evidence {
+        watched: Facts { observations, ..facts },
+        folder,
+        workload: Some(workload),
+        search: workload_check.as_ref(),
+        planted: planted.as_ref(),
+        ..recorded.evidence(facts)
+    };
+    let checks = checks::judge(&evidence);
+    let check_seconds =
+        if workload_check.is_some() { started.elapsed().as_secs_f64() } else { 0.0 };
+    let mut document = VerdictDocument {
+        counts,
+        coverage: coverage::figures(&evidence),
+        harness: harness_facts(&facts),
+        seconds: Seconds { check: check_seconds, ..seconds },
+        ..VerdictDocument::of(&recorded.name, checks)
+    };
+    document.checks[0].warnings.extend(recorded.notes.iter().cloned());
+    annotations::add(&mut document, &evidence);
+    Ok((document, orders))
+}
+
+/// The result of the workload's own check, and the figures of the history.
+struct WorkloadResult {
+    /// `None` if the run had only programs.
+    check: Option<Check>,
+    orders: Vec<Order>,
+    /// The check `planted`, if it was asked for and the history is valid.
+    planted: Option<Check>,
+    counts: BTreeMap<String, OutcomeCounts>,
+    seconds: Seconds,
+}
+
+/// Runs the workload's own check, and counts the operations meanwhile. The time limit counts from `since`.
+fn judge_workload(
+    workload: &'static dyn Workload,
+    recorded: &CheckInput,
+    facts: Facts<'_>,
+    options: &CheckOptions,
+    since: Instant,
+) -> Result<WorkloadResult, Failure> {
+    let has_operations = recorded.plan.as_ref().is_none_or(|plan| !plan.has_only_programs());
     let main_kind = recorded.plan.as_ref().and_then(|plan| plan.main_kind());
     let observations = &records::Observation::of_kind(facts.observations, main_kind);
     let main_facts = Facts { observations, ..facts };
@@ -344,48 +396,24 @@ fn judge_since(
             (search(), counting.join().expect("to count cannot panic"))
         })
     };
-
-    // The workload's own check is absent if the run had only programs.
-    let (mut workload_check, orders) = match judged.transpose()? {
-        Some((check, orders)) => (Some(check), orders),
-        None => (None, Vec::new()),
+    let Some((mut check, orders)) = judged.transpose()? else {
+        return Ok(WorkloadResult {
+            check: None,
+            orders: Vec::new(),
+            planted: None,
+            counts,
+            seconds,
+        });
     };
-    if let Some(check) = &mut workload_check {
-        model::review(check, recorded, options);
-    }
-    let is_valid = workload_check.as_ref().is_some_and(|check| check.verdict == Verdict::Valid);
-    let planted = (options.prove && is_valid).then(|| {
+
+    model::review(&mut check, recorded, options);
+    let planted = (options.prove && check.verdict == Verdict::Valid).then(|| {
         let stop = stop(options, Instant::now());
         verdicts::planted(workload, facts.history, &judge_options(options, &stop))
     });
-    if let Some(check) = &mut workload_check {
-        check.warnings.extend(checks::power::unsuccessful(&facts, &counts));
-        note_unseen_answers(check, workload.properties().needed_answers, facts.history, &counts);
-    }
-    let effects = model::effects(recorded, workload_check.as_ref(), options);
-    let facts = Facts { effects: effects.as_ref(), ..facts };
-    let watched_kind = recorded.plan.as_ref().and_then(|plan| plan.watched_kind());
-    let observations = &records::Observation::of_kind(facts.observations, watched_kind);
-    let evidence = Evidence {
-        watched: Facts { observations, ..facts },
-        folder,
-        workload: Some(workload),
-        search: workload_check.as_ref(),
-        planted: planted.as_ref(),
-        ..recorded.evidence(facts)
-    };
-    let checks = checks::judge(&evidence);
-    let check_seconds = if has_operations { started.elapsed().as_secs_f64() } else { 0.0 };
-    let mut document = VerdictDocument {
-        counts,
-        coverage: coverage::figures(&evidence),
-        harness: harness_facts(&facts),
-        seconds: Seconds { check: check_seconds, ..seconds },
-        ..VerdictDocument::of(&recorded.name, checks)
-    };
-    document.checks[0].warnings.extend(recorded.notes.iter().cloned());
-    annotations::add(&mut document, &evidence);
-    Ok((document, orders))
+    check.warnings.extend(checks::power::unsuccessful(&facts, &counts));
+    note_unseen_answers(&mut check, workload.properties().needed_answers, facts.history, &counts);
+    Ok(WorkloadResult { check: Some(check), orders, planted, counts, seconds })
 }
 
 /// Returns the workload of a run, if it is not a built-in one.

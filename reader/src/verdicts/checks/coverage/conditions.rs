@@ -141,28 +141,37 @@ impl<'a> Conditions<'a> {
         let writes = &self.writes;
         let is_outage = self.is_outage(fault);
         let extent = if is_outage && self.facts.nodes > 1 { " of all nodes" } else { "" };
-        let overlaps = |operation: &Operation| {
-            fault.overlaps(operation.invoked, completed(operation).unwrap_or(Nanos(u64::MAX)))
-        };
         let condition = if is_outage { Condition::Survivor } else { Condition::of(class) };
-        Some(match condition {
-            Condition::Survivor if !writes.has_write(Nanos(0), *start) => {
-                format!("no write of the workload was acknowledged before the last {class}{extent}")
+        let forever = Nanos(u64::MAX);
+        if condition == Condition::Survivor {
+            if !writes.has_write(Nanos(0), *start) {
+                return Some(format!(
+                    "no write of the workload was acknowledged before the last {class}{extent}"
+                ));
             }
-            Condition::Survivor if !writes.is_exposed_at(*start) => {
-                format!("no write from before the last {class}{extent} was read after it")
+            if !writes.is_exposed_at(*start) {
+                return Some(format!(
+                    "no write from before the last {class}{extent} was read after it"
+                ));
             }
-            _ if self.has_missed_data(fault) => format!(
+        }
+        if self.has_missed_data(fault) {
+            return Some(format!(
                 "no node synced a file in {{data}} before the last {class}, so the writes lie elsewhere or survived by chance"
-            ),
-            _ if !writes.has_write(Nanos(0), end.unwrap_or(Nanos(u64::MAX))) => {
-                format!("no write of the workload was acknowledged before the last {class} ended")
-            }
-            Condition::Overlap if !self.facts.history.operations.iter().any(overlaps) => {
-                format!("no operation was tried during the last {class}")
-            }
-            _ => return None,
-        })
+            ));
+        }
+        if !writes.has_write(Nanos(0), end.unwrap_or(forever)) {
+            return Some(format!(
+                "no write of the workload was acknowledged before the last {class} ended"
+            ));
+        }
+        let overlaps = |operation: &Operation| {
+            fault.overlaps(operation.invoked, completed(operation).unwrap_or(forever))
+        };
+        if condition == Condition::Overlap && !self.facts.history.operations.iter().any(overlaps) {
+            return Some(format!("no operation was tried during the last {class}"));
+        }
+        None
     }
 
     /// Returns what the last of these faults lacks, unless one of them meets its condition.

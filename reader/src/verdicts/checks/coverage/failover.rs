@@ -36,24 +36,39 @@ pub(in crate::verdicts) fn required_classes(
     injections: &[Injection],
     observations: &[Observation],
 ) -> [Vec<String>; 2] {
-    let work = observations.iter().find(|seen| seen.what == Observed::Phase { phase: Phase::Work });
-    let is_optional = |fault: &Injection| {
-        let is_late = work.is_some_and(|work| time_between(work.time, fault.began) >= plan.time);
-        super::classes::are_awaited(plan) && is_late
-            || plan.pacing.explores && !had_a_chance(fault, injections)
-    };
-    let counted =
-        injections.iter().filter(|fault| fault.ineffective.is_none() || !is_optional(fault));
-    let may_omit =
-        plan.pacing.may_omit && injections.iter().any(|fault| fault.ineffective.is_none());
-    let had_its_turn = |class: &String| {
-        let faults = || counted.clone().filter(|fault| fault.fault == *class);
-        let is_settled =
-            |fault: &Injection| fault.ineffective.is_none() || fault.command_failure.is_some();
-        !may_omit || faults().count() > 1 || faults().any(is_settled)
-    };
-    let (required, omitted) = plan.faults.iter().cloned().partition(had_its_turn);
+    let has_effective_fault = injections.iter().any(|fault| fault.ineffective.is_none());
+    let may_omit = plan.pacing.may_omit && has_effective_fault;
+    let is_required =
+        |class: &String| !may_omit || had_its_turn(class, plan, injections, observations);
+    let (required, omitted) = plan.faults.iter().cloned().partition(is_required);
     [required, omitted]
+}
+
+/// Returns whether a class had an effect, or a fair attempt with a failed command, or two fair attempts in vain.
+fn had_its_turn(
+    class: &str,
+    plan: &PlanRecord,
+    injections: &[Injection],
+    observations: &[Observation],
+) -> bool {
+    let work = observations.iter().find(|seen| seen.what == Observed::Phase { phase: Phase::Work });
+    let mut vain_attempts = 0;
+    for fault in injections.iter().filter(|fault| fault.fault == class) {
+        if fault.ineffective.is_none() {
+            return true;
+        }
+        let is_late = work.is_some_and(|work| time_between(work.time, fault.began) >= plan.time);
+        let is_in_overtime = is_late && super::classes::are_awaited(plan);
+        let was_hindered = plan.pacing.explores && !had_a_chance(fault, injections);
+        if is_in_overtime || was_hindered {
+            continue;
+        }
+        if fault.command_failure.is_some() {
+            return true;
+        }
+        vain_attempts += 1;
+    }
+    vain_attempts > 1
 }
 
 /// Returns whether a fault could show its own effect. Those of a theme may be too brief, or hinder each other.
@@ -88,25 +103,23 @@ pub(in crate::verdicts) fn part(
     if plan.pacing.is_leaderless {
         let warning = "the leader changed, although the system states that it has no failover; \
             faults last until a new leader is elected only without that statement";
-        check.warnings.extend((!changes.is_empty()).then(|| warning.to_owned()));
+        if !changes.is_empty() {
+            check.warnings.push(warning.to_owned());
+        }
         return check;
     }
     warn_of_one_leader(&mut check, facts);
     let Some(longest) = partitions(facts).map(length).max() else { return check };
-    let known = plan.pacing.failover.or(median);
-    let has_failovers = known.is_some() || plan.pacing.scales_rounds && !changes.is_empty();
-    let has_outlasted = known.is_some_and(|time| longest >= time)
-        || receipts
-            .iter()
-            .any(|receipt| is_partition(&receipt.fault) && receipt.failover().is_some())
-        || partitions(facts)
-            .any(|partition| changes.iter().any(|(at, ..)| partition.overlaps(*at, *at)));
-    if has_failovers && !has_outlasted {
-        let time = known.map_or(String::new(), |time| format!(" of {}", short(time)));
+    let failover_time = plan.pacing.failover.or(median);
+    let has_failovers =
+        failover_time.is_some() || (plan.pacing.scales_rounds && !changes.is_empty());
+    let is_long_enough = failover_time.is_some_and(|time| longest >= time);
+    if has_failovers && !is_long_enough && !has_failover_in_partition(facts, receipts) {
+        let time = failover_time.map_or(String::new(), |time| format!(" of {}", short(time)));
         check.verdict = Verdict::Unknown;
         check.message =
             format!("no partition outlasted a failover{time}; the longest took {}", short(longest));
-        check.hints.push(hint(plan, known));
+        check.hints.push(hint(plan, failover_time));
     } else if let Some(median) = median {
         let plural = if times.len() == 1 { "" } else { "s" };
         check.message = format!("{} failover{plural} of {}", times.len(), short(median));
@@ -114,6 +127,15 @@ pub(in crate::verdicts) fn part(
         check.message = format!("no failover seen in up to {}", short(longest));
     }
     check
+}
+
+/// Returns whether a receipt or an observed change of leader shows a failover during a partition.
+fn has_failover_in_partition(facts: &Facts<'_>, receipts: &[Receipt]) -> bool {
+    if receipts.iter().any(|receipt| is_partition(&receipt.fault) && receipt.failover().is_some()) {
+        return true;
+    }
+    let changes = facts.leader_changes();
+    partitions(facts).any(|partition| changes.iter().any(|(at, ..)| partition.overlaps(*at, *at)))
 }
 
 /// Warns of the classes that a pass does not require, because they had no turn or no effect.

@@ -59,10 +59,8 @@ pub(super) fn coverage_of(conditions: &Conditions<'_>) -> (Check, Coverage) {
         missing.push("no operation succeeded after the last heal".to_owned());
     }
     missing.extend(missing_part(facts).map(str::to_owned));
-    let work = match coverage.ok_during_faults {
-        1 => "1 ok operation during faults".to_owned(),
-        count => format!("{count} ok operations during faults"),
-    };
+    let work =
+        counted(coverage.ok_during_faults, "ok operation", "ok operations") + " during faults";
     let (mut check, coverage) = conclude(facts, coverage, &missing, &work);
     if check.verdict == Verdict::Valid {
         for shortfall in conditions.untested_classes() {
@@ -108,18 +106,9 @@ fn lacks(
 ) -> Vec<Shortfall> {
     let mut lacks = Vec::new();
     for class in facts.requested {
-        let text = match coverage.faults.get(class) {
-            Some(counts) if counts.effective > 0 => continue,
-            Some(counts) if counts.injected > 0 => {
-                match (failed_command(facts, class), counts.ineffective.first()) {
-                    (Some(failure), _) => failure,
-                    (None, Some(why)) => format!("no {class} had an effect ({why})"),
-                    (None, None) => format!("no {class} had an effect"),
-                }
-            }
-            _ => format!("no {class} was injected"),
-        };
-        lacks.push(Shortfall { text, remedy: Remedy::Round(Some(class.clone())) });
+        if let Some(text) = why_no_effect(facts, coverage, class) {
+            lacks.push(Shortfall { text, remedy: Remedy::Round(Some(class.clone())) });
+        }
     }
     let Some(conditions) = conditions else { return lacks };
     let mut effective = facts.injections.iter().filter(|fault| fault.ineffective.is_none());
@@ -131,6 +120,22 @@ fn lacks(
         lacks.push(Shortfall { remedy: Remedy::Round(None), text });
     }
     if lacks.is_empty() { conditions.shortfalls() } else { lacks }
+}
+
+/// Says why no fault of a class had an effect. Returns `None` if some fault had.
+fn why_no_effect(facts: &Facts<'_>, coverage: &Coverage, class: &str) -> Option<String> {
+    let counts = match coverage.faults.get(class) {
+        Some(counts) if counts.effective > 0 => return None,
+        Some(counts) if counts.injected > 0 => counts,
+        _ => return Some(format!("no {class} was injected")),
+    };
+    if let Some(failure) = failed_command(facts, class) {
+        return Some(failure);
+    }
+    Some(match counts.ineffective.first() {
+        Some(why) => format!("no {class} had an effect ({why})"),
+        None => format!("no {class} had an effect"),
+    })
 }
 
 /// Quotes the first command of a class that failed.
@@ -285,9 +290,36 @@ fn describe(facts: &Facts<'_>, coverage: &Coverage, work: &str) -> String {
     if facts.injections.is_empty() {
         return "no faults were asked for".to_owned();
     }
+    let mut parts = vec![describe_faults(facts, coverage)];
+    if facts.has_leaders() {
+        parts.push(counted(coverage.leader_changes, "leader change", "leader changes"));
+    }
+    let events = [
+        (coverage.log_truncations, "log truncation", "log truncations"),
+        (coverage.snapshots_installed, "snapshot installed", "snapshots installed"),
+        (coverage.elections_without_winner, "election without winner", "elections without winner"),
+    ];
+    for (count, singular, plural) in events {
+        if let Some(count) = count
+            && count > 0
+        {
+            parts.push(counted(count, singular, plural));
+        }
+    }
+    parts.push(work.to_owned());
+    parts.join(" · ")
+}
+
+fn counted(count: u64, singular: &str, plural: &str) -> String {
+    let noun = if count == 1 { singular } else { plural };
+    format!("{count} {noun}")
+}
+
+/// Counts the faults in words: `2 kills, 4 partitions (1 more had no effect)`.
+fn describe_faults(facts: &Facts<'_>, coverage: &Coverage) -> String {
     let mut counts = BTreeMap::new();
-    for (class, counted) in &coverage.faults {
-        counts.insert(class.as_str(), counted.effective);
+    for (class, of_class) in &coverage.faults {
+        counts.insert(class.as_str(), of_class.effective);
     }
     for fault in facts.injections.iter().filter(|fault| fault.ineffective.is_none()) {
         // A fault in a small form is counted under the name of that form instead of its class.
@@ -305,26 +337,7 @@ fn describe(facts: &Facts<'_>, coverage: &Coverage, work: &str) -> String {
     if ineffective > 0 {
         classes += &format!(" ({ineffective} more had no effect)");
     }
-    let changes = match coverage.leader_changes {
-        1 => "1 leader change".to_owned(),
-        n => format!("{n} leader changes"),
-    };
-    let changes = facts.has_leaders().then_some(changes);
-    let counts = [
-        (coverage.log_truncations, ["log truncation", "log truncations"]),
-        (coverage.snapshots_installed, ["snapshot installed", "snapshots installed"]),
-        (
-            coverage.elections_without_winner,
-            ["election without winner", "elections without winner"],
-        ),
-    ];
-    let counts = counts.into_iter().filter_map(|(count, [singular, plural])| match count? {
-        0 => None,
-        1 => Some(format!("1 {singular}")),
-        n => Some(format!("{n} {plural}")),
-    });
-    let parts = std::iter::once(classes).chain(changes).chain(counts).chain([work.to_owned()]);
-    parts.collect::<Vec<_>>().join(" · ")
+    classes
 }
 
 /// Lists how many faults of each name there were: `1 crash, 4 partitions`.
@@ -357,23 +370,21 @@ pub(super) fn reads_across_leader_change(facts: &Facts<'_>, reads: &[&str]) -> u
 /// Computes the coverage figures. `reads` names the functions that count as reads.
 fn measure(facts: &Facts<'_>, reads: &[&str]) -> Coverage {
     let operations = &facts.history.operations;
-    let during = ok_operations(operations).filter(|(op, time)| {
-        let is_effective = |fault: &Injection| fault.ineffective.is_none();
-        facts
-            .injections
-            .iter()
-            .any(|fault| is_effective(fault) && fault.overlaps(op.invoked, *time))
+    let ok_during_faults = ok_operations(operations).filter(|(operation, answered)| {
+        let mut effective = facts.injections.iter().filter(|fault| fault.ineffective.is_none());
+        effective.any(|fault| fault.overlaps(operation.invoked, *answered))
     });
-    let after =
-        |healed: Nanos| ok_operations(operations).filter(|(op, _)| op.invoked >= healed).count();
+    let ok_after_heal = facts.last_heal().map_or(0, |healed| {
+        ok_operations(operations).filter(|(operation, _)| operation.invoked >= healed).count()
+    });
     let totals = counter_totals(facts);
     Coverage {
         faults: by_class(facts),
         log_truncations: totals.map(|totals| totals.truncations),
         snapshots_installed: totals.map(|totals| totals.snapshots_installed),
         elections_without_winner: totals.map(|totals| totals.leaderless_elections),
-        ok_during_faults: during.count() as u64,
-        ok_after_heal: facts.last_heal().map_or(0, after) as u64,
+        ok_during_faults: ok_during_faults.count() as u64,
+        ok_after_heal: ok_after_heal as u64,
         leader_changes: facts.leader_changes().len() as u64,
         reads_across_leader_change: reads_across_leader_change(facts, reads),
         marks: marks(facts),

@@ -8,7 +8,7 @@ use crate::verdicts::fact::{self, Durability};
 use crate::verdicts::{Check, Verdict};
 use faults::{Budget, Capability, PowerLoss, Receipt, registry};
 use records::plan::PlanRecord;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 /// Adds the fact `durability` to the check `coverage`, and says what is missing. `budget` is what the system claims.
 pub(in crate::verdicts) fn note_durability(
@@ -16,53 +16,55 @@ pub(in crate::verdicts) fn note_durability(
     conditions: &Conditions<'_>,
     budget: &Budget,
 ) {
-    let Conditions { facts, receipts, properties, .. } = conditions;
-    let is_untested = !conditions.outages().any(|outage| conditions.tests_durability(outage));
-    let lost_power = conditions.outages().any(|outage| {
-        registry::needs(&outage.fault, Capability::Disk) && conditions.tests_durability(outage)
-    });
-    let is_claimed = budget.crash >= usize::from(facts.nodes);
-    let has_missed_data = conditions.outages().any(|outage| conditions.has_missed_data(outage));
-    let (tested, warning) = match (lost_power, is_untested) {
-        (true, _) => (Durability::PowerLoss, None),
-        (false, _) if has_missed_data => (
-            if is_untested { Durability::Untested } else { Durability::Crash },
-            Some(
-                "no power loss tested durability: no node synced a file in {data}, and files elsewhere lose nothing",
-            ),
-        ),
-        (false, false) => (
-            Durability::Crash,
-            Some(
-                "durability was tested only by kills, which keep what was not synced; `--faults power-loss` loses it",
-            ),
-        ),
-        (false, true) if !properties.shows_lost_writes => (
-            Durability::Untested,
-            Some("durability was not tested: this workload or model cannot show a lost write"),
-        ),
-        (false, true) if conditions.outages().next().is_some() => (
-            Durability::Untested,
-            Some(
-                "durability was not tested: no write from before a crash of all nodes was read after it",
-            ),
-        ),
-        (false, true) if is_claimed => (Durability::Untested, Some(never_crashed(conditions.plan))),
-        (false, true) => (
-            Durability::Untested,
-            Some(
-                "durability was not tested: all nodes crash at once only if the system's file says `durable = true`",
-            ),
-        ),
-    };
+    let Conditions { facts, receipts, .. } = conditions;
+    let tested = tested_durability(conditions);
+    let is_untested = tested == Durability::Untested;
     check.set(fact::DURABILITY, tested);
     // The advice is for the authors of system files.
     if !facts.own_clients {
-        check.warnings.extend(warning.map(str::to_owned));
+        check.warnings.extend(durability_warning(tested, conditions, budget).map(str::to_owned));
     } else if is_untested && check.verdict == Verdict::Valid && !receipts.is_empty() {
         check.message.push_str(" · durability not tested");
     }
     check.warnings.extend(never_synced(receipts));
+}
+
+/// Returns the hardest kind of outage that would have shown a lost write.
+fn tested_durability(conditions: &Conditions<'_>) -> Durability {
+    let mut tested = Durability::Untested;
+    for outage in conditions.outages().filter(|outage| conditions.tests_durability(outage)) {
+        if registry::needs(&outage.fault, Capability::Disk) {
+            return Durability::PowerLoss;
+        }
+        tested = Durability::Crash;
+    }
+    tested
+}
+
+/// Says why no power loss tested durability. Returns `None` if a power loss did.
+fn durability_warning(
+    tested: Durability,
+    conditions: &Conditions<'_>,
+    budget: &Budget,
+) -> Option<&'static str> {
+    if tested == Durability::PowerLoss {
+        return None;
+    }
+    let is_claimed = budget.crash >= usize::from(conditions.facts.nodes);
+    let warning = if conditions.outages().any(|outage| conditions.has_missed_data(outage)) {
+        "no power loss tested durability: no node synced a file in {data}, and files elsewhere lose nothing"
+    } else if tested == Durability::Crash {
+        "durability was tested only by kills, which keep what was not synced; `--faults power-loss` loses it"
+    } else if !conditions.properties.shows_lost_writes {
+        "durability was not tested: this workload or model cannot show a lost write"
+    } else if conditions.outages().next().is_some() {
+        "durability was not tested: no write from before a crash of all nodes was read after it"
+    } else if is_claimed {
+        never_crashed(conditions.plan)
+    } else {
+        "durability was not tested: all nodes crash at once only if the system's file says `durable = true`"
+    };
+    Some(warning)
 }
 
 /// Says what would crash all nodes. A plan tells what `powers` allows only by the classes that it has or omits.
@@ -81,14 +83,16 @@ fn never_crashed(plan: Option<&PlanRecord>) -> &'static str {
 
 /// Names the nodes that had written data and never synced when they last lost power.
 pub(in crate::verdicts) fn never_synced(receipts: &[Receipt]) -> Option<String> {
-    let mut suspects = BTreeMap::new();
+    let mut suspects = BTreeSet::new();
     for report in receipts.iter().flat_map(PowerLoss::disk_replies) {
         let has_written = report.answer.lost.is_some_and(|lost| lost.bytes + lost.torn_bytes > 0);
-        let is_suspect = suspects.entry(report.node).or_insert(false);
-        *is_suspect = (*is_suspect || has_written) && report.syncs() == 0;
+        if report.syncs() > 0 {
+            suspects.remove(&report.node);
+        } else if has_written {
+            suspects.insert(report.node);
+        }
     }
-    let nodes = suspects.iter().filter(|(_, is_suspect)| **is_suspect);
-    let nodes: Vec<String> = nodes.map(|(node, _)| node.to_string()).collect();
+    let nodes: Vec<String> = suspects.iter().map(ToString::to_string).collect();
     (!nodes.is_empty()).then(|| {
         format!(
             "{} wrote data but made no sync at all before losing power; a system that does not sync loses \

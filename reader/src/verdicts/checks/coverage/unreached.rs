@@ -78,18 +78,27 @@ pub(super) fn find(
 /// Returns a gap if no follower was seen to fall far behind, or to catch up by a snapshot.
 fn catch_up(plan: &PlanRecord, coverage: &Coverage, log: &MomentLog) -> Gap {
     let lagged = log.exploration.as_ref().filter(|exploration| exploration.lags > 0);
-    let is_reached = coverage.snapshots_installed > Some(0)
-        || lagged.is_some_and(|exploration| exploration.different_returns > 0)
-        || coverage.snapshots_installed.is_none() && has_logged_catch_up(log);
-    let remedy = match lagged {
-        _ if is_reached || plan.nodes < 2 => return None,
-        None if coverage.snapshots_installed.is_none() => {
-            return Some(("a follower far behind", more_time(log)));
-        }
-        _ if plan.snapshot_every.is_some() => "lower `--snapshot-every`",
+    let has_snapshot = match coverage.snapshots_installed {
+        Some(count) => count > 0,
+        None => has_logged_catch_up(log),
+    };
+    // A follower that returns differently after a long absence has caught up in another way.
+    let has_returned_differently =
+        lagged.is_some_and(|exploration| exploration.different_returns > 0);
+    if has_snapshot || has_returned_differently || plan.nodes < 2 {
+        return None;
+    }
+    let counts_snapshots = coverage.snapshots_installed.is_some();
+    if lagged.is_none() && !counts_snapshots {
+        return Some(("a follower far behind", more_time(log)));
+    }
+    let remedy = if plan.snapshot_every.is_some() {
+        "lower `--snapshot-every`"
+    } else if plan.has_client_program() || counts_snapshots {
+        "if the server has them, shorten its log"
+    } else {
         // A built-in system without that setting sends no snapshots.
-        _ if !plan.has_client_program() && coverage.snapshots_installed.is_none() => return None,
-        _ => "if the server has them, shorten its log",
+        return None;
     };
     Some(("a catch-up by snapshot", remedy))
 }
@@ -109,18 +118,14 @@ fn has_logged_catch_up(log: &MomentLog) -> bool {
 /// A run that explored such tasks has a gap if it crashed no node during one. Any other run has a gap if no such task had
 /// an effect, provided that there is a remedy to suggest.
 fn maintenance(plan: &PlanRecord, coverage: &Coverage, log: &MomentLog) -> Gap {
-    let is_maintenance = |class: &str| {
-        let is_own_class = registry::all().iter().all(|fault| fault.name() != class);
-        class == Snapshot.name() || (is_own_class && class != OwnClass::WIPE)
-    };
-    let has_run =
-        coverage.faults.iter().any(|(class, counts)| is_maintenance(class) && counts.effective > 0);
     if let Some(exploration) = &log.exploration
         && !exploration.maintenance.is_empty()
     {
         let is_unstruck = exploration.maintenance.values().all(|strikes| *strikes == 0);
         return is_unstruck.then_some(("a crash during maintenance", more_time(log)));
     }
+    let has_run =
+        coverage.faults.iter().any(|(class, counts)| is_maintenance(class) && counts.effective > 0);
     if has_run {
         return None;
     }
@@ -134,6 +139,12 @@ fn maintenance(plan: &PlanRecord, coverage: &Coverage, log: &MomentLog) -> Gap {
         return None;
     };
     Some(("an admin task, such as a snapshot", remedy))
+}
+
+/// Returns whether a class of faults is an admin task: a snapshot, or a class of the user other than a wipe.
+fn is_maintenance(class: &str) -> bool {
+    let is_own_class = registry::all().iter().all(|fault| fault.name() != class);
+    class == Snapshot.name() || (is_own_class && class != OwnClass::WIPE)
 }
 
 /// Returns a gap if the nodes used their disks, but never created, renamed or removed a file.

@@ -48,8 +48,28 @@ pub(in crate::verdicts) fn part(
     }
     let changes = changes(receipts);
     let end = facts.phase(Phase::Heal).unwrap_or_else(|| facts.end());
+    let mixed_seconds = mixed_seconds(plan, &changes, end);
+    check.facts.insert("mixed_versions_seconds".to_owned(), mixed_seconds.into());
+    let goes_back = plan.timed_faults().iter().any(|step| Upgrade::is_downgrade(&step.how));
+    let upgraded = changes.iter().filter(|change| change.is_upgraded).map(|change| change.node);
+    note_missing_nodes(&mut check, plan, &upgraded.collect(), "upgraded");
+    if goes_back {
+        let downgraded =
+            changes.iter().filter(|change| !change.is_upgraded).map(|change| change.node);
+        note_missing_nodes(&mut check, plan, &downgraded.collect(), "downgraded");
+    }
+    if check.verdict == Verdict::Valid && mixed_seconds > 0.0 {
+        check.message = format!("{mixed_seconds:.1} s of mixed versions");
+    }
+    check
+}
+
+/// Returns for how long before `end` nodes of the same kind ran different versions.
+fn mixed_seconds(plan: &PlanRecord, changes: &[VariantChange], end: Nanos) -> f64 {
     let mut kinds = Vec::from_iter(plan.kinds.iter().map(|planned| planned.kind.nodes.clone()));
-    kinds.extend(plan.kinds.is_empty().then(|| (1..=plan.nodes).map(NodeId).collect()));
+    if kinds.is_empty() {
+        kinds.push((1..=plan.nodes).map(NodeId).collect());
+    }
     let mut upgraded = BTreeSet::new();
     let mut mixed_seconds = 0.0;
     for (at, change) in changes.iter().enumerate() {
@@ -59,77 +79,81 @@ pub(in crate::verdicts) fn part(
             upgraded.remove(&change.node)
         };
         let is_mixed = |nodes: &Vec<NodeId>| {
-            (1..nodes.len()).contains(&nodes.iter().filter(|node| upgraded.contains(*node)).count())
+            let upgraded_count = nodes.iter().filter(|node| upgraded.contains(*node)).count();
+            0 < upgraded_count && upgraded_count < nodes.len()
         };
         if kinds.iter().any(is_mixed) {
             let until = changes.get(at + 1).map_or(end, |next| next.time.min(end));
             mixed_seconds += (until.as_seconds() - change.time.as_seconds()).max(0.0);
         }
     }
-    check.facts.insert("mixed_versions_seconds".to_owned(), mixed_seconds.into());
-    let goes_back = plan.timed_faults().iter().any(|step| Upgrade::is_downgrade(&step.how));
-    for (is_upgraded, what) in [(true, "upgraded"), (false, "downgraded")] {
-        let has_changed = |node: &NodeId| {
-            changes.iter().any(|change| (change.node, change.is_upgraded) == (*node, is_upgraded))
-        };
-        let left = Vec::from_iter((1..=plan.nodes).map(NodeId).filter(|node| !has_changed(node)));
-        let is_planned = is_upgraded || goes_back;
-        if left.is_empty() || !is_planned {
-            continue;
-        }
-        let names = Vec::from_iter(left.iter().map(NodeId::to_string)).join(" ");
-        let text = format!("not every node was {what}; missing: {names}");
-        if check.verdict == Verdict::Valid && left.iter().any(|node| plan.is_due_for_upgrade(*node))
-        {
-            check.verdict = Verdict::Unknown;
-            check.message = text;
-            check.hints.push(
-                "each step waits until the cluster has recovered; try a longer `--time`".to_owned(),
-            );
-        } else {
-            check.warnings.push(text);
-        }
+    mixed_seconds
+}
+
+/// Names the nodes that are not among the `changed` nodes. `what` is "upgraded" or "downgraded".
+///
+/// A valid check becomes unknown if such a node was due for the change. Otherwise the check gets a warning.
+fn note_missing_nodes(
+    check: &mut Check,
+    plan: &PlanRecord,
+    changed: &BTreeSet<NodeId>,
+    what: &str,
+) {
+    let left = Vec::from_iter((1..=plan.nodes).map(NodeId).filter(|node| !changed.contains(node)));
+    if left.is_empty() {
+        return;
     }
-    if check.verdict == Verdict::Valid && mixed_seconds > 0.0 {
-        check.message = format!("{mixed_seconds:.1} s of mixed versions");
+    let names = Vec::from_iter(left.iter().map(NodeId::to_string)).join(" ");
+    let text = format!("not every node was {what}; missing: {names}");
+    if check.verdict == Verdict::Valid && left.iter().any(|node| plan.is_due_for_upgrade(*node)) {
+        check.verdict = Verdict::Unknown;
+        check.message = text;
+        check.hints.push(
+            "each step waits until the cluster has recovered; try a longer `--time`".to_owned(),
+        );
+    } else {
+        check.warnings.push(text);
     }
-    check
 }
 
 /// Names the upgrade in a failed check `crashes`, if an upgrade had started the first process that failed.
 pub(in crate::verdicts) fn name_in_crashes(
-    mut check: Check,
+    check: Check,
     facts: &Facts<'_>,
     plan: &PlanRecord,
     receipts: &[Receipt],
 ) -> Check {
+    if check.verdict != Verdict::Invalid {
+        return check;
+    }
+    let Some(upgrade) = &plan.upgrade else { return check };
+    let Some(receipt) = upgrade_before_first_crash(facts, receipts) else { return check };
+    let [old, new] = &upgrade.versions;
+    let step = match Upgrade::is_downgrade(&receipt.how) {
+        true => format!("downgrade from {new} to {old}"),
+        false => format!("upgrade from {old} to {new}"),
+    };
+    after_step(check, step)
+}
+
+/// Finds the first process that failed, and returns the upgrade that had stopped the previous process of its node.
+fn upgrade_before_first_crash<'a>(
+    facts: &Facts<'_>,
+    receipts: &'a [Receipt],
+) -> Option<&'a Receipt> {
     let exits = facts.observations.iter().filter_map(|observation| match &observation.what {
         Observed::Exit { node, cause, .. } => Some((observation.time, *node, cause)),
         _ => None,
     });
-    let failed = exits
+    let (crashed_at, node, _) = exits
         .clone()
-        .find(|(.., cause)| matches!(cause, ExitCause::Unexplained | ExitCause::NotReady));
-    let (Some(upgrade), Some((time, node, _)), Verdict::Invalid) =
-        (&plan.upgrade, failed, check.verdict)
-    else {
-        return check;
-    };
-    let earlier = exits.take_while(|(at, ..)| *at < time);
-    let stopped = earlier.filter(|(_, exited, _)| *exited == node).last();
-    let has_stopped_it = |receipt: &&Receipt| {
+        .find(|(.., cause)| matches!(cause, ExitCause::Unexplained | ExitCause::NotReady))?;
+    let earlier_exits = exits.take_while(|(at, ..)| *at < crashed_at);
+    let (stopped_at, ..) = earlier_exits.filter(|(_, exited, _)| *exited == node).last()?;
+    upgrades(receipts).find(|receipt| {
         let during = receipt.injected..=receipt.in_effect.unwrap_or(receipt.injected);
-        receipt.nodes.contains(&node) && stopped.is_some_and(|(at, ..)| during.contains(&at))
-    };
-    if let Some(receipt) = upgrades(receipts).find(has_stopped_it) {
-        let [old, new] = &upgrade.versions;
-        let step = match Upgrade::is_downgrade(&receipt.how) {
-            true => format!("downgrade from {new} to {old}"),
-            false => format!("upgrade from {old} to {new}"),
-        };
-        check = after_step(check, step);
-    }
-    check
+        receipt.nodes.contains(&node) && during.contains(&stopped_at)
+    })
 }
 
 /// Names the step in the message only. The symptom must match the listed exit, or one crash counts as two failures.

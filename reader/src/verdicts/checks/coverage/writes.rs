@@ -91,8 +91,10 @@ impl<'a> WriteTrace<'a> {
         match (properties.object, operation.f.as_str()) {
             (Object::Register, "read") => self.read(register, answer, invoked),
             (Object::Register, "cas") => {
-                self.read(register, &input[0], invoked);
-                self.write(register, &input[1], done);
+                let expected = &input[0];
+                let new = &input[1];
+                self.read(register, expected, invoked);
+                self.write(register, new, done);
             }
             (Object::Register, "write") => self.write(register, input, done),
             // A system that has lost everything also shows a deleted key as empty.
@@ -109,13 +111,7 @@ impl<'a> WriteTrace<'a> {
             }
             _ if properties.answers == AnswerSource::Transactions => {
                 for step in items {
-                    // A step is `[function, key, value]`.
-                    match step[0].as_str() {
-                        Some("r") if step[2].is_array() => self.last_whole_read = Some(invoked),
-                        Some("r") => self.read((key, &step[1]), &step[2], invoked),
-                        Some("w") => self.write((key, &step[1]), &step[2], done),
-                        _ => self.acknowledged.push(done),
-                    }
+                    self.add_step(operation, step, done);
                 }
             }
             (_, f) => {
@@ -128,6 +124,19 @@ impl<'a> WriteTrace<'a> {
                     self.last_whole_read = Some(invoked);
                 }
             }
+        }
+    }
+
+    /// Records a step `[function, key, value]` of a transaction that was answered at `done`.
+    fn add_step(&mut self, transaction: &'a Operation, step: &'a Value, done: Nanos) {
+        let function = step[0].as_str();
+        let slot: Slot<'a> = (transaction.key.as_deref(), &step[1]);
+        let value = &step[2];
+        match function {
+            Some("r") if value.is_array() => self.last_whole_read = Some(transaction.invoked),
+            Some("r") => self.read(slot, value, transaction.invoked),
+            Some("w") => self.write(slot, value, done),
+            _ => self.acknowledged.push(done),
         }
     }
 

@@ -10,7 +10,7 @@ use crate::verdicts::{Check, CheckName, OutcomeCounts, Reason, Verdict};
 use history::{History, Operation, Outcome};
 use records::event::Phase;
 use std::collections::BTreeMap;
-use workloads::NeededAnswer;
+use workloads::{NeededAnswer, WorkloadCoverage};
 
 /// After this many errors and no success, more attempts are unlikely to succeed.
 const ENOUGH_ERRORS: u64 = 20;
@@ -38,6 +38,18 @@ struct Weakness<'a> {
     hint: Option<&'static str>,
 }
 
+impl Weakness<'_> {
+    /// Adds the advice to the check. If few operations have `failed`, the run may only have been too short.
+    fn add_hint(&self, check: &mut Check, failed: u64) {
+        let is_too_short = self.hint.is_none() && failed < ENOUGH_ERRORS;
+        let default_hint = if is_too_short { TIME_HINT } else { ERRORS_HINT };
+        check.hints.push(self.hint.unwrap_or(default_hint).to_owned());
+        if is_too_short {
+            check.set(fact::TOO_SHORT, true);
+        }
+    }
+}
+
 /// Checks that every invoked function succeeded at least once, that reads and writes succeeded while clients worked,
 /// and that every node answered clients. Compare-and-set and delete are exempt if the system rejects them as unsupported.
 ///
@@ -46,25 +58,6 @@ struct Weakness<'a> {
 #[must_use]
 pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check {
     let power = workloads::workload_coverage(facts.history, facts.functions);
-    let has_keys = facts.history.operations.iter().any(|operation| operation.key.is_some());
-    let scope = if has_keys { "on one key" } else { "at once" };
-    let mut message = format!(
-        "up to {} operations in progress {scope}, mean {:.1}",
-        power.concurrency.max, power.concurrency.mean
-    );
-    if let Some(cas) = &power.cas {
-        message.push_str(&format!(
-            " · {:.0} % of compare-and-sets succeeded",
-            cas.success_rate * 100.0
-        ));
-    }
-    if !facts.requested.is_empty() && facts.has_leaders() {
-        let reads = if reads_across_leader_change == 1 { "read" } else { "reads" };
-        message += &format!(" · {reads_across_leader_change} {reads} across a leader change");
-    }
-    if !power.unsupported.is_empty() {
-        message.push_str(&format!(" · no {} here", power.unsupported.join(" and no ")));
-    }
     let unmatched = meaningless_answers(facts);
     let work = operations_of_work(facts);
     let weakness = weakness(facts, &work, &power.never_ok);
@@ -73,7 +66,7 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check
     } else if let Some(weakness) = &weakness {
         (Verdict::Unknown, weakness.message.clone())
     } else {
-        (Verdict::Valid, message)
+        (Verdict::Valid, valid_message(facts, &power, reads_across_leader_change))
     };
     let mut check = Check::of(CheckName::Power, verdict, message)
         .fact("concurrency_max", power.concurrency.max)
@@ -100,12 +93,7 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check
     if unmatched == 0
         && let Some(weakness) = weakness
     {
-        let is_too_short = weakness.hint.is_none() && errors.failed() < ENOUGH_ERRORS;
-        let default_hint = if is_too_short { TIME_HINT } else { ERRORS_HINT };
-        check.hints.push(weakness.hint.unwrap_or(default_hint).to_owned());
-        if is_too_short {
-            check.set(fact::TOO_SHORT, true);
-        }
+        weakness.add_hint(&mut check, errors.failed());
     }
     if !has_ended_before_final_reads(facts) {
         for f in &power.never_issued {
@@ -113,6 +101,34 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check
         }
     }
     check
+}
+
+/// Returns the figures that say how hard the workload pressed the system.
+fn valid_message(
+    facts: &Facts<'_>,
+    power: &WorkloadCoverage,
+    reads_across_leader_change: u64,
+) -> String {
+    let has_keys = facts.history.operations.iter().any(|operation| operation.key.is_some());
+    let scope = if has_keys { "on one key" } else { "at once" };
+    let mut message = format!(
+        "up to {} operations in progress {scope}, mean {:.1}",
+        power.concurrency.max, power.concurrency.mean
+    );
+    if let Some(cas) = &power.cas {
+        message.push_str(&format!(
+            " · {:.0} % of compare-and-sets succeeded",
+            cas.success_rate * 100.0
+        ));
+    }
+    if !facts.requested.is_empty() && facts.has_leaders() {
+        let reads = if reads_across_leader_change == 1 { "read" } else { "reads" };
+        message += &format!(" · {reads_across_leader_change} {reads} across a leader change");
+    }
+    if !power.unsupported.is_empty() {
+        message.push_str(&format!(" · no {} here", power.unsupported.join(" and no ")));
+    }
+    message
 }
 
 /// Returns whether the work began but the final reads did not. Some functions are only invoked in the final reads.
@@ -163,24 +179,9 @@ fn weakness<'a>(
     work: &[&'a Operation],
     never_ok: &[String],
 ) -> Option<Weakness<'a>> {
-    let weak_work = |message: &str| {
-        Some(Weakness {
-            message: message.to_owned(),
-            operations: work.to_vec(),
-            what: WORK,
-            hint: None,
-        })
-    };
-    if !facts.history.operations.iter().any(is_ok) {
-        return weak_work("no operation succeeded, so nothing was observed");
-    }
-    if !work.iter().copied().any(is_ok) {
-        return weak_work("no operation succeeded while clients worked");
-    }
-    if is_idle_until_last_heal(facts, work) {
-        return weak_work(
-            "no operation succeeded before the last fault ended, so nothing could be lost",
-        );
+    if let Some(message) = lack_of_success(facts, work) {
+        let message = message.to_owned();
+        return Some(Weakness { message, operations: work.to_vec(), what: WORK, hint: None });
     }
     if let Some(message) = unanswered::describe(facts) {
         let settle = facts.phase(Phase::Settle);
@@ -190,6 +191,28 @@ fn weakness<'a>(
         let hint = Some(unanswered::HINT);
         return Some(Weakness { message, operations: operations.collect(), what, hint });
     }
+    failing_functions(facts, work, never_ok)
+}
+
+/// Returns a message if no operation succeeded early enough for a fault to matter.
+fn lack_of_success(facts: &Facts<'_>, work: &[&Operation]) -> Option<&'static str> {
+    if !facts.history.operations.iter().any(is_ok) {
+        Some("no operation succeeded, so nothing was observed")
+    } else if !work.iter().copied().any(is_ok) {
+        Some("no operation succeeded while clients worked")
+    } else if is_idle_until_last_heal(facts, work) {
+        Some("no operation succeeded before the last fault ended, so nothing could be lost")
+    } else {
+        None
+    }
+}
+
+/// Returns a weakness if some functions never succeeded (`never_ok`), or if all writes or all reads of the `work` failed.
+fn failing_functions<'a>(
+    facts: &Facts<'a>,
+    work: &[&'a Operation],
+    never_ok: &[String],
+) -> Option<Weakness<'a>> {
     let weak_functions = |message: String, operations| {
         Some(Weakness { message, operations, what: "such operations", hint: None })
     };

@@ -9,7 +9,7 @@
 
 use crate::verdicts::checks::recovery::asked;
 use crate::verdicts::evidence::facts::Facts;
-use history::{NodeId, Outcome};
+use history::{Nanos, NodeId, Outcome};
 use records::UNKNOWN_ERROR;
 use records::event::Phase;
 use records::recovery::is_redirect;
@@ -52,6 +52,27 @@ const REFUSALS: [&str; 9] = [
 /// Returns `None` if there are none, or if the run ended before every node was asked.
 pub(super) fn describe(facts: &Facts<'_>) -> Option<String> {
     let settle = facts.phase(Phase::Settle)?;
+    let NodeAnswers { ever_answered, unanswered } = node_answers(facts, settle);
+    let (first_function, _) = *unanswered.first()?;
+    let nodes = unanswered.iter().map(|(_, node)| *node);
+    let silent_nodes = listed(nodes.filter(|node| !ever_answered.contains(node)));
+    if !silent_nodes.is_empty() {
+        return Some(format!("{silent_nodes} never answered a client"));
+    }
+    let of_first_function = unanswered.iter().filter(|(f, _)| *f == first_function);
+    let nodes = listed(of_first_function.map(|(_, node)| *node));
+    Some(format!("{nodes} answered no {first_function} at the end of the run"))
+}
+
+struct NodeAnswers<'a> {
+    /// The nodes that answered any operation of the run.
+    ever_answered: BTreeSet<NodeId>,
+    /// Each function that a node was asked for after the work and never answered then, sorted by function.
+    unanswered: Vec<(&'a str, NodeId)>,
+}
+
+/// Collects which nodes answered. `settle` is the start of the phase after the last heal.
+fn node_answers<'a>(facts: &Facts<'a>, settle: Nanos) -> NodeAnswers<'a> {
     let mut ever_answered = BTreeSet::new();
     // For each function and node, whether any operation since the settle phase began was answered.
     let mut answered_at_end: BTreeMap<(&str, NodeId), bool> = BTreeMap::new();
@@ -73,18 +94,8 @@ pub(super) fn describe(facts: &Facts<'_>) -> Option<String> {
             *answered_at_end.entry((&operation.f, node)).or_default() |= is_answered;
         }
     }
-    let mut unanswered = answered_at_end;
-    unanswered.retain(|_, is_answered| !*is_answered);
-    let (first_function, _) = *unanswered.keys().next()?;
-    let silent_nodes = listed(
-        unanswered.keys().map(|(_, node)| *node).filter(|node| !ever_answered.contains(node)),
-    );
-    if !silent_nodes.is_empty() {
-        return Some(format!("{silent_nodes} never answered a client"));
-    }
-    let nodes =
-        listed(unanswered.keys().filter(|(f, _)| *f == first_function).map(|(_, node)| *node));
-    Some(format!("{nodes} answered no {first_function} at the end of the run"))
+    answered_at_end.retain(|_, is_answered| !*is_answered);
+    NodeAnswers { ever_answered, unanswered: answered_at_end.into_keys().collect() }
 }
 
 /// Returns whether the outcome shows that the node answered. With `is_from_node`, an error need not name a refusal.

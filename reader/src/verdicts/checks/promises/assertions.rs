@@ -28,20 +28,18 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
     if by_id.is_empty() && gaps.is_empty() {
         return None;
     }
-    let mut broken: Vec<_> = by_id
-        .values()
-        .filter_map(|all| all.iter().find(|(_, assertion)| assertion.is_broken()).copied())
-        .collect();
-    broken.sort_by_key(|(statement, _)| statement.time);
+    let mut broken = Vec::new();
     let mut unseen = Vec::new();
     for reports in by_id.values() {
-        let (_, first) = reports[0];
-        let was_seen =
-            || reports.iter().any(|(_, report)| report.holds == Some(true) || report.is_broken());
-        if first.kind.must_be_seen() && !was_seen() {
-            unseen.push(never_seen(first));
+        let (_, assertion) = reports[0];
+        let has_held = reports.iter().any(|(_, report)| report.holds == Some(true));
+        if let Some(first_breach) = reports.iter().find(|(_, report)| report.is_broken()) {
+            broken.push(*first_breach);
+        } else if assertion.kind.must_be_seen() && !has_held {
+            unseen.push(never_seen(assertion));
         }
     }
+    broken.sort_by_key(|(statement, _)| statement.time);
     let texts: Vec<String> = broken.iter().map(|(_, assertion)| what_broke(assertion)).collect();
     let check = if let Some(message) = first_of(&texts) {
         invalid(CheckName::Assertions, message, broken.into_iter().map(breach).collect(), facts)

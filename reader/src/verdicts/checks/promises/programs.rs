@@ -30,13 +30,10 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
     runs(statements).next()?;
     let mut breaches = Vec::new();
     let mut doubts = Vec::new();
-    let mut drivers = 0;
-    let mut checks = 0;
+    let drivers = runs(statements).filter(|(_, run)| run.role.works()).count();
+    let checks = runs(statements).filter(|(_, run)| run.role.checks()).count();
     let mut has_failed_driver = false;
     for (statement, run) in runs(statements) {
-        drivers += usize::from(run.role.works());
-        checks += usize::from(run.role.checks());
-        let text = || format!("{} {}", source(statement), run.ending);
         match &run.ending {
             Ending::Passed => {}
             Ending::Failed { .. } if run.role.checks() => breaches.push(breach(statement, run)),
@@ -44,7 +41,8 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
             _ if facts.injections.iter().any(|fault| stops(fault, statement, run)) => {}
             _ => {
                 has_failed_driver |= run.role.works();
-                doubts.push(label(&text(), DOUBT_CHARACTERS));
+                let text = format!("{} {}", source(statement), run.ending);
+                doubts.push(label(&text, DOUBT_CHARACTERS));
             }
         }
     }

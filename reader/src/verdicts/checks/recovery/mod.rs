@@ -128,27 +128,45 @@ fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> C
         return check(Verdict::Valid, "nothing was broken, so nothing had to recover".to_owned());
     }
     let Some(healed) = facts.last_heal() else { return check(Verdict::Unknown, unhealed(facts)) };
-    let streaks = BTreeMap::from_iter(machine.services());
-    let limit = facts.recovery_limit;
-    let services_where = |applies: &dyn Fn(&Streak) -> bool| {
-        Vec::from_iter(
-            streaks.iter().filter(|(_, streak)| applies(streak)).map(|(service, _)| *service),
-        )
+    if let Some(gap) = gap_in_evidence(facts, machine, required, healed) {
+        return check(Verdict::Unknown, gap);
+    }
+    let Some(took) = machine.services().filter_map(|(_, streak)| streak.took()).max() else {
+        return check(Verdict::Unknown, "no node was left to serve after the last heal".to_owned());
     };
-    // A client program may take long to start, also because it waits for the node.
-    let settle = if facts.own_clients { None } else { facts.phase(Phase::Settle) };
-    let observed_too_late = services_where(&|streak| {
-        let began_late = settle.is_some_and(|settle| time_between(settle, streak.from) > limit);
-        began_late || streak.took().is_some_and(|took| took > limit)
-    });
-    let never_succeeded = services_where(&|streak| streak.took().is_none());
+    let limit = short(facts.recovery_limit);
+    let mut message = format!("{} after the last heal, limit {limit}", short(took));
+    if machine.longest_earlier > took.max(facts.recovery_limit / 2) {
+        message += &format!(" · {} after an earlier one", short(machine.longest_earlier));
+    }
+    check(Verdict::Valid, message).fact("seconds", took.as_secs_f64())
+}
+
+/// Returns the first reason why the time after the last heal, at `healed`, does not prove a recovery.
+fn gap_in_evidence(
+    facts: &Facts<'_>,
+    machine: &Recovery,
+    required: &[Service],
+    healed: Nanos,
+) -> Option<String> {
+    let streaks = BTreeMap::from_iter(machine.services());
+    let mut never_succeeded = Vec::new();
+    let mut observed_too_late = Vec::new();
+    for (service, streak) in &streaks {
+        if streak.took().is_none() {
+            never_succeeded.push(*service);
+        }
+        if is_observed_too_late(facts, streak) {
+            observed_too_late.push(*service);
+        }
+    }
     let mut untried = required.to_vec();
     if streaks.contains_key(&Service::Anywhere(Access::Write)) {
         untried.push(Service::Change);
     }
     untried.retain(|service| !streaks.contains_key(service));
     let down = Vec::from_iter(machine.left_down().map(|node| node.to_string()));
-    let limit = short(limit);
+
     let is_unproven = !never_succeeded.is_empty() || !untried.is_empty();
     let message = if is_unproven && super::coverage::has_ended_in_work(facts) {
         "the run was stopped early, before a recovery could be seen".to_owned()
@@ -160,21 +178,24 @@ fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> C
         format!("{} was tried after the last heal", proof::list("no", &untried))
     } else if !observed_too_late.is_empty() {
         let what = proof::list("a", &observed_too_late);
+        let limit = short(facts.recovery_limit);
         format!("no client was ready to see {what} within {limit} of the last heal")
     } else if !down.is_empty() {
         format!("{} still down at the end, due to an injected fault", down.join(", "))
-    } else if let Some((function, count)) = machine.failing_function() {
-        format!("{function} worked before, but its last {count} attempts without a fault failed")
-    } else if let Some(took) = streaks.values().filter_map(|streak| streak.took()).max() {
-        let mut message = format!("{} after the last heal, limit {limit}", short(took));
-        if machine.longest_earlier > took.max(facts.recovery_limit / 2) {
-            message += &format!(" · {} after an earlier one", short(machine.longest_earlier));
-        }
-        return check(Verdict::Valid, message).fact("seconds", took.as_secs_f64());
     } else {
-        "no node was left to serve after the last heal".to_owned()
+        let (function, count) = machine.failing_function()?;
+        format!("{function} worked before, but its last {count} attempts without a fault failed")
     };
-    check(Verdict::Unknown, message)
+    Some(message)
+}
+
+/// Returns whether the attempts at a service began or succeeded too late to show a recovery within the limit.
+fn is_observed_too_late(facts: &Facts<'_>, streak: &Streak) -> bool {
+    let limit = facts.recovery_limit;
+    // A client program may take long to start, also because it waits for the node.
+    let settle = if facts.own_clients { None } else { facts.phase(Phase::Settle) };
+    let began_late = settle.is_some_and(|settle| time_between(settle, streak.from) > limit);
+    began_late || streak.took().is_some_and(|took| took > limit)
 }
 
 /// Returns a sentence about the faults that were not healed: `kill n2 at 5.0 s was never healed`.

@@ -56,6 +56,14 @@ pub(super) fn judge(
         check.warnings = evidence;
         return Some(check);
     }
+    let violation = violation(facts, period, evidence);
+    check.add_violation_at(delay.wait.from, violation);
+    Some(check.at_nodes(&delayed_nodes(delays)))
+}
+
+/// Returns the proof of a delay in `period`: the system's claim, the `evidence`, and that the machine is no excuse.
+fn violation(facts: &Facts<'_>, period: CalmPeriod, evidence: Vec<String>) -> Violation {
+    let limit = short(facts.recovery_limit);
     let claim = format!(
         "the system claims to recover within {limit}, and nothing disturbed it {}",
         when(facts, period)
@@ -63,9 +71,7 @@ pub(super) fn judge(
     let not_starved = "the machine was not busy enough to explain the delay".to_owned();
     let sentences = [claim].into_iter().chain(evidence).chain([not_starved]);
     let sentences = sentences.map(|text| capitalized(&text) + ".").collect();
-    let violation = Violation { exact: true, sentences, ..Violation::default() };
-    check.add_violation_at(delay.wait.from, violation);
-    Some(check.at_nodes(&delayed_nodes(delays)))
+    Violation { exact: true, sentences, ..Violation::default() }
 }
 
 /// Returns the nodes of the delays in order, without repetitions.
@@ -206,7 +212,8 @@ fn unserved(delays: &[Delay], required: &[Service]) -> String {
             late.push((service, took));
         }
     }
-    if !required.is_empty() && required.iter().all(|service| late.contains(&(*service, None))) {
+    let never_succeeded = |service: &Service| late.contains(&(*service, None));
+    if !required.is_empty() && required.iter().all(never_succeeded) {
         return "nothing was answered".to_owned();
     }
     let services = Vec::from_iter(late.iter().map(|(service, _)| *service));

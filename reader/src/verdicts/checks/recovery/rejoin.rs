@@ -30,15 +30,20 @@ pub(in crate::verdicts) fn describe(
     all: &[Delay],
     within: &str,
 ) -> (Reason, String, Vec<String>) {
-    let (first, failure, seen) = words(facts, delay).unwrap_or((NodeId(0), "", String::new()));
+    let unknown = DelayWords { node: NodeId(0), failure: "", seen: String::new() };
+    let DelayWords { node: first, failure, seen } = words(facts, delay).unwrap_or(unknown);
     let mut nodes = BTreeSet::from([first]);
     let mut evidence = Vec::new();
     for other in all.iter().filter(|other| other.is_doubtful() == delay.is_doubtful()) {
-        let Some((node, other_failure, seen)) = words(facts, other) else { continue };
-        nodes.extend((other_failure == failure).then_some(node));
+        let Some(other_words) = words(facts, other) else { continue };
+        let node = other_words.node;
+        if other_words.failure == failure {
+            nodes.insert(node);
+        }
         if matches!(other.duty, Duty::Rejoin(..)) {
             let from = other.wait.from.as_seconds();
             let to = other.wait.to.as_seconds();
+            let seen = other_words.seen;
             evidence.push(format!("at least from {from:.1} s to {to:.1} s, {node} {seen}"));
         } else if facts.has_revisions {
             evidence.push(format!(
@@ -51,8 +56,17 @@ pub(in crate::verdicts) fn describe(
     (Reason::NodeBehind, format!("{nodes} did not {failure} {within}: {subject} {seen}"), evidence)
 }
 
-/// Returns the node, what it failed to do, and what it did. Returns `None` for other duties.
-fn words(facts: &Facts<'_>, delay: &Delay) -> Option<(NodeId, &'static str, String)> {
+/// The parts of a sentence about a delayed node.
+struct DelayWords {
+    node: NodeId,
+    /// What the node failed to do, such as "catch up".
+    failure: &'static str,
+    /// What the node did, such as "kept claiming to lead".
+    seen: String,
+}
+
+/// Returns `None` unless the delayed duty is to rejoin or to catch up.
+fn words(facts: &Facts<'_>, delay: &Delay) -> Option<DelayWords> {
     // The target is what the node owed. The others may have gone further, and the wait may outlast the limit.
     let end = delay.wait.to.as_seconds();
     let behind = |verb, position, index, target| {
@@ -62,7 +76,7 @@ fn words(facts: &Facts<'_>, delay: &Delay) -> Option<(NodeId, &'static str, Stri
         Duty::Rejoin(node, deficit) => (node, deficit),
         Duty::CatchUp { node, index, target } => {
             let seen = behind("reached only", facts.position(), index, target);
-            return Some((node, "catch up", seen));
+            return Some(DelayWords { node, failure: "catch up", seen });
         }
         _ => return None,
     };
@@ -77,5 +91,5 @@ fn words(facts: &Facts<'_>, delay: &Delay) -> Option<(NodeId, &'static str, Stri
             ("catch up", behind("reached only", "index", index, target))
         }
     };
-    Some((node, failure, seen))
+    Some(DelayWords { node, failure, seen })
 }

@@ -10,31 +10,21 @@ use std::collections::BTreeMap;
 /// Returns the state machine after all events. Faults and observations come before operations of the same time.
 pub(super) fn replay(facts: &Facts<'_>, claim: Claim, shards: &[ShardRecord]) -> Recovery {
     let mut cluster_inputs = faults(facts);
-    cluster_inputs.extend(
-        facts
-            .observations
-            .iter()
-            .map(|observation| (observation.time, Input::Observed(&observation.what))),
-    );
+    for observation in facts.observations {
+        cluster_inputs.push((observation.time, Input::Observed(&observation.what)));
+    }
     cluster_inputs.extend(shards.iter().map(|record| (record.time, Input::Shards(&record.what))));
     cluster_inputs.sort_by_key(|(time, _)| *time);
-    let operations = facts.history.operations.iter();
-    // An event holds the operation that it completes, or `None` if it is an invocation.
-    let mut client_events =
-        Vec::from_iter(operations.clone().map(|operation| (operation.invoked, None)));
-    client_events
-        .extend(operations.filter_map(|operation| Some((completed(operation)?, Some(operation)))));
-    client_events.sort_by_key(|(time, _)| *time);
 
     let mut machine = Recovery::new(claim, facts.lost_time());
     let mut cluster_inputs = cluster_inputs.into_iter().peekable();
-    for (time, ended) in client_events {
-        while let Some((time, input)) = cluster_inputs.next_if(|(other, _)| *other <= time) {
-            machine.step(time, input);
+    for (time, event) in client_events(&facts.history.operations) {
+        while let Some((earlier, input)) = cluster_inputs.next_if(|(other, _)| *other <= time) {
+            machine.step(earlier, input);
         }
-        let input = match ended {
-            Some(operation) => Input::Completed(attempt(facts, operation, time)),
-            None => Input::Invoked,
+        let input = match event {
+            ClientEvent::Invoked => Input::Invoked,
+            ClientEvent::Completed(operation) => Input::Completed(attempt(facts, operation, time)),
         };
         machine.step(time, input);
     }
@@ -42,6 +32,24 @@ pub(super) fn replay(facts: &Facts<'_>, claim: Claim, shards: &[ShardRecord]) ->
         machine.step(time, input);
     }
     machine
+}
+
+enum ClientEvent<'a> {
+    Invoked,
+    Completed(&'a Operation),
+}
+
+/// Returns the events of the operations, sorted by time. Invocations come before completions of the same time.
+fn client_events(operations: &[Operation]) -> Vec<(Nanos, ClientEvent<'_>)> {
+    let invocations = operations.iter().map(|operation| (operation.invoked, ClientEvent::Invoked));
+    let mut events = Vec::from_iter(invocations);
+    for operation in operations {
+        if let Some(time) = completed(operation) {
+            events.push((time, ClientEvent::Completed(operation)));
+        }
+    }
+    events.sort_by_key(|(time, _)| *time);
+    events
 }
 
 /// Returns the inputs for the beginning and the end of each fault.

@@ -55,6 +55,19 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
     if by_index.is_empty() && uncompared.is_empty() {
         return None;
     }
+    Some(compare_replicas(facts, &by_index, uncompared, equal_indexes.len()))
+}
+
+/// Compares the replicas that reported the same index.
+///
+/// `uncompared` describes the nodes that reported no state. `earlier_agreements` counts the indexes at which the
+/// nodes agreed during the run.
+fn compare_replicas(
+    facts: &Facts<'_>,
+    by_index: &BTreeMap<u64, Vec<Replica<'_>>>,
+    mut uncompared: Vec<String>,
+    earlier_agreements: usize,
+) -> Check {
     let position = facts.position();
     let (compared, alone): (Vec<_>, Vec<_>) =
         by_index.iter().partition(|(_, replicas)| replicas.len() > 1);
@@ -63,26 +76,25 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
     }
     let (nodes, differences): (Vec<Vec<NodeId>>, Vec<String>) =
         compared.iter().flat_map(|(index, replicas)| differences(facts, **index, replicas)).unzip();
-    let (verdict, message) = match (first_of(&differences), compared.last()) {
-        (Some(message), _) => (Verdict::Invalid, message),
-        (None, Some((index, replicas))) => {
-            let mut message =
-                format!("{} nodes hold the same state at {position} {index}", replicas.len());
-            if !equal_indexes.is_empty() {
-                message += &format!(", and {} times before", equal_indexes.len());
-            }
-            (Verdict::Valid, message)
+    let (verdict, message) = if let Some(message) = first_of(&differences) {
+        (Verdict::Invalid, message)
+    } else if let Some((index, replicas)) = compared.last() {
+        let mut message =
+            format!("{} nodes hold the same state at {position} {index}", replicas.len());
+        if earlier_agreements > 0 {
+            message += &format!(", and {earlier_agreements} times before");
         }
-        (None, None) => {
-            let uncompared = uncompared.join(", ");
-            (
-                Verdict::Unknown,
-                format!("no two nodes could be compared at the same {position}: {uncompared}"),
-            )
-        }
+        (Verdict::Valid, message)
+    } else {
+        let uncompared = uncompared.join(", ");
+        (
+            Verdict::Unknown,
+            format!("no two nodes could be compared at the same {position}: {uncompared}"),
+        )
     };
+    let nodes_of_first_difference = nodes.into_iter().next().unwrap_or_default();
     let mut check = Check::of(CheckName::Replicas, verdict, message)
-        .at_nodes(&nodes.into_iter().next().unwrap_or_default())
+        .at_nodes(&nodes_of_first_difference)
         .with(fact::POSITION, position.to_owned())
         .fact("differences", differences);
     check.set_reason((verdict == Verdict::Invalid).then_some(Reason::DifferentStates));
@@ -90,7 +102,7 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
         let uncompared = uncompared.join(", ");
         check.warnings.push(format!("the states of some nodes were not compared: {uncompared}"));
     }
-    Some(check)
+    check
 }
 
 /// Compares each node with the largest group of nodes that agree, and describes those that differ. Each description
@@ -132,14 +144,23 @@ fn difference(
         false => format!("has applied the same entries as {nodes} (up to index {index})"),
     };
     let text = format!("{node} {same}, but holds other {parts}");
-    let value = |value: &Option<String>| {
-        value.as_ref().map_or("is missing".to_owned(), |value| format!("has the value {value}"))
+    match differing_key(outlier, other) {
+        Some(example) => format!("{text}: {example}"),
+        None => text,
+    }
+}
+
+/// Describes the first key for which two replicas reported different values.
+fn differing_key(outlier: &Replica<'_>, other: &Replica<'_>) -> Option<String> {
+    let describe = |value: &Option<String>| match value {
+        Some(value) => format!("has the value {value}"),
+        None => "is missing".to_owned(),
     };
-    let key =
-        outlier.differing.iter().find(|(key, value)| other.differing.get(*key) != Some(value));
-    let Some((key, own)) = key else { return text };
-    let others = other.differing.get(key).map_or_else(|| "is unknown".to_owned(), value);
-    format!("{text}: key {key} {} on {node}, and {others} on {}", value(own), other.node)
+    let (key, value) =
+        outlier.differing.iter().find(|(key, value)| other.differing.get(*key) != Some(value))?;
+    let on_outlier = describe(value);
+    let on_other = other.differing.get(key).map_or_else(|| "is unknown".to_owned(), describe);
+    Some(format!("key {key} {on_outlier} on {}, and {on_other} on {}", outlier.node, other.node))
 }
 
 /// Joins words as in "a, b and c".

@@ -6,6 +6,7 @@
 use super::accesses::{Access, Accesses, shown};
 use super::windows::{KeyEvidence, of_list, of_register};
 use super::{Interval, Objection};
+use history::Nanos;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -70,26 +71,14 @@ impl<'a> Comparison<'a> {
             let mut next_instant = instant;
             let mut next_moved_by = moved_by;
             for (&key, evidence) in &self.keys {
-                let windows = &evidence.windows;
-                match windows.iter().find(|window| window.until() >= instant) {
-                    Some(window) if window.from() > interval.until => {
-                        // An earlier window shows that the value is rather too old than too new.
-                        let closed = windows.iter().filter(|window| window.until() < instant);
-                        return Err(match closed.max_by_key(|window| window.until()) {
-                            Some(closed) => self.too_old(key, closed.closer, moved_by, interval),
-                            None => self.too_new(key, window.opener),
-                        });
-                    }
-                    Some(window) if window.from() > next_instant => {
-                        next_instant = window.from();
-                        next_moved_by = window.opener.map(|opener| (key, opener));
-                    }
-                    Some(_) => {}
-                    None => {
-                        let last = windows.iter().max_by_key(|window| window.until());
-                        let closer = last.and_then(|window| window.closer);
-                        return Err(self.too_old(key, closer, moved_by, interval));
-                    }
+                let reachable = evidence.windows.iter().find(|window| window.until() >= instant);
+                let Some(window) = reachable.filter(|window| window.from() <= interval.until)
+                else {
+                    return Err(self.without_window(key, instant, moved_by, interval));
+                };
+                if window.from() > next_instant {
+                    next_instant = window.from();
+                    next_moved_by = window.opener.map(|opener| (key, opener));
                 }
             }
             if next_instant == instant {
@@ -100,42 +89,59 @@ impl<'a> Comparison<'a> {
         }
     }
 
+    /// Describes a key that has no window between `instant` and the end of the interval. Its value is too old if some
+    /// window closed before `instant`, and otherwise too new. `newest` is as in [`Self::too_old`].
+    fn without_window(
+        &self,
+        key: &str,
+        instant: Nanos,
+        newest: Option<(&str, &Access<'_>)>,
+        interval: Interval,
+    ) -> Objection {
+        let windows = &self.keys[key].windows;
+        let closed = windows.iter().filter(|window| window.until() < instant);
+        match closed.max_by_key(|window| window.until()) {
+            Some(last_closed) => self.too_old(key, last_closed.closer, newest, interval),
+            None => self.too_new(key, windows.first().and_then(|window| window.opener)),
+        }
+    }
+
     /// Checks that each transaction on `key` is restored atomically: if one of its keys shows it, no other may lack
     /// it.
     fn check_transactions(&self, key: &str) -> Result<(), Objection> {
         for access in &self.accesses.by_key[key] {
-            let index = access.operation.index;
-            let Some(keys) = self.accesses.transactions.get(&index) else { continue };
-            let evidence = || keys.iter().map(|key| (key, &self.keys[key.as_str()]));
-            let Some((key_without_write, lacking)) =
-                evidence().find(|(_, of_key)| of_key.excluded.contains(&index))
-            else {
-                continue;
-            };
-            let included = evidence().find_map(|(key, of_key)| {
-                let access = of_key.included.iter().find(|access| access.operation.index == index);
-                access.map(|access| (key, access))
-            });
-            if let (Some((key_with_write, present)), Some(missing)) =
-                (included, self.accesses.find(key_without_write, index))
-            {
-                let value = shown(&lacking.value);
-                return Err(Objection {
-                    key: Some(key_without_write.clone()),
-                    claim: format!(
-                        "holds a transaction's write to key {key_with_write}, but key {key_without_write} from before it"
-                    ),
-                    reasons: vec![
-                        format!("Key {key_with_write} shows the {}.", present.describe()),
-                        format!(
-                            "The same transaction has a {} on key {key_without_write}, but the backup holds the older {value}.",
-                            missing.name()
-                        ),
-                    ],
-                });
+            if let Some(objection) = self.torn_transaction(access.operation.index) {
+                return Err(objection);
             }
         }
         Ok(())
+    }
+
+    /// Returns an objection if one key shows the write of the transaction with this index, and another key lacks it.
+    fn torn_transaction(&self, index: u64) -> Option<Objection> {
+        let keys = self.accesses.transactions.get(&index)?;
+        let key_without_write =
+            keys.iter().find(|key| self.keys[key.as_str()].excluded.contains(&index))?;
+        let (key_with_write, present) = keys.iter().find_map(|key| {
+            let included = &self.keys[key.as_str()].included;
+            let write = included.iter().find(|access| access.operation.index == index)?;
+            Some((key, write))
+        })?;
+        let missing = self.accesses.find(key_without_write, index)?;
+        let value = shown(&self.keys[key_without_write.as_str()].value);
+        Some(Objection {
+            key: Some(key_without_write.clone()),
+            claim: format!(
+                "holds a transaction's write to key {key_with_write}, but key {key_without_write} from before it"
+            ),
+            reasons: vec![
+                format!("Key {key_with_write} shows the {}.", present.describe()),
+                format!(
+                    "The same transaction has a {} on key {key_without_write}, but the backup holds the older {value}.",
+                    missing.name()
+                ),
+            ],
+        })
     }
 
     /// Describes a value that was gone before the backup began, or before the `newest` value of another key came.
@@ -150,33 +156,30 @@ impl<'a> Comparison<'a> {
         interval: Interval,
     ) -> Objection {
         let value = shown(&self.keys[key].value);
-        let (closer_name, closer_text) =
-            closer.map(|closer| (closer.name(), closer.describe())).unwrap_or_default();
+        let closer_name = closer.map(Access::name).unwrap_or_default();
+        let closer_text = closer.map(Access::describe).unwrap_or_default();
         let gone = match self.keys[key].value {
             Value::Null => format!("Key {key} existed after the {closer_text}."),
             _ => format!("Key {key} no longer held {value} after the {closer_text}."),
         };
         let was_gone_before_backup =
             closer.and_then(Access::acknowledged).is_some_and(|at| at < interval.from);
-        let conflicting =
-            if was_gone_before_backup { None } else { newest.filter(|(other, _)| *other != key) };
-        let (claim, reasons) = match conflicting {
-            Some((other, opener)) => {
-                let new = shown(&self.keys[other].value);
-                let came =
-                    format!("Key {other} did not hold {new} before the {}.", opener.describe());
-                let claim = format!(
-                    "holds {value} for key {key} and {new} for key {other}, which did not stand together"
-                );
-                (claim, vec![gone, came])
-            }
-            None => (
-                format!(
-                    "holds {value} for key {key}, although the {closer_name} had been acknowledged"
-                ),
-                vec![gone, format!("That was earlier, but the restored cluster holds {value}.")],
-            ),
-        };
+        if !was_gone_before_backup
+            && let Some((other, opener)) = newest
+            && other != key
+        {
+            let new = shown(&self.keys[other].value);
+            let came = format!("Key {other} did not hold {new} before the {}.", opener.describe());
+            let claim = format!(
+                "holds {value} for key {key} and {new} for key {other}, which did not stand together"
+            );
+            return Objection { key: Some(key.to_owned()), claim, reasons: vec![gone, came] };
+        }
+        let claim = format!(
+            "holds {value} for key {key}, although the {closer_name} had been acknowledged"
+        );
+        let reasons =
+            vec![gone, format!("That was earlier, but the restored cluster holds {value}.")];
         Objection { key: Some(key.to_owned()), claim, reasons }
     }
 

@@ -52,6 +52,13 @@ struct Interval {
     revision: Option<u64>,
 }
 
+/// The state of a cluster that was restored from a backup.
+struct RestoredState {
+    interval: Interval,
+    /// The keys that differ from the previous restored state. `None` for a key that is gone.
+    changes: BTreeMap<String, Option<String>>,
+}
+
 /// The results of all backups of a run.
 #[derive(Default)]
 struct RestoreSummary {
@@ -75,46 +82,46 @@ pub(crate) fn restores(facts: &Facts<'_>, receipts: &[Receipt]) -> Option<Check>
     for outcome in outcomes {
         match outcome {
             Some(RestoreOutcome::Restored { number, from, until, revision, changes }) => {
-                states.insert(number, (Interval { from, until, revision }, changes));
+                let interval = Interval { from, until, revision };
+                states.insert(number, RestoredState { interval, changes });
             }
             Some(RestoreOutcome::Unusable { at, reason }) => {
                 let claim = format!("was reported complete, but cannot be restored: {reason}");
                 let objection = Objection { key: None, claim, reasons: Vec::new() };
-                summary
-                    .objections
-                    .push((Interval { from: at, until: at, revision: None }, objection));
+                let interval = Interval { from: at, until: at, revision: None };
+                summary.objections.push((interval, objection));
             }
             Some(RestoreOutcome::NotTaken { reason }) => summary.not_taken.push(reason),
             Some(RestoreOutcome::Undecided { reason }) => summary.undecided.push(reason),
             _ => summary.undecided.push("its receipt cannot be read".to_owned()),
         }
     }
-    let accesses = match why_not_compared(&facts.history.header.workload) {
-        Some(obstacle) => Err(obstacle),
-        None => Ok(Accesses::new(facts.history)),
-    };
-    let mut comparison = accesses.as_ref().map(Comparison::new);
-    for (expected_number, (number, (interval, changes))) in (1..).zip(states) {
-        match &mut comparison {
-            Err(obstacle) => summary.undecided.push(obstacle.clone()),
-            // A state is recorded as its differences from the previous one.
-            Ok(_) if number != expected_number => {
-                summary.undecided.push("the receipt of an earlier backup is missing".to_owned());
-            }
-            Ok(comparison) => {
-                summary.compared += 1;
-                summary.at_revision += usize::from(interval.revision.is_some());
-                if let Err(objection) = comparison.next(&changes, interval) {
-                    summary.objections.push((interval, objection));
-                }
-            }
-        }
+    match why_not_compared(&facts.history.header.workload) {
+        Some(obstacle) => summary.undecided.extend(vec![obstacle; states.len()]),
+        None => summary.compare(states, &Accesses::new(facts.history)),
     }
     summary.objections.sort_by_key(|(interval, _)| interval.until);
     Some(summary.check(facts))
 }
 
 impl RestoreSummary {
+    /// Compares each restored state with the history, and adds the result. The states are numbered from 1.
+    fn compare(&mut self, states: BTreeMap<u64, RestoredState>, accesses: &Accesses<'_>) {
+        let mut comparison = Comparison::new(accesses);
+        for (expected_number, (number, state)) in (1_u64..).zip(states) {
+            // The changes of a state mean nothing without all earlier states.
+            if number != expected_number {
+                self.undecided.push("the receipt of an earlier backup is missing".to_owned());
+                continue;
+            }
+            self.compared += 1;
+            self.at_revision += usize::from(state.interval.revision.is_some());
+            if let Err(objection) = comparison.next(&state.changes, state.interval) {
+                self.objections.push((state.interval, objection));
+            }
+        }
+    }
+
     /// Returns the check: invalid if a backup was wrong, unknown if none was compared, and otherwise valid. It warns
     /// of backups that failed or went unchecked.
     fn check(&self, facts: &Facts<'_>) -> Check {

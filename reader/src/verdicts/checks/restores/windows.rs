@@ -56,36 +56,49 @@ pub(super) fn of_register<'a>(
         origins.push(None);
     }
     origins.extend(accesses.iter().filter(|access| access.written == Some(&value)).map(Some));
-    // A read of the value says when it was written only if the value has a single origin.
-    let is_unique = origins.len() == 1;
-    let saw_only_origin = |access: &Access<'_>| is_unique && access.found == Some(&value);
-    let first_seen = accesses
-        .iter()
-        .filter(|access| saw_only_origin(access))
-        .filter_map(Access::acknowledged)
-        .min();
-    // Returns the accesses that certainly came after an origin, and left another value.
-    let later_than = |origin: Option<&Access<'_>>| -> Vec<&'a Access<'a>> {
-        let in_effect_by =
-            origin.and_then(Access::acknowledged).into_iter().chain(first_seen).min();
-        let is_later = |access: &Access<'_>| {
-            origin.is_none()
-                || saw_only_origin(access)
-                || in_effect_by.is_some_and(|at| at < access.operation.invoked)
-        };
-        let leaves_other_value = |access: &Access<'_>| {
-            access.written.or(access.found).is_some_and(|left| *left != value)
-        };
-        accesses.iter().filter(|access| leaves_other_value(access) && is_later(access)).collect()
-    };
-    let window = |&opener| Window { opener, closer: first_acknowledged(later_than(opener)) };
-    let windows = origins.iter().map(window).collect();
-    let (included, excluded) = match origins[..] {
-        [] => return Err(unwritten(key, &value)),
-        [only] => (Vec::from_iter(only), indexes(&later_than(only))),
-        _ => Default::default(),
-    };
+    if origins.is_empty() {
+        return Err(unwritten(key, &value));
+    }
+    let is_only_origin = origins.len() == 1;
+    let mut windows = Vec::new();
+    let mut included = Vec::new();
+    let mut excluded = HashSet::new();
+    for origin in origins {
+        let later = superseding_accesses(&value, origin, is_only_origin, accesses);
+        if is_only_origin {
+            included.extend(origin);
+            excluded = indexes(&later);
+        }
+        windows.push(Window { opener: origin, closer: first_acknowledged(later) });
+    }
     Ok(KeyEvidence { value, windows, included, excluded })
+}
+
+/// Returns the accesses that certainly came after `origin` wrote `value`, and left another value. An `origin` of
+/// `None` is the initial state.
+fn superseding_accesses<'a>(
+    value: &Value,
+    origin: Option<&Access<'_>>,
+    is_only_origin: bool,
+    accesses: &'a [Access<'a>],
+) -> Vec<&'a Access<'a>> {
+    // A read of the value says when it was written only if the value has a single origin.
+    let saw_origin = |access: &Access<'_>| is_only_origin && access.found == Some(value);
+    let readers = accesses.iter().filter(|access| saw_origin(access));
+    let first_seen = readers.filter_map(Access::acknowledged).min();
+    let acknowledged = origin.and_then(Access::acknowledged);
+    let in_effect_by = [acknowledged, first_seen].into_iter().flatten().min();
+
+    let mut superseding = Vec::new();
+    for access in accesses {
+        let began_later = in_effect_by.is_some_and(|at| at < access.operation.invoked);
+        let is_later = origin.is_none() || began_later || saw_origin(access);
+        let left_behind = access.written.or(access.found);
+        if is_later && left_behind.is_some_and(|left| left != value) {
+            superseding.push(access);
+        }
+    }
+    superseding
 }
 
 /// Finds the one window in which a list can have had the restored `value`. Each element is appended only once. Fails
@@ -112,9 +125,11 @@ pub(super) fn of_list<'a>(
         }
         let appends_missing_element =
             access.appended.iter().any(|element| !present.contains(element));
-        if appends_missing_element || found.is_some_and(|found| found.len() > list.len()) {
+        let saw_longer_list = found.is_some_and(|found| found.len() > list.len());
+        let saw_shorter_list = found.is_some_and(|found| found.len() < list.len());
+        if appends_missing_element || saw_longer_list {
             later.push(access);
-        } else if found.is_some_and(|found| found.len() < list.len()) {
+        } else if saw_shorter_list {
             earlier.push(access);
         }
     }
@@ -136,23 +151,19 @@ fn appends_of<'a>(
         |access: &'a Access<'a>| access.appended.iter().map(move |element| (*element, access));
     let mut unused: HashMap<&Value, &Access<'_>> = accesses.iter().flat_map(elements).collect();
     let mut appends = Vec::new();
+    // Among the appends of the elements so far, the append that was invoked last.
     let mut last_invoked = None::<&Access<'_>>;
     for (place, element) in list.iter().enumerate() {
         let Some(append) = unused.remove(element) else {
-            if !list[..place].contains(element) {
-                return Err(unwritten(key, element));
+            if list[..place].contains(element) {
+                return Err(duplicated(key, element));
             }
-            let claim = format!("holds the element {} of key {key} twice", shown(element));
-            return Err(Objection { key: Some(key.to_owned()), claim, reasons: Vec::new() });
+            return Err(unwritten(key, element));
         };
         if let Some(before) = last_invoked
             && append.acknowledged().is_some_and(|at| at < before.operation.invoked)
         {
-            let claim = format!("holds the elements of key {key} in a wrong order");
-            let before = before.describe();
-            let after = append.describe();
-            let reasons = vec![format!("The {before} stands before the {after}.")];
-            return Err(Objection { key: Some(key.to_owned()), claim, reasons });
+            return Err(misordered(key, before, append));
         }
         if last_invoked.is_none_or(|last| last.operation.invoked <= append.operation.invoked) {
             last_invoked = Some(append);
@@ -160,6 +171,19 @@ fn appends_of<'a>(
         appends.push(append);
     }
     Ok(appends)
+}
+
+fn duplicated(key: &str, element: &Value) -> Objection {
+    let claim = format!("holds the element {} of key {key} twice", shown(element));
+    Objection { key: Some(key.to_owned()), claim, reasons: Vec::new() }
+}
+
+fn misordered(key: &str, before: &Access<'_>, after: &Access<'_>) -> Objection {
+    let claim = format!("holds the elements of key {key} in a wrong order");
+    let before = before.describe();
+    let after = after.describe();
+    let reasons = vec![format!("The {before} stands before the {after}.")];
+    Objection { key: Some(key.to_owned()), claim, reasons }
 }
 
 fn first_acknowledged<'a>(accesses: Vec<&'a Access<'a>>) -> Option<&'a Access<'a>> {
