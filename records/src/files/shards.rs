@@ -85,6 +85,31 @@ pub struct GroupHistory {
     pub leaders: Vec<(Nanos, NodeId, u64)>,
 }
 
+impl GroupHistory {
+    /// Returns whether a map has named the group. Until then, its history has the default shard.
+    fn is_named(&self) -> bool {
+        self.shard.group != 0
+    }
+
+    /// Notes that `map` gave `shard` to this group at `time`. That may begin or end the group's handover.
+    fn note_map(&mut self, shard: &Shard, map: &ShardMap, previous_map: &ShardMap, time: Nanos) {
+        if !self.is_named() {
+            self.shard = shard.clone();
+            self.handover = previous_map.shard_at(&shard.start).map(|source| HandoverSpan {
+                source: source.group,
+                is_split: source.start != shard.start,
+                start: time,
+                end: None,
+            });
+        }
+        if let Some(handover) = &mut self.handover
+            && map.has_completed(shard.group)
+        {
+            handover.end.get_or_insert(time);
+        }
+    }
+}
+
 /// The handover that filled a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HandoverSpan {
@@ -107,8 +132,6 @@ impl HandoverSpan {
 /// A history holds the group's shard, its leader in each term, and the handover by which it got its keys. The
 /// handover begins with the first map that names the group, and comes from the group that had the keys before.
 pub fn groups(records: &[ShardRecord]) -> BTreeMap<u64, GroupHistory> {
-    // Until a map names a group, its history has the default shard.
-    let is_unnamed = |history: &GroupHistory| history.shard.group == 0;
     let mut groups: BTreeMap<u64, GroupHistory> = BTreeMap::new();
     let mut previous_map = &ShardMap::default();
     for ShardRecord { time, what } in records {
@@ -116,21 +139,7 @@ pub fn groups(records: &[ShardRecord]) -> BTreeMap<u64, GroupHistory> {
             ShardEvent::Map { map, .. } => {
                 for shard in map.shards.iter().chain(&map.in_transit) {
                     let group = groups.entry(shard.group).or_default();
-                    if is_unnamed(group) {
-                        group.shard = shard.clone();
-                        group.handover =
-                            previous_map.shard_at(&shard.start).map(|source| HandoverSpan {
-                                source: source.group,
-                                is_split: source.start != shard.start,
-                                start: *time,
-                                end: None,
-                            });
-                    }
-                    if let Some(handover) = &mut group.handover
-                        && map.has_completed(shard.group)
-                    {
-                        handover.end.get_or_insert(*time);
-                    }
+                    group.note_map(shard, map, previous_map, *time);
                 }
                 previous_map = map;
             }
@@ -143,7 +152,7 @@ pub fn groups(records: &[ShardRecord]) -> BTreeMap<u64, GroupHistory> {
             _ => {}
         }
     }
-    groups.retain(|_, group| !is_unnamed(group));
+    groups.retain(|_, group| group.is_named());
     groups
 }
 

@@ -208,32 +208,41 @@ fn other_language(lines: &[&str], first: usize) -> Option<Found> {
     if is_go {
         return Some(with_place(lines, first, line, go_source_location));
     }
-    if let Some((_, error)) = line.split_once("Exception in thread \"") {
-        let error = error.split_once("\" ").map_or(error, |(_, error)| error);
-        let (message, first, last) = with_place(lines, first, error, java_place);
-        return Some(match logged_error::root_cause(lines, first + 1) {
-            Some((cause, last)) => (format!("{message}, caused by {cause}"), first, last),
-            None => (message, first, last),
-        });
+    if let Some((_, thread_and_error)) = line.split_once("Exception in thread \"") {
+        return Some(java(lines, first, thread_and_error));
     }
-    let is_marker = !line.is_empty() && line.chars().all(|c| matches!(c, ' ' | '^'));
-    if is_marker && lines.get(first + 2).is_some_and(|next| next.starts_with("    at ")) {
+    let is_caret_line = !line.is_empty() && line.chars().all(|c| matches!(c, ' ' | '^'));
+    if is_caret_line && lines.get(first + 2).is_some_and(|next| next.starts_with("    at ")) {
         // Node.js prints the offending source line and a caret before the error.
         return Some(with_place(lines, first, lines[first + 1], java_place));
     }
     if line.starts_with("terminate called after throwing") {
-        return Some(match lines.get(first + 1).map(|next| next.trim()) {
-            Some(what) if what.starts_with("what():") => {
-                (format!("{line} {what}"), first, first + 1)
-            }
-            _ => (line.to_owned(), first, first),
-        });
+        return Some(cpp(lines, first));
     }
     let is_single_line = is_abort(line)
         || EXCEPTION_STARTS.iter().any(|start| line.starts_with(start))
-        || line.contains("Sanitizer: ") && line.contains("ERROR")
+        || (line.contains("Sanitizer: ") && line.contains("ERROR"))
         || is_ruby_error(line);
     is_single_line.then(|| (line.to_owned(), first, first))
+}
+
+/// Parses an uncaught Java exception and its root cause. `rest` is what follows `Exception in thread "` in line `first`.
+fn java(lines: &[&str], first: usize, rest: &str) -> Found {
+    let error = rest.split_once("\" ").map_or(rest, |(_thread, error)| error);
+    let (message, first, last) = with_place(lines, first, error, java_place);
+    match logged_error::root_cause(lines, first + 1) {
+        Some((cause, last)) => (format!("{message}, caused by {cause}"), first, last),
+        None => (message, first, last),
+    }
+}
+
+/// Parses an uncaught C++ exception. Its message may follow in the next line, after `what():`.
+fn cpp(lines: &[&str], first: usize) -> Found {
+    let line = lines[first];
+    match lines.get(first + 1).map(|next| next.trim()) {
+        Some(what) if what.starts_with("what():") => (format!("{line} {what}"), first, first + 1),
+        _ => (line.to_owned(), first, first),
+    }
 }
 
 /// Returns whether a line is like `main.rb:3:in 'run': no log (RuntimeError)`.

@@ -66,9 +66,10 @@ impl FunctionDuties {
         if attempt.is_ok() && period.is_some() {
             self.serving.extend([(attempt.node, access), (attempt.node, Access::Read)]);
         }
-        let is_idle =
+        // An empty queue, a held lock or a mismatch is neither a success nor a failure.
+        let did_nothing =
             claim.waiting.is_none() && attempt.found_nothing && NULL_IF_IDLE.contains(&attempt.f);
-        if is_idle || attempt.error == MISMATCH {
+        if did_nothing || attempt.error == MISMATCH {
             for node in [None, attempt.node, attempt.asked] {
                 self.end_row(&function_via(node));
             }
@@ -81,6 +82,7 @@ impl FunctionDuties {
             }
             return;
         }
+        // A node that redirects its clients has done its part.
         if attempt.was_redirected() && attempt.node.is_some() {
             self.succeed(function_via(attempt.node), attempt, period.is_some());
         }

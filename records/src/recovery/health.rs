@@ -42,8 +42,17 @@ pub(super) struct Health {
     statuses: BTreeMap<NodeId, Progress>,
     /// For reads and other operations, if they ever succeeded: whether they have done so in this period.
     served: BTreeMap<Access, bool>,
-    /// When clients were served again, and the highest commit index at that time.
-    target: Option<(Nanos, u64)>,
+    /// `None` until clients are served again.
+    target: Option<CatchUpTarget>,
+}
+
+/// What the replicas must apply before the next round.
+#[derive(Clone, Copy, Debug)]
+struct CatchUpTarget {
+    /// When clients were served again.
+    since: Nanos,
+    /// The highest commit index at that time. Zero if the system reports no indexes.
+    index: u64,
 }
 
 impl Health {
@@ -70,23 +79,27 @@ impl Health {
         // After all nodes have restarted, their last status may be older than the first commit.
         let is_stale = commit == 0 && replica_statuses().flatten().any(|status| status.last > 0);
         if self.target.is_none() && !is_stale && self.serves_again(claim, service) {
-            self.target = Some((now, commit));
+            self.target = Some(CatchUpTarget { since: now, index: commit });
         }
         // A restore from a backup sets the indexes back.
-        if let Some((_, target_index)) = &mut self.target
+        if let Some(target) = &mut self.target
             && commit > 0
         {
-            *target_index = commit.min(*target_index);
+            target.index = commit.min(target.index);
         }
-        let has_caught_up =
-            self.target.is_some_and(|(served_since, target_index)| match target_index {
-                // The system reports no indexes.
-                0 => self.has_its_roles() || time_between(served_since, now) >= ROLES_LIMIT,
-                _ => replica_statuses()
-                    .all(|replica| replica.is_some_and(|status| status.applied >= target_index)),
-            });
         let are_shards_settled = self.are_shards_settled.unwrap_or(true);
-        self.is_restored = has_caught_up && are_shards_settled;
+        self.is_restored = self.has_caught_up(now, claim) && are_shards_settled;
+    }
+
+    /// Returns whether every replica has applied the target. A system without indexes needs its usual roles instead.
+    fn has_caught_up(&self, now: Nanos, claim: &Claim) -> bool {
+        let Some(target) = self.target else { return false };
+        if target.index == 0 {
+            return self.has_its_roles() || time_between(target.since, now) >= ROLES_LIMIT;
+        }
+        claim.replicas.iter().all(|node| {
+            self.statuses.get(node).is_some_and(|status| status.applied >= target.index)
+        })
     }
 
     /// Returns whether clients are served as they were before the faults.
@@ -108,19 +121,26 @@ impl Health {
 
     /// Returns whether every node has a settled role, and every deposed leader has stepped down.
     fn has_its_roles(&self) -> bool {
-        self.baseline.leaders.iter().all(|(nodes, usual)| {
-            let roles =
-                || nodes.iter().map(|node| self.statuses.get(node).map(|status| status.role));
-            let leaders = roles().filter(|role| *role == Some(Role::Leader)).count();
-            let allowed_leaders = if *usual == 0 { 0..=1 } else { 1..=*usual };
-            roles().all(|role| role.is_some_and(|role| role != Role::Candidate))
-                && allowed_leaders.contains(&leaders)
-        })
+        for (nodes, usual_leaders) in &self.baseline.leaders {
+            let mut leaders = 0;
+            for node in nodes {
+                match self.statuses.get(node).map(|status| status.role) {
+                    None | Some(Role::Candidate) => return false,
+                    Some(Role::Leader) => leaders += 1,
+                    Some(_) => {}
+                }
+            }
+            let allowed_leaders = if *usual_leaders == 0 { 0..=1 } else { 1..=*usual_leaders };
+            if !allowed_leaders.contains(&leaders) {
+                return false;
+            }
+        }
+        true
     }
 
     /// Returns since when `node` should catch up, its index, and the index that it lacks.
     pub(super) fn lag(&self, node: NodeId) -> Option<(Nanos, u64, u64)> {
-        let (since, target) = self.target?;
+        let CatchUpTarget { since, index: target } = self.target?;
         let applied = self.statuses.get(&node)?.applied;
         (applied < target).then_some((since, applied, target))
     }

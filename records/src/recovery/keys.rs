@@ -48,16 +48,34 @@ impl KeyDuties {
         if attempt.is_ok() || [workloads::MISMATCH, DECLINED].contains(&attempt.error) {
             return self.succeed(attempt, subject, claim.limit);
         }
+        if let Some(period) = period
+            && self.must_succeed(attempt, &subject)
+            && !attempt.was_redirected()
+        {
+            self.fail(attempt, subject, period, claim.limit);
+        }
+    }
+
+    /// Returns whether a healthy system would have served the attempt: it reads or writes a key that was served before.
+    fn must_succeed(&self, attempt: &Attempt<'_>, subject: &Subject) -> bool {
+        let is_read = subject.access == Access::Read;
         let may_be_deleted = |key| is_read && !self.reads_null && self.deleted.contains(key);
         let has_served_key =
             subject.keys.iter().any(|key| self.successes.contains_key(key) && !may_be_deleted(key));
         // Other functions, such as a compare-and-set or an acquire, may rightly fail for ever.
-        let must_succeed = has_served_key && (is_read || attempt.f == "write" && self.can_write);
-        let Some(period) = period else { return };
-        if !must_succeed || attempt.was_redirected() {
-            return;
-        }
-        let has_lapsed = |streak: &Streak| streak.has_lapsed(attempt.invoked, claim.limit);
+        let is_plain_write = attempt.f == "write" && self.can_write;
+        has_served_key && (is_read || is_plain_write)
+    }
+
+    /// Adds a failure to the subject's streak. Begins a new streak if there is none, or if clients had stopped asking.
+    fn fail(
+        &mut self,
+        attempt: &Attempt<'_>,
+        subject: Subject,
+        period: CalmPeriod,
+        limit: Duration,
+    ) {
+        let has_lapsed = |streak: &Streak| streak.has_lapsed(attempt.invoked, limit);
         let needs_new_streak =
             self.streaks.get(&subject).is_none_or(|(streak, _)| has_lapsed(streak));
         if needs_new_streak {

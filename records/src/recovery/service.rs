@@ -34,14 +34,28 @@ impl ServiceDuties {
         let only_reads = attempt.only_reads(claim);
         let is_redirect = attempt.was_redirected();
         let is_outage = self.shows_outage(attempt, access, only_reads, is_redirect);
+        self.add_for_nodes(attempt, access, is_outage, is_working, claim);
+        self.add_for_cluster(attempt, access, is_outage, is_working, claim);
+    }
+
+    /// Counts an attempt for the node that answered, and for a node that redirected it there. `is_outage` is the result
+    /// of [`Self::shows_outage`].
+    fn add_for_nodes(
+        &mut self,
+        attempt: &Attempt<'_>,
+        access: Access,
+        is_outage: bool,
+        is_working: bool,
+        claim: &Claim,
+    ) {
+        let is_redirect = attempt.was_redirected();
         let pause_limit = is_working.then_some(claim.limit);
-        // The attempt counts for the node that answered, and for a node that redirected it there.
         let has_changed_node = claim.may_redirect && attempt.asked != attempt.node;
         let redirecting_node = if has_changed_node { attempt.asked } else { None };
         for node in attempt.node.into_iter().chain(redirecting_node) {
             let has_failed_elsewhere = attempt.kind == Kind::Fail && attempt.node != Some(node);
             let redirects = is_redirect || has_failed_elsewhere;
-            let serves = attempt.is_ok() || claim.may_redirect && redirects;
+            let serves = attempt.is_ok() || (claim.may_redirect && redirects);
             if serves || is_outage || !is_working {
                 self.count(Service::Through(node, access), attempt, serves, pause_limit);
             }
@@ -49,14 +63,27 @@ impl ServiceDuties {
                 self.last_failures.insert((node, access), attempt.ended);
             }
         }
+    }
+
+    /// Counts an attempt for the services that any node may provide. `is_outage` is the result of [`Self::shows_outage`].
+    fn add_for_cluster(
+        &mut self,
+        attempt: &Attempt<'_>,
+        access: Access,
+        is_outage: bool,
+        is_working: bool,
+        claim: &Claim,
+    ) {
+        let is_redirect = attempt.was_redirected();
+        let pause_limit = is_working.then_some(claim.limit);
         // Clients that only ask followers do not show that there is no leader.
         let has_failed_lately = |node: &NodeId| {
             let last = self.last_failures.get(&(*node, access));
             last.is_some_and(|last| !is_long_pause(*last, attempt.invoked, claim.limit))
         };
         let is_cluster_outage =
-            is_outage || is_redirect && claim.serving.iter().all(has_failed_lately);
-        let is_change = !only_reads && !claim.subscriptions.contains(&attempt.f);
+            is_outage || (is_redirect && claim.serving.iter().all(has_failed_lately));
+        let is_change = !attempt.only_reads(claim) && !claim.subscriptions.contains(&attempt.f);
         if is_change && !is_redirect && attempt.error != workloads::MISMATCH {
             self.count(Service::ConditionalChange, attempt, attempt.is_ok(), pause_limit);
         }

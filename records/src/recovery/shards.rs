@@ -93,15 +93,15 @@ impl ShardDuties {
                 }
             }
             ShardEvent::Map { node, map } => {
-                if overdue_wait(calm_since).is_some()
-                    && let Some(target) = map.in_transit.clone()
-                    && let Some(group) = groups(&self.maps).get(&target.group)
-                    && let Some(span) = group.handover
-                    && let Some(wait) = overdue_wait(span.start)
-                {
-                    let duty = ShardDuty::Handover { node: *node, span, target };
-                    self.handover_delay = Some(delay(duty, wait));
+                let Some(target) = &map.in_transit else { return };
+                // This test spares the search through all maps.
+                if overdue_wait(calm_since).is_none() {
+                    return;
                 }
+                let Some(span) = self.handover_to(target) else { return };
+                let Some(wait) = overdue_wait(span.start) else { return };
+                let duty = ShardDuty::Handover { node: *node, span, target: target.clone() };
+                self.handover_delay = Some(delay(duty, wait));
             }
             ShardEvent::End { unfinished: Some(what), is_stuck: true } => {
                 let wait = lost.given_up(calm_since, time, limit);
@@ -109,6 +109,11 @@ impl ShardDuties {
             }
             ShardEvent::End { .. } | ShardEvent::Fault { .. } => {}
         }
+    }
+
+    /// Returns the handover that fills `target`, according to the maps so far.
+    fn handover_to(&self, target: &Shard) -> Option<HandoverSpan> {
+        groups(&self.maps).get(&target.group)?.handover
     }
 
     pub(super) fn delays(&self) -> Vec<Delay> {

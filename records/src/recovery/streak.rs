@@ -144,19 +144,21 @@ impl Streak {
         self.from = self.from.min(attempt.invoked);
         if is_success && self.success.is_none() {
             self.success = Some((attempt.invoked, attempt.ended));
-            return;
+        } else {
+            self.add_failure(attempt);
         }
+    }
+
+    /// Extends the time of the failures to the end of this attempt, and counts the attempt and its error.
+    fn add_failure(&mut self, attempt: &Attempt<'_>) {
         let first_failure = *self.first_failure.get_or_insert(attempt.ended);
         self.has_failed_again |= attempt.invoked >= first_failure;
         self.failed_until = self.failed_until.max(attempt.ended);
         self.asked_until = self.asked_until.max(attempt.ended);
         if self.success.is_none() {
-            let (from, count) = match self.scattered {
-                Some((span, count)) => (span.from, count),
-                None => (self.from, 0),
-            };
-            self.scattered =
-                Some((Wait { from, to: self.failed_until, has_ended: false }, count + 1));
+            let from = self.scattered.map_or(self.from, |(span, _)| span.from);
+            let span = Wait { from, to: self.failed_until, has_ended: false };
+            self.scattered = Some((span, self.failures() + 1));
         }
         if let Some(count) = self.errors.get_mut(attempt.error) {
             *count += 1;

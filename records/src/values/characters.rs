@@ -67,16 +67,17 @@ impl Lookalike {
             !line[..at].ends_with(char::is_alphanumeric)
                 && line[at + dash.len_utf8()..].starts_with(|c: char| c.is_ascii_alphabetic())
         };
-        line.char_indices().filter(|(_, c)| !c.is_control()).find_map(|(at, c)| {
+        for (at, c) in line.char_indices().filter(|(_, c)| !c.is_control()) {
+            let Some(lookalike) = Self::of(c) else { continue };
             let is_dash = matches!(c, '\u{2010}'..='\u{2015}' | '\u{2212}');
             // Emoji contain joiners and variation selectors.
             let is_emoji = matches!(c, '\u{200d}' | '\u{fe0f}');
-            Self::of(c).filter(|class| {
-                c.is_whitespace()
-                    || class.meant.is_none() && !is_emoji
-                    || is_dash && is_option(at, c)
-            })
-        })
+            let is_invisible = lookalike.meant.is_none() && !is_emoji;
+            if c.is_whitespace() || is_invisible || (is_dash && is_option(at, c)) {
+                return Some(lookalike);
+            }
+        }
+        None
     }
 
     /// Returns the name with the code point, such as `a no-break space (U+00A0)`.

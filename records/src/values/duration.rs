@@ -41,19 +41,21 @@ pub fn parse(text: &str) -> Result<Duration, ParseDurationError> {
 /// Converts a decimal number to microseconds, where one unit has `scale` microseconds. Returns `None` if the number
 /// is malformed, finer than a microsecond or too large.
 fn micros(number: &str, scale: u64) -> Option<u64> {
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    if whole.is_empty() || fraction.contains('.') || (number.contains('.') && fraction.is_empty()) {
-        return None;
-    }
+    let (whole, fraction) = match number.split_once('.') {
+        Some((_, fraction)) if fraction.is_empty() || fraction.contains('.') => return None,
+        Some(parts) => parts,
+        None => (number, ""),
+    };
     let whole: u64 = whole.parse().ok()?;
     let mut total = whole.checked_mul(scale)?;
-    let mut unit = scale;
+    // What a 1 in the current decimal place is worth.
+    let mut place_micros = scale;
     for digit in fraction.bytes() {
-        if !unit.is_multiple_of(10) {
+        if !place_micros.is_multiple_of(10) {
             return None;
         }
-        unit /= 10;
-        total = total.checked_add(u64::from(digit - b'0') * unit)?;
+        place_micros /= 10;
+        total = total.checked_add(u64::from(digit - b'0') * place_micros)?;
     }
     Some(total)
 }

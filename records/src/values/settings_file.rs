@@ -30,20 +30,25 @@ pub fn line_of(text: &str, offset: usize) -> usize {
 /// Returns the offset and the message of an error in a TOML text. If the line only looks right, the message says why.
 pub fn toml_error(text: &str, error: &toml::de::Error) -> (usize, String) {
     let span = error.span().unwrap_or_default();
-    let (before, after) = text.split_at_checked(span.start).unwrap_or((text, ""));
-    let start = before.rfind('\n').map_or(0, |at| at + 1);
-    let line = &text[start..before.len() + after.find('\n').unwrap_or(after.len())];
-    let found = (1..).zip(line.chars()).filter_map(|(column, c)| Some((column, Lookalike::of(c)?)));
-    let error_column = before[start..].chars().count() + 1;
-    let nearest = found.min_by_key(|(column, _)| error_column.abs_diff(*column));
     let why = error.message();
-    let why = match nearest {
-        Some((column, class)) => {
-            format!("column {column} has {}; {} ({why})", class.name(), class.remedy())
+    let why = match nearest_lookalike(text, span.start) {
+        Some((column, lookalike)) => {
+            format!("column {column} has {}; {} ({why})", lookalike.name(), lookalike.remedy())
         }
         None => why.to_owned(),
     };
     (span.start, why)
+}
+
+/// Returns the lookalike character that is nearest to the byte at `offset` in the same line, after its column.
+fn nearest_lookalike(text: &str, offset: usize) -> Option<(usize, Lookalike)> {
+    let (before, after) = text.split_at_checked(offset).unwrap_or((text, ""));
+    let line_start = before.rfind('\n').map_or(0, |at| at + 1);
+    let line_end = before.len() + after.find('\n').unwrap_or(after.len());
+    let line = &text[line_start..line_end];
+    let error_column = before[line_start..].chars().count() + 1;
+    let found = (1..).zip(line.chars()).filter_map(|(column, c)| Some((column, Lookalike::of(c)?)));
+    found.min_by_key(|(column, _)| error_column.abs_diff(*column))
 }
 
 #[cfg(test)]

@@ -65,21 +65,23 @@ fn shorten(text: &str, limit: usize) -> String {
     if text.len() <= limit || text.chars().nth(limit).is_none() {
         return text.to_owned();
     }
+    // The head and the `…` take two thirds of the limit.
     let head_chars = limit * 2 / 3 - 1;
     let tail_chars = limit / 3;
     let head: String = text.chars().take(head_chars).collect();
-    let tail = text.char_indices().nth_back(tail_chars - 1).map_or(0, |(at, _)| at);
+    let tail_start = text.char_indices().nth_back(tail_chars - 1).map_or(0, |(at, _)| at);
+    let tail = &text[tail_start..];
     // Each cut moves to a space, if that drops only a short part of a word.
     let is_short = |part: &str| part.chars().count() < CUT_WORD_LIMIT.min(tail_chars);
     let head = match head.rfind(' ') {
         Some(space) if is_short(&head[space + 1..]) => &head[..=space],
         _ => &head,
     };
-    let tail = match text[tail..].find(' ') {
-        Some(space) if is_short(&text[tail..tail + space]) => tail + space,
+    let tail = match tail.find(' ') {
+        Some(space) if is_short(&tail[..space]) => &tail[space..],
         _ => tail,
     };
-    format!("{head}…{}", &text[tail..])
+    format!("{head}…{tail}")
 }
 
 /// Returns whether a character moves the cursor, changes the direction of text, or is illegal in XML.

@@ -204,6 +204,7 @@ impl Group {
     fn deficits(&self, node: &Node, have_writes_ended: bool) -> Vec<Deficit> {
         let mut deficits = Vec::from_iter(self.role_deficit(node));
         let index = node.index;
+        // A node owes the oldest of the leader's recent indexes, and nothing until enough of them are known.
         let target = if self.recent.len() == RECENT_INDEXES { self.recent[0] } else { 0 };
         let has_index = !node.is_silent && node.has_index;
         let must_follow = node.has_moved && !node.is_retired;

@@ -15,18 +15,23 @@ pub const UPGRADE_PREFIX: &str = "SECRET_NEW_";
 
 /// Returns the name and the value of each word. The value is the end of the word, and the name may be empty.
 fn settings(words: &[String]) -> impl Iterator<Item = (&str, &str)> {
+    let previous_words = [""].into_iter().chain(words.iter().map(String::as_str));
+    previous_words.zip(words).map(|(previous, word)| setting(previous, word))
+}
+
+/// Returns the name and the value that `word` sets. Both `--token=abc`, and `abc` after `--token`, give
+/// `("token", "abc")`. Any other word is a value with an empty name.
+fn setting<'a>(previous: &'a str, word: &'a str) -> (&'a str, &'a str) {
     let is_name = |name: &str| name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
-    let earlier = [""].into_iter().chain(words.iter().map(String::as_str));
-    earlier.zip(words).map(move |(before, word)| {
-        let follows_option = before.starts_with('-') && is_name(before) && !word.starts_with('-');
-        let option = if follows_option { before } else { "" };
-        // A value in Base64 may end with `=`.
-        let (name, value) = match word.trim_end_matches('=').find('=') {
-            Some(at) if is_name(&word[..at]) => (&word[..at], &word[at + 1..]),
-            _ => (option, word.as_str()),
-        };
-        (name.trim_start_matches('-'), value)
-    })
+    // A value in Base64 may end with `=`.
+    if let Some(at) = word.trim_end_matches('=').find('=')
+        && is_name(&word[..at])
+    {
+        return (word[..at].trim_start_matches('-'), &word[at + 1..]);
+    }
+    let follows_option = previous.starts_with('-') && is_name(previous) && !word.starts_with('-');
+    let name = if follows_option { previous.trim_start_matches('-') } else { "" };
+    (name, word)
 }
 
 /// Returns the secrets in these words.
@@ -44,8 +49,8 @@ pub fn hide(words: &[String], prefix: &str) -> Vec<String> {
     let mut used_names = BTreeSet::new();
     let mut hidden = words.to_vec();
     for (position, (name, value)) in settings(words).enumerate() {
-        let mut sources = inherited.find(value.as_bytes()).map(|found| &found.secret.name);
-        let source = sources.next();
+        // The environment variable with the first secret that occurs in the value.
+        let source = inherited.find(value.as_bytes()).next().map(|found| &found.secret.name);
         let is_secret = source.is_some() || !Finder::of_variables([(name, value)]).is_empty();
         if !is_secret || value.starts_with(MARK) {
             continue;

@@ -58,12 +58,7 @@ impl Finder {
         for (name, value) in variables {
             let name = name.as_ref();
             let value = value.as_ref();
-            let is_existing_path = || {
-                matches!(name, "PWD" | "OLDPWD") || value.contains('/') && Path::new(value).exists()
-            };
-            let is_setting =
-                || is_common_setting(name, value) || !is_password(name) && finder.is_setting(value);
-            let is_secret = is_confidential(name) && !is_existing_path() && !is_setting();
+            let is_secret = finder.is_secret_variable(name, value);
             if is_secret {
                 finder.add(name, value, is_secret);
             } else {
@@ -73,6 +68,18 @@ impl Finder {
             }
         }
         Secrets::new(finder.finish())
+    }
+
+    /// Returns whether a variable has a confidential name, and holds neither a path nor an ordinary setting.
+    fn is_secret_variable(&self, name: &str, value: &str) -> bool {
+        if !is_confidential(name) || matches!(name, "PWD" | "OLDPWD") {
+            return false;
+        }
+        let is_existing_path = value.contains('/') && Path::new(value).exists();
+        if is_existing_path || is_common_setting(name, value) {
+            return false;
+        }
+        is_password(name) || !self.is_setting(value)
     }
 
     pub fn finish(self) -> Vec<Secret> {

@@ -43,15 +43,8 @@ fn spelling(character: char, text: &[u8]) -> Option<usize> {
     if character.is_ascii_alphanumeric() {
         return unescaped_length(text);
     }
-    let mut units = [0; 2];
-    let units = character.encode_utf16(&mut units).iter().copied();
-    let bytes = || utf8.iter().copied().map(u16::from);
-    // Numeric escapes: `%2F`, `\x2f` and `\u002f`.
-    let numeric = hexadecimal(bytes(), b'%', 2, text)
-        .or_else(|| hexadecimal(bytes(), b'x', 2, text))
-        .or_else(|| hexadecimal(units, b'u', 4, text));
-    if numeric.is_some() {
-        return numeric;
+    if let Some(length) = numeric_escape(character, utf8, text) {
+        return Some(length);
     }
     let entity = ENTITIES
         .iter()
@@ -67,6 +60,17 @@ fn spelling(character: char, text: &[u8]) -> Option<usize> {
         (' ', [b'+', ..]) => Some(slashes + 1),
         (_, rest) => unescaped_length(rest).map(|length| slashes + length),
     }
+}
+
+/// If `text` begins with `character` as in `%2F`, `\x2f` or `\u002f`, returns how many bytes that takes. `utf8` is
+/// the encoding of the character.
+fn numeric_escape(character: char, utf8: &[u8], text: &[u8]) -> Option<usize> {
+    let mut units = [0; 2];
+    let units = character.encode_utf16(&mut units).iter().copied();
+    let bytes = || utf8.iter().copied().map(u16::from);
+    hexadecimal(bytes(), b'%', 2, text)
+        .or_else(|| hexadecimal(bytes(), b'x', 2, text))
+        .or_else(|| hexadecimal(units, b'u', 4, text))
 }
 
 fn leading_backslashes(text: &[u8]) -> usize {

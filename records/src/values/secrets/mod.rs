@@ -86,10 +86,7 @@ impl Secrets {
     pub fn new(all: Vec<Secret>) -> Self {
         let mut starts = vec![Vec::new(); 256];
         for (number, Secret { value, .. }) in all.iter().enumerate() {
-            let offsets = value.char_indices().map(|(offset, _)| offset).step_by(PART_STEP);
-            for offset in
-                offsets.filter(|offset| *offset == 0 || offset + PART_BYTES <= value.len())
-            {
+            for offset in part_offsets(value) {
                 for byte in forms::first_bytes(value.as_bytes()[offset]) {
                     starts[usize::from(byte)].push((number, offset));
                 }
@@ -195,17 +192,38 @@ impl Secrets {
 impl Index {
     /// Returns the longest secret, or part of one, that begins at `start`. The name in a mask is not masked again.
     fn longest_at(&self, text: &[u8], start: usize) -> Option<Occurrence<'_>> {
-        let found = self.starts[usize::from(text[start])].iter().filter_map(|&(number, offset)| {
-            let secret = &self.all[number];
-            let (matched, length) = forms::common_start(&secret.value[offset..], &text[start..]);
-            let end = start + length;
-            let is_secret = matched >= PART_BYTES.min(secret.value.len())
-                && !text[..start].ends_with(MARK.as_bytes())
-                && !is_within_word(&secret.value, &text[..start], &text[end..]);
-            is_secret.then_some(Occurrence { start, end, secret })
-        });
+        let candidates = &self.starts[usize::from(text[start])];
+        let found = candidates
+            .iter()
+            .filter_map(|&(number, offset)| occurrence_at(&self.all[number], offset, text, start));
         found.max_by_key(|occurrence| occurrence.end)
     }
+}
+
+/// Returns the offsets in a secret at which a match may begin: 0, and each step that leaves room for a whole part.
+fn part_offsets(value: &str) -> impl Iterator<Item = usize> {
+    let offsets = value.char_indices().map(|(offset, _)| offset).step_by(PART_STEP);
+    offsets.filter(move |offset| *offset == 0 || offset + PART_BYTES <= value.len())
+}
+
+/// Compares the secret from `offset` on with the text from `start` on. Returns the match if it must be masked.
+fn occurrence_at<'a>(
+    secret: &'a Secret,
+    offset: usize,
+    text: &[u8],
+    start: usize,
+) -> Option<Occurrence<'a>> {
+    let (bytes_of_secret, bytes_of_text) =
+        forms::common_start(&secret.value[offset..], &text[start..]);
+    if bytes_of_secret < PART_BYTES.min(secret.value.len()) {
+        return None;
+    }
+    let end = start + bytes_of_text;
+    let is_name_in_mask = text[..start].ends_with(MARK.as_bytes());
+    if is_name_in_mask || is_within_word(&secret.value, &text[..start], &text[end..]) {
+        return None;
+    }
+    Some(Occurrence { start, end, secret })
 }
 
 /// Returns whether a number or a short word is only a part of a longer one.
