@@ -233,28 +233,41 @@ fn find_node_processes(
     let leaders: BTreeMap<i32, NodeId> = nodes.iter().map(|(node, pid)| (*pid, *node)).collect();
     let by_pid: BTreeMap<i32, &ProcessInfo> =
         processes.iter().map(|process| (process.pid, process)).collect();
-    let by_kin = |pid: i32| {
-        let ancestors = std::iter::successors(by_pid.get(&pid), |child| by_pid.get(&child.parent));
-        let ancestors = ancestors.take(MAX_ANCESTORS);
-        let mut kin = ancestors.flat_map(|ancestor| [ancestor.pid, ancestor.group]);
-        kin.find_map(|relative| leaders.get(&relative).copied())
-    };
-    let by_network = |pid: i32| {
-        // Processes of other users may be unreadable, so errors are ignored.
-        let network = network_of(&pid.to_string()).ok().flatten()?;
-        node_networks.iter().find(|(_, own)| **own == network).map(|(node, _)| *node)
-    };
     let own = std::process::id().cast_signed();
     let mut found = Vec::new();
     for process in processes {
         let pid = process.pid;
         if pid != own
-            && let Some(node) = by_kin(pid).or_else(|| by_network(pid))
+            && let Some(node) = node_by_ancestry(pid, &by_pid, &leaders)
+                .or_else(|| node_by_network(pid, node_networks))
         {
             found.push(NodeProcess { node, pid });
         }
     }
     found
+}
+
+/// Returns the node that has the process or an ancestor in its process group. `leaders` has the node of each group leader.
+fn node_by_ancestry(
+    pid: i32,
+    by_pid: &BTreeMap<i32, &ProcessInfo>,
+    leaders: &BTreeMap<i32, NodeId>,
+) -> Option<NodeId> {
+    let mut process = by_pid.get(&pid)?;
+    for _ in 0..MAX_ANCESTORS {
+        if let Some(node) = leaders.get(&process.pid).or_else(|| leaders.get(&process.group)) {
+            return Some(*node);
+        }
+        process = by_pid.get(&process.parent)?;
+    }
+    None
+}
+
+/// Returns the node that owns the network of a process.
+fn node_by_network(pid: i32, node_networks: &BTreeMap<NodeId, Network>) -> Option<NodeId> {
+    // Processes of other users may be unreadable, so errors are ignored.
+    let network = network_of(&pid.to_string()).ok().flatten()?;
+    node_networks.iter().find(|(_, own)| **own == network).map(|(node, _)| *node)
 }
 
 /// Returns the descendants of this process that do not descend from the supervisor.

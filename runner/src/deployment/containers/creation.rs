@@ -68,7 +68,12 @@ pub(super) fn compose_up(
             Err(error) => return Err(failed(error)),
         }
     };
-    let lines = last_lines(&log);
+    Err(compose_failure(&problem, &log))
+}
+
+/// Creates the error for a `problem` of Compose, with the end of its log.
+fn compose_failure(problem: &str, log: &Path) -> Failure {
+    let lines = last_lines(log);
     let mut failure = Failure::environment(format!("Compose {problem}"));
     if lines.iter().any(|line| NO_PARENT.iter().any(|text| line.contains(text))) {
         failure = failure.hint(
@@ -76,7 +81,7 @@ pub(super) fn compose_up(
              `--network host` if the harness runs in a container",
         );
     }
-    Err(failure.details(lines).hint(format!("its whole output is {}", log.display())))
+    failure.details(lines).hint(format!("its whole output is {}", log.display()))
 }
 
 /// Returns what the engine says about each container of the layout.
@@ -174,20 +179,32 @@ pub(super) fn adjust(
     }
     let replicas =
         found.iter().filter(|(container, _)| project.services[&container.service].replicas > 1);
-    let reconnect = |(container, inspected): (&Container, &Inspected)| -> Result<(), String> {
-        for key in layout.addresses[container].keys() {
-            let network = layout.name_of(key);
-            docker.call(&["network", "disconnect", &network, &inspected.id])?;
-            let endpoint =
-                inspected.network_settings.networks.as_ref().and_then(|all| all.get(&network));
-            let links = endpoint.into_iter().flat_map(|endpoint| endpoint.links.iter().flatten());
-            let mut args = vec!["network", "connect"];
-            args.extend(links.flat_map(|link| ["--link", link]));
-            let options = layout.endpoint_options(project, container, key, "--alias");
-            args.extend(options.iter().map(String::as_str));
-            docker.call(&[&args[..], &[&network, &inspected.id]].concat())?;
-        }
-        Ok(())
+    let reconnect_replica = |(container, inspected): (&Container, &Inspected)| {
+        reconnect(docker, project, layout, container, inspected)
     };
-    super::side_by_side(replicas, reconnect).into_iter().collect()
+    super::side_by_side(replicas, reconnect_replica).into_iter().collect()
+}
+
+/// Connects a container to each of its networks anew, with its address from the layout and the links that it had.
+fn reconnect(
+    docker: &Docker,
+    project: &Project,
+    layout: &Layout,
+    container: &Container,
+    inspected: &Inspected,
+) -> Result<(), String> {
+    for key in layout.addresses[container].keys() {
+        let network = layout.name_of(key);
+        docker.call(&["network", "disconnect", &network, &inspected.id])?;
+        let endpoint =
+            inspected.network_settings.networks.as_ref().and_then(|all| all.get(&network));
+        let links = endpoint.into_iter().flat_map(|endpoint| endpoint.links.iter().flatten());
+        let mut args = vec!["network", "connect"];
+        args.extend(links.flat_map(|link| ["--link", link]));
+        let options = layout.endpoint_options(project, container, key, "--alias");
+        args.extend(options.iter().map(String::as_str));
+        args.extend([network.as_str(), inspected.id.as_str()]);
+        docker.call(&args)?;
+    }
+    Ok(())
 }

@@ -151,12 +151,11 @@ impl ContainerLauncher {
             return;
         }
         let task = Task::spawn(move || {
-            hooks.post_start().or_else(|why| {
-                let is_running = exits.docker.state(&hooks.id).is_ok_and(|state| state.running);
-                let life = exits.lives.lock().get(&index).copied();
-                let is_same = life.is_some_and(|life| life.pid == pid && !life.is_killed);
-                if is_running && is_same { Err(why) } else { Ok(()) }
-            })
+            let Err(why) = hooks.post_start() else { return Ok(()) };
+            let is_running = exits.docker.state(&hooks.id).is_ok_and(|state| state.running);
+            let life = exits.lives.lock().get(&index).copied();
+            let is_same_start = life.is_some_and(|life| life.pid == pid && !life.is_killed);
+            if is_running && is_same_start { Err(why) } else { Ok(()) }
         });
         self.tasks.lock().push((index, task));
     }
@@ -294,6 +293,7 @@ impl ExitTracker {
         };
         let is_killed = self.lives.lock().get(&index).is_some_and(|life| life.is_killed);
         let ended = match exit.status {
+            // The exit code of a kill that the harness has sent needs no confirmation by the engine.
             ExitStatus::Code(code) if is_killed && code == 128 + libc::SIGKILL => {
                 Ok(exit_status(code))
             }

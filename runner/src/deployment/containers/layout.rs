@@ -154,10 +154,7 @@ fn choose_subnets<'a>(
     neighbours: Neighbours<'_>,
 ) -> Result<BTreeMap<&'a str, Subnet>, Failure> {
     let Neighbours { routes, networks, reserve } = neighbours;
-    let fixed = project.networks.iter().filter_map(|(key, network)| {
-        Some((key.as_str(), network.subnets.iter().find_map(|text| text.parse().ok())?))
-    });
-    let mut chosen: BTreeMap<&str, Subnet> = fixed.collect();
+    let mut chosen = fixed_subnets(project);
     for (key, subnet) in &chosen {
         if let Some((_, other)) = networks.iter().find(|(other, _)| other.overlaps(*subnet)) {
             return Err(collision(project, key, *subnet, &format!("the network `{other}`")));
@@ -179,6 +176,17 @@ fn choose_subnets<'a>(
         }
     }
     Ok(chosen)
+}
+
+/// Returns the first usable subnet that the file gives each network, by the key of the network.
+fn fixed_subnets(project: &Project) -> BTreeMap<&str, Subnet> {
+    let mut fixed = BTreeMap::new();
+    for (key, network) in &project.networks {
+        if let Some(subnet) = network.subnets.iter().find_map(|text| text.parse::<Subnet>().ok()) {
+            fixed.insert(key.as_str(), subnet);
+        }
+    }
+    fixed
 }
 
 /// Creates the error for a fixed subnet that is in use. It lists the lines that fix the subnet and its addresses.

@@ -53,26 +53,14 @@ impl Override<'_> {
 
     /// Returns the entry that Compose merges into the user's definition of a service.
     fn service(&self, name: &str, service: &Service) -> Value {
-        let shared = self.shared.get(name).map(|path| path.to_string_lossy());
-        let mut volumes = vec![json!({"type": "bind", "source": shared, "target": SHARED_FOLDER})];
-        // An entry replaces the one with the same target.
-        volumes.extend(service.protected.iter().map(|mount| json!(mount.entry())));
         let mut entry = json!({
             "image": service.image,
             "labels": self.labels(),
             "environment": {STOP_FAULTS_VARIABLE: format!("{SHARED_FOLDER}/{STOP_FAULTS}")},
-            "volumes": volumes,
+            "volumes": self.mounts(name, service),
         });
         for (variable, value) in assertions::variables(&Path::new(SHARED_FOLDER).join(SDK_FILE)) {
             entry["environment"][variable] = json!(value);
-        }
-        if let Some(path) = self.libraries.get(name)
-            && let Some(mounts) = entry["volumes"].as_array_mut()
-        {
-            let path = path.to_string_lossy();
-            mounts.push(
-                json!({"type": "bind", "source": path, "target": LIBRARY, "read_only": true}),
-            );
         }
         let first = Container { service: name.to_owned(), replica: 1 };
         if service.container_name.is_some() {
@@ -104,6 +92,21 @@ impl Override<'_> {
             }
         }
         entry
+    }
+
+    /// Returns the mounts of a service: its folder of the run, the user's files as read-only, and the replaced library.
+    fn mounts(&self, name: &str, service: &Service) -> Vec<Value> {
+        let shared = self.shared.get(name).map(|path| path.to_string_lossy());
+        let mut mounts = vec![json!({"type": "bind", "source": shared, "target": SHARED_FOLDER})];
+        // An entry replaces the one with the same target.
+        mounts.extend(service.protected.iter().map(|mount| json!(mount.entry())));
+        if let Some(path) = self.libraries.get(name) {
+            let path = path.to_string_lossy();
+            mounts.push(
+                json!({"type": "bind", "source": path, "target": LIBRARY, "read_only": true}),
+            );
+        }
+        mounts
     }
 
     /// Returns the entries that make each network a macvlan on its device of the harness.
