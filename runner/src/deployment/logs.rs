@@ -134,11 +134,7 @@ pub(super) fn panics(
     let Ok(file) = File::open(path) else { return Vec::new() };
     let mut lines = BufReader::new((&file).take(length)).split(b'\n').map_while(Result::ok);
     let mut found = Vec::new();
-    // The lines of a Go trace so far. Only the whole trace shows whether it has ended the program.
-    let mut go_trace = None::<Vec<String>>;
-    let panic_if_fatal = |trace: Vec<String>| {
-        fatal_error::ends_go_program(&trace).then(|| Panic { node, lines: trace[..1].to_vec() })
-    };
+    let mut go_trace = GoTrace::default();
     while let Some(line) = lines.next() {
         if found.len() >= PANIC_LIMIT {
             break;
@@ -146,19 +142,19 @@ pub(super) fn panics(
         let text = plain(&line);
         let starts_go_trace =
             GO_STARTS.iter().any(|start| text.starts_with(start)) && !is_panic(&text, marks);
-        let is_trace_complete =
-            go_trace.as_ref().is_some_and(|trace| starts_go_trace || trace.len() == GO_TRACE_LINES);
-        if is_trace_complete {
-            found.extend(go_trace.take().and_then(panic_if_fatal));
+        if starts_go_trace || go_trace.lines.len() == GO_TRACE_LINES {
+            found.extend(go_trace.finish(node));
         }
-        if let Some(trace) = &mut go_trace {
-            trace.push(shorten(&text));
+        let is_in_go_trace = !go_trace.lines.is_empty() || (starts_go_trace && !may_abort);
+        if is_in_go_trace {
+            go_trace.lines.push(shorten(&text));
         }
         if starts_go_trace {
-            go_trace = if may_abort { None } else { Some(vec![shorten(&text)]) };
-        } else if is_sanitizer_report(&text) {
+            continue;
+        }
+        if is_sanitizer_report(&text) {
             found.push(sanitizer_report(node, &text, &mut lines));
-        } else if is_panic(&text, marks) || !may_abort && fatal_error::is_abort(&text) {
+        } else if is_panic(&text, marks) || (!may_abort && fatal_error::is_abort(&text)) {
             // Only a Rust panic has its message in the next line.
             let message = if is_rust_panic(&text) { lines.next() } else { None };
             let message = message.map(|line| shorten(&plain(&line)));
@@ -166,16 +162,35 @@ pub(super) fn panics(
             found.push(Panic { node, lines });
         }
     }
-    found.extend(go_trace.and_then(panic_if_fatal));
+    found.extend(go_trace.finish(node));
     if found.is_empty() {
         // The file's offset is now past the first `length` bytes.
-        let mut rest = BufReader::new(&file).split(b'\n').map_while(Result::ok);
-        let heading = rest.find(|line| is_sanitizer_report(&plain(line)));
-        if let Some(heading) = heading {
-            found.push(sanitizer_report(node, &plain(&heading), rest));
-        }
+        found.extend(next_sanitizer_report(node, &file));
     }
     found
+}
+
+/// The trace of a Go panic while it is read. Only the whole trace shows whether it has ended the program.
+#[derive(Default)]
+struct GoTrace {
+    /// Empty between traces.
+    lines: Vec<String>,
+}
+
+impl GoTrace {
+    /// Ends the current trace. Returns its heading as a panic if the trace has ended the program.
+    fn finish(&mut self, node: NodeId) -> Option<Panic> {
+        let lines = std::mem::take(&mut self.lines);
+        let heading = lines.first()?;
+        fatal_error::ends_go_program(&lines).then(|| Panic { node, lines: vec![heading.clone()] })
+    }
+}
+
+/// Returns the first report of a sanitizer after the current offset of `log`.
+fn next_sanitizer_report(node: NodeId, log: &File) -> Option<Panic> {
+    let mut lines = BufReader::new(log).split(b'\n').map_while(Result::ok);
+    let heading = lines.find(|line| is_sanitizer_report(&plain(line)))?;
+    Some(sanitizer_report(node, &plain(&heading), lines))
 }
 
 fn sanitizer_report(node: NodeId, heading: &str, rest: impl Iterator<Item = Vec<u8>>) -> Panic {

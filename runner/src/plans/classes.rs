@@ -62,47 +62,55 @@ pub(super) fn find_faults(
         check_applicable(fault, system, machines, &kinds)?;
         check_workload(fault, workload.name()).map_err(UnusableClass::Ineffective)
     };
-    if is_drawn(request) {
-        let mut usable = BTreeSet::new();
-        let mut omitted = Vec::new();
-        let known = faults::registry::in_scope();
-        for fault in known.iter().filter(|class| class.name() != faults::Upgrade.name()) {
-            let has_needed_layers = scaling::check_fault(*fault, system).is_ok();
-            if !has_needed_layers {
-                continue;
-            }
-            // Fast rounds ignore `left_out_of_all`. A system that does not expect message faults is ruled out below.
-            let reason_to_omit = if !has_fast_rounds && let Some(why) = fault.left_out_of_all() {
-                Some(why.to_owned())
-            } else if let Err(why) = applicable(*fault) {
-                Some(why.to_string())
-            } else {
-                system.profile().faults.why_only_by_name(fault.power()).map(str::to_owned)
-            };
-            match reason_to_omit {
-                None => {
-                    usable.insert(fault.name().to_owned());
-                }
-                Some(reason) => omitted.push(Omitted { fault: fault.name().to_owned(), reason }),
-            }
-        }
-        let available: Vec<String> = usable.into_iter().collect();
-        let mut chosen = SelectedFaults::default();
-        if text == "swarm" {
-            (chosen.classes, chosen.intensities) = choice::swarm(&available, request.time, seed);
-            chosen.swarm = available;
-        } else if has_fast_rounds || request.min_time.is_some() {
-            chosen.classes = available;
-        } else {
-            let uses_udp = system.profile().uses_udp;
-            let (classes, left) = choice::some_of_all(available, uses_udp, request.time, seed);
-            chosen.classes = classes;
-            omitted.extend(left);
-        }
-        omitted.sort_by(|a, b| a.fault.cmp(&b.fault));
-        return Ok(SelectedFaults { omitted, ..chosen });
+    if !is_drawn(request) {
+        return named_faults(text, applicable);
     }
-    named_faults(text, applicable)
+    let mut selected = all_usable_faults(system, has_fast_rounds, &applicable);
+    let plays_every_class = has_fast_rounds || request.min_time.is_some();
+    if text == "swarm" {
+        let usable = selected.classes;
+        (selected.classes, selected.intensities) = choice::swarm(&usable, request.time, seed);
+        selected.swarm = usable;
+    } else if !plays_every_class {
+        let uses_udp = system.profile().uses_udp;
+        let (drawn, left_out) = choice::some_of_all(selected.classes, uses_udp, request.time, seed);
+        selected.classes = drawn;
+        selected.omitted.extend(left_out);
+    }
+    selected.omitted.sort_by(|a, b| a.fault.cmp(&b.fault));
+    Ok(selected)
+}
+
+/// Selects every class from which `all` and `swarm` may draw, and lists the omitted classes with their reasons.
+fn all_usable_faults(
+    system: &dyn System,
+    has_fast_rounds: bool,
+    applicable: &dyn Fn(&'static dyn Fault) -> Result<(), UnusableClass>,
+) -> SelectedFaults {
+    let mut usable = BTreeSet::new();
+    let mut omitted = Vec::new();
+    let known = faults::registry::in_scope();
+    for fault in known.iter().filter(|class| class.name() != faults::Upgrade.name()) {
+        let has_needed_layers = scaling::check_fault(*fault, system).is_ok();
+        if !has_needed_layers {
+            continue;
+        }
+        // Fast rounds ignore `left_out_of_all`. A system that does not expect message faults is ruled out below.
+        let reason_to_omit = if !has_fast_rounds && let Some(why) = fault.left_out_of_all() {
+            Some(why.to_owned())
+        } else if let Err(why) = applicable(*fault) {
+            Some(why.to_string())
+        } else {
+            system.profile().faults.why_only_by_name(fault.power()).map(str::to_owned)
+        };
+        match reason_to_omit {
+            None => {
+                usable.insert(fault.name().to_owned());
+            }
+            Some(reason) => omitted.push(Omitted { fault: fault.name().to_owned(), reason }),
+        }
+    }
+    SelectedFaults { classes: usable.into_iter().collect(), omitted, ..SelectedFaults::default() }
 }
 
 /// Selects the classes in the comma-separated `text`. Each must exist and be `applicable`.

@@ -15,6 +15,7 @@ const TIME: std::ops::RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_secs(24 * 3600);
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(1);
 
+/// Refuses the first number or duration of the request that is out of its range.
 pub(super) fn check_ranges(
     request: &Request,
     system: &dyn System,
@@ -30,7 +31,18 @@ pub(super) fn check_ranges(
     if let Some(ppm) = request.lease_drift {
         check_range("--lease-drift", ppm.into(), &LEASE_DRIFT)?;
     }
-    if let Some(time) = request.min_time.filter(|time| time.is_zero() || time > TIME.end()) {
+    check_durations(request)?;
+    if let Some(node) = request.slow_node.filter(|node| !(1..=nodes).contains(&node.0)) {
+        return Err(Failure::usage(format!("`--slow-node {node}`: the nodes are n1 to n{nodes}")));
+    }
+    Ok(())
+}
+
+/// Checks `--min-time` or else `--time`, and `--attempt`.
+fn check_durations(request: &Request) -> Result<(), Failure> {
+    if let Some(time) = request.min_time
+        && (time.is_zero() || time > *TIME.end())
+    {
         let given = records::values::duration::text(time);
         return Err(Failure::usage(format!("`--min-time {given}` is out of range: 1ms to 24h")));
     }
@@ -42,9 +54,6 @@ pub(super) fn check_ranges(
     if !(SHORTEST_ATTEMPT..=Duration::from_secs(60)).contains(&attempt) {
         let given = records::values::duration::text(attempt);
         return Err(Failure::usage(format!("`--attempt {given}` is out of range: 1ms to 1m")));
-    }
-    if let Some(node) = request.slow_node.filter(|node| !(1..=nodes).contains(&node.0)) {
-        return Err(Failure::usage(format!("`--slow-node {node}`: the nodes are n1 to n{nodes}")));
     }
     Ok(())
 }

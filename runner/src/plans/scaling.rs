@@ -57,12 +57,12 @@ pub(super) fn complete(request: &Request, system: &dyn System) -> Result<Request
         }
         request.shards = request.shards.or(needed.shards);
         let max_relays = request.nodes.map_or(u32::MAX, most_relays).max(1);
-        request.relays = request.relays.or(needed.relays.map(|relays| relays.min(max_relays)));
+        let relays_for_bug = needed.relays.map(|relays| relays.min(max_relays));
+        request.relays = request.relays.or(relays_for_bug);
     }
     if request.shards.is_some() || request.relays.is_some() {
-        let nodes_for_relays = request.relays.unwrap_or(0).saturating_mul(2).saturating_add(1);
-        let wanted = u16::try_from(LEAST_USUAL_NODES.max(nodes_for_relays)).unwrap_or(u16::MAX);
-        request.nodes.get_or_insert(wanted.min(system.profile().nodes.max_count));
+        let nodes = default_nodes(request.relays.unwrap_or(0));
+        request.nodes.get_or_insert(nodes.min(system.profile().nodes.max_count));
     }
     if let Some(shards) = request.shards {
         request.rate.get_or_insert(SHARDED_RATE);
@@ -77,6 +77,12 @@ pub(super) fn complete(request: &Request, system: &dyn System) -> Result<Request
         }
     }
     Ok(request)
+}
+
+/// Returns the default size of a cluster with shards or relays. It has room for a leader, and two nodes for each relay.
+fn default_nodes(relays: u32) -> u16 {
+    let nodes_for_relays = relays.saturating_mul(2).saturating_add(1);
+    u16::try_from(LEAST_USUAL_NODES.max(nodes_for_relays)).unwrap_or(u16::MAX)
 }
 
 /// Returns the upper limit of `--relays`. There must be a leader, and a follower that is no relay.

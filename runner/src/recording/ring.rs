@@ -25,6 +25,12 @@ const SENT_COUNT_FIELD: std::ops::Range<usize> = 0..8;
 const BROKEN_FLAG_OFFSET: usize = 8;
 /// The size of the length that begins a record. A length of zero follows the last record.
 const LENGTH_BYTES: usize = 4;
+// The fields that follow the length in the header of a record.
+const STEP_OFFSET: usize = 4;
+const FROM_FIELD: std::ops::Range<usize> = 5..7;
+const TO_FIELD: std::ops::Range<usize> = 7..9;
+const TIME_FIELD: std::ops::Range<usize> = 9..17;
+const FINGERPRINT_FIELD: std::ops::Range<usize> = 17..25;
 
 const SIZE: Size = Size { segment_bytes: 1 << 20, kept: 32 };
 
@@ -136,12 +142,13 @@ impl Ring {
             return;
         }
         let place = &mut self.segment[self.used..self.used + length + LENGTH_BYTES];
-        place[4] = step as u8;
-        place[5..7].copy_from_slice(&from.to_le_bytes());
-        place[7..9].copy_from_slice(&id.to.to_le_bytes());
-        place[9..17].copy_from_slice(&time.to_le_bytes());
-        place[17..25].copy_from_slice(&id.fingerprint.to_le_bytes());
+        place[STEP_OFFSET] = step as u8;
+        place[FROM_FIELD].copy_from_slice(&from.to_le_bytes());
+        place[TO_FIELD].copy_from_slice(&id.to.to_le_bytes());
+        place[TIME_FIELD].copy_from_slice(&time.to_le_bytes());
+        place[FINGERPRINT_FIELD].copy_from_slice(&id.fingerprint.to_le_bytes());
         place[RECORD_HEADER..length].copy_from_slice(content);
+        // A length of zero marks the end of the records.
         place[length..].copy_from_slice(&[0; LENGTH_BYTES]);
         // The length comes last, so that a killed process leaves no half record.
         compiler_fence(Ordering::Release);

@@ -84,10 +84,16 @@ impl Spending {
         // At this pace, the rest of the budget would last for `HORIZON`.
         let pause = HORIZON * cost / left;
         self.next_value = Some(now + pause);
-        let mut random = Random::new(self.bytes.into(), 0);
-        let noise = std::iter::repeat_with(|| random.draw().to_le_bytes()).flatten();
-        Some(noise.take(bytes.into()).map(|byte| char::from(b'a' + byte % 26)).collect())
+        let seed = u64::from(self.bytes);
+        Some(random_letters(seed, bytes.into()))
     }
+}
+
+/// Returns `count` lowercase letters, which depend only on `seed`.
+fn random_letters(seed: u64, count: usize) -> String {
+    let mut random = Random::new(seed, 0);
+    let bytes = std::iter::repeat_with(|| random.draw().to_le_bytes()).flatten();
+    bytes.take(count).map(|byte| char::from(b'a' + byte % 26)).collect()
 }
 
 #[cfg(test)]

@@ -189,10 +189,7 @@ impl<'a> Startup<'a> {
         let container = &self.containers[index];
         let health = state.health.as_ref().map(|health| health.status.as_str());
         self.started[index].get_or_insert_with(Instant::now);
-        let checks = state.health.iter().flat_map(|health| health.log.iter().flatten());
-        let said = checks.last().and_then(|check| check.output.trim().lines().last());
-        self.checks[index] =
-            said.map(|line| format!("; its health check said: {line}")).unwrap_or_default();
+        self.checks[index] = health_check_quote(state);
         self.stages[index] = match (state.running, health) {
             (true, Some("unhealthy")) if self.is_health_needed(&container.service) => {
                 let what = format!("is unhealthy{}", self.checks[index]);
@@ -264,9 +261,9 @@ impl<'a> Startup<'a> {
         loop {
             let awaited = self.awaited(Instant::now());
             let Some(&(first, step)) = awaited.first() else { break };
-            let alike = awaited.iter().filter(|(_, other)| *other == step);
+            let at_same_step = awaited.iter().filter(|(_, other)| *other == step);
             let names: Vec<&str> =
-                alike.map(|(index, _)| self.containers[*index].name.as_str()).collect();
+                at_same_step.map(|(index, _)| self.containers[*index].name.as_str()).collect();
             on_wait(format!("for {} to {step}", names.join(" ")));
             if Instant::now() >= deadline {
                 let what = format!("did not {step} in {} s{}", limit.as_secs(), self.checks[first]);
@@ -282,17 +279,7 @@ impl<'a> Startup<'a> {
             }
             // A container with `pre_start` hooks becomes due again when they have ended.
             due.retain(|index| !self.begin_pre_start(launcher, *index));
-            let start = |index: usize| {
-                let started = match self.containers[index].node {
-                    Some(node) => start_node(node).map(Some).map_err(|error| error.to_string()),
-                    None => launcher
-                        .start_container(index)
-                        .map(|_| None)
-                        .map_err(|error| error.to_string()),
-                };
-                let log = &self.containers[index].log;
-                started.map_err(|why| self.failure(index, &format!("cannot start: {why}"), log))
-            };
+            let start = |index: usize| self.start_container(index, launcher, start_node);
             for started in super::side_by_side(due.iter().copied(), start) {
                 processes.extend(started?);
             }
@@ -300,10 +287,28 @@ impl<'a> Startup<'a> {
                 self.stages[index] = Stage::Checking;
                 self.tasks[index] = launcher.latest_task(index);
             }
-            self.look(launcher)?;
+            self.collect_ended_hooks(launcher)?;
+            self.observe_running(launcher)?;
         }
         self.warn_of_unhealthy(launcher);
         Ok(processes)
+    }
+
+    /// Starts a container, and returns its process if the container is a node.
+    fn start_container(
+        &self,
+        index: usize,
+        launcher: &ContainerLauncher,
+        start_node: &(dyn Fn(NodeId) -> Result<NodeProcess, DeployError> + Sync),
+    ) -> Result<Option<NodeProcess>, Failure> {
+        let container = &self.containers[index];
+        let cannot_start =
+            |why: String| self.failure(index, &format!("cannot start: {why}"), &container.log);
+        let Some(node) = container.node else {
+            launcher.start_container(index).map_err(|error| cannot_start(error.to_string()))?;
+            return Ok(None);
+        };
+        start_node(node).map(Some).map_err(|error| cannot_start(error.to_string()))
     }
 
     /// Adds a warning for each optional container that is unhealthy.
@@ -332,14 +337,19 @@ impl<'a> Startup<'a> {
         is_needed
     }
 
-    /// Collects the hooks that have ended, and asks the engine about all containers that were last seen running.
-    fn look(&mut self, launcher: &ContainerLauncher) -> Result<(), Failure> {
+    /// Forgets the hooks that have ended. Fails if a hook has failed.
+    fn collect_ended_hooks(&mut self, launcher: &ContainerLauncher) -> Result<(), Failure> {
         for index in 0..self.tasks.len() {
             let ended = self.tasks[index].take_if(|task| task.result().is_some());
             if let Some(Err(why)) = ended.as_ref().and_then(Task::result) {
                 return Err(self.failure(index, why, &launcher.hooks(index).log));
             }
         }
+        Ok(())
+    }
+
+    /// Asks the engine about all containers that were last seen running, and records their states.
+    fn observe_running(&mut self, launcher: &ContainerLauncher) -> Result<(), Failure> {
         let is_running = |index: &usize| {
             matches!(self.stages[*index], Stage::Checking | Stage::Unhealthy | Stage::Running)
         };
@@ -362,28 +372,36 @@ impl<'a> Startup<'a> {
         let node = node.map(|node| format!(" ({node})")).unwrap_or_default();
         let message = format!("the container {name}{node} {what}");
         let lines = excerpt(log);
-        let said = head(log, SEARCHED_BYTES);
-        let said = [what, &said, &lines.concat()].concat().to_lowercase();
+        let log_start = head(log, SEARCHED_BYTES);
+        let searched_text = [what, &log_start, &lines.concat()].concat().to_lowercase();
         let protected = self.project.services[service].protected.iter();
-        let paths =
+        let read_only_paths =
             Vec::from_iter(protected.map(|mount| mount.source.display().to_string())).join(" or ");
-        let was_write_refused = !paths.is_empty() && said.contains("read-only file system");
-        let mut failure = match was_write_refused {
-            true => Failure::usage(format!(
-                "`{service}` writes to {paths}, which the run keeps read-only: {message}"
+        let mut failure = if read_only_paths.is_empty() {
+            Failure::environment(message)
+        } else if searched_text.contains("read-only file system") {
+            Failure::usage(format!(
+                "`{service}` writes to {read_only_paths}, which the run keeps read-only: {message}"
             ))
-            .hint("use a named volume there, or allow the writes with `-- keep_data=true`"),
-            false if paths.is_empty() => Failure::environment(message),
-            false => Failure::environment(message)
-                .hint(format!("it cannot write to {paths} without `-- keep_data=true`")),
+            .hint("use a named volume there, or allow the writes with `-- keep_data=true`")
+        } else {
+            Failure::environment(message)
+                .hint(format!("it cannot write to {read_only_paths} without `-- keep_data=true`"))
         };
-        if NO_NETWORK.iter().any(|text| said.contains(text)) {
+        if NO_NETWORK.iter().any(|text| searched_text.contains(text)) {
             failure = failure.hint(
                 "containers reach only each other during a run, so put downloads into the image",
             );
         }
         failure.details(lines).hint(format!("its whole log is {}", log.display()))
     }
+}
+
+/// Quotes the last line of the latest health check, as the end of a sentence. Empty if there is no such line.
+fn health_check_quote(state: &ContainerState) -> String {
+    let checks = state.health.iter().flat_map(|health| health.log.iter().flatten());
+    let last_line = checks.last().and_then(|check| check.output.trim().lines().last());
+    last_line.map(|line| format!("; its health check said: {line}")).unwrap_or_default()
 }
 
 /// Returns the beginning of a log.

@@ -21,10 +21,18 @@ const RESTART_PAUSE: Duration = Duration::from_secs(1);
 struct Kept {
     index: usize,
     policy: RestartPolicy,
-    /// The container whose network a running sidecar uses, and the start of it that the sidecar has joined.
-    host: Option<(usize, Phase)>,
+    /// `None` unless the container is a running sidecar.
+    host: Option<SidecarHost>,
     /// When the container was first seen to have ended.
     ended_at: Option<Instant>,
+}
+
+/// The container that shares its network with a sidecar.
+#[derive(Debug)]
+struct SidecarHost {
+    index: usize,
+    /// The host's phase when the sidecar joined it. `Phase::Up` differs with each start.
+    joined_phase: Phase,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -37,10 +45,14 @@ enum Action {
 impl Kept {
     /// Decides what to do, given the phase of every container.
     fn next(&mut self, phase: impl Fn(usize) -> Phase, now: Instant) -> Option<Action> {
-        if let Some((host, joined)) = &mut self.host {
-            let current @ Phase::Up(_) = phase(*host) else { return None };
-            let has_host_restarted = std::mem::replace(joined, current) != current;
+        if let Some(host) = &mut self.host {
+            let host_phase = phase(host.index);
+            if !matches!(host_phase, Phase::Up(_)) {
+                return None;
+            }
+            let has_host_restarted = host_phase != host.joined_phase;
             if has_host_restarted {
+                host.joined_phase = host_phase;
                 self.ended_at = None;
                 return Some(Action::Restart);
             }
@@ -48,8 +60,12 @@ impl Kept {
         let Phase::Ended(status) = phase(self.index) else { return None };
         let has_failed = !status.is_some_and(ExitStatus::is_success);
         if self.policy.always_restarts() || (has_failed && self.policy.restarts()) {
-            self.ended_at.get_or_insert(now);
-            self.ended_at.take_if(|at| now >= *at + RESTART_PAUSE).map(|_| Action::Restart)
+            let ended_at = *self.ended_at.get_or_insert(now);
+            if now < ended_at + RESTART_PAUSE {
+                return None;
+            }
+            self.ended_at = None;
+            Some(Action::Restart)
         } else {
             has_failed.then_some(Action::Warn(status))
         }
@@ -62,22 +78,13 @@ pub(super) fn start(
     project: &Project,
     policies: Vec<RestartPolicy>,
 ) -> std::io::Result<()> {
-    let containers = launcher.containers();
-    let initial_state = |(index, policy): (usize, RestartPolicy)| {
-        // The host of a running sidecar is the container whose network it uses.
-        let shared = project.services[&containers[index].service].shares_network_of.as_ref();
-        let host = containers.iter().position(|container| Some(&container.service) == shared);
-        let host = match host {
-            Some(host) if matches!(launcher.phase(index), Phase::Up(_)) => {
-                Some((host, launcher.phase(host)))
-            }
-            _ => None,
-        };
-        Kept { index, policy, host, ended_at: None }
-    };
-    let non_nodes =
-        policies.into_iter().enumerate().filter(|(index, _)| containers[*index].node.is_none());
-    let mut tended: Vec<Kept> = non_nodes.map(initial_state).collect();
+    let mut tended = Vec::new();
+    for (index, policy) in policies.into_iter().enumerate() {
+        if launcher.containers()[index].node.is_none() {
+            let host = sidecar_host(launcher, project, index);
+            tended.push(Kept { index, policy, host, ended_at: None });
+        }
+    }
     let launcher = Arc::downgrade(launcher);
     let watch = move || {
         while let Some(launcher) = launcher.upgrade() {
@@ -92,6 +99,19 @@ pub(super) fn start(
         }
     };
     std::thread::Builder::new().name("upkeep".to_owned()).spawn(watch).map(drop)
+}
+
+/// Returns the host of the container `index`, if that container is a running sidecar.
+fn sidecar_host(
+    launcher: &ContainerLauncher,
+    project: &Project,
+    index: usize,
+) -> Option<SidecarHost> {
+    let containers = launcher.containers();
+    let host_service = project.services[&containers[index].service].shares_network_of.as_ref()?;
+    let host = containers.iter().position(|container| container.service == *host_service)?;
+    let is_running = matches!(launcher.phase(index), Phase::Up(_));
+    is_running.then(|| SidecarHost { index: host, joined_phase: launcher.phase(host) })
 }
 
 /// Restarts a container if that is due, or warns of its failure.
@@ -140,7 +160,8 @@ mod tests {
 
     #[test]
     fn a_sidecar_is_restarted_once_after_its_host_is_up_again() {
-        let mut kept = Kept { host: Some((1, Phase::Up(7))), ..Kept::default() };
+        let host = SidecarHost { index: 1, joined_phase: Phase::Up(7) };
+        let mut kept = Kept { host: Some(host), ..Kept::default() };
         let hosts = [Phase::Up(7), Phase::Ended(None), Phase::Starting, Phase::Up(8), Phase::Up(8)];
         let actions =
             hosts.map(|host| kept.next(|index| [Phase::Up(5), host][index], Instant::now()));

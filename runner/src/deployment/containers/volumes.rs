@@ -33,21 +33,21 @@ fn shares_mounts() -> Option<bool> {
 
 /// Returns the ordinary named volumes that only one node mounts, each with that node.
 pub(super) fn of_nodes(project: &Project) -> BTreeMap<&str, NodeId> {
-    let mut users: BTreeMap<&str, BTreeSet<NodeId>> = BTreeMap::new();
+    let mut nodes_by_volume: BTreeMap<&str, BTreeSet<NodeId>> = BTreeMap::new();
     for (node, container) in &project.nodes {
-        for mount in
-            project.services.get(&container.service).iter().flat_map(|service| &service.mounts)
-        {
+        let Some(service) = project.services.get(&container.service) else { continue };
+        for mount in &service.mounts {
             if let MountSource::Volume(key) = &mount.source {
-                users.entry(key).or_default().insert(*node);
+                nodes_by_volume.entry(key).or_default().insert(*node);
             }
         }
     }
     let is_ordinary = |key: &str| {
         let volume = project.volumes.get(key);
-        !matches!(key, "." | "..")
+        let can_name_folder = !matches!(key, "." | "..");
+        can_name_folder
             && volume.is_some_and(|volume| !volume.is_external && !volume.has_own_driver)
     };
-    users.retain(|key, nodes| is_ordinary(key) && nodes.len() == 1);
-    users.into_iter().filter_map(|(key, nodes)| Some((key, *nodes.first()?))).collect()
+    nodes_by_volume.retain(|key, nodes| is_ordinary(key) && nodes.len() == 1);
+    nodes_by_volume.into_iter().filter_map(|(key, nodes)| Some((key, *nodes.first()?))).collect()
 }

@@ -252,7 +252,7 @@ impl<W: RunObserver> RealEnvironment<W> {
             let views = self.views().await?;
             let members =
                 latest_configuration(&views).filter(|members| is_current(members, &newest));
-            let why = match (members, leader(&views)) {
+            let why_not_reached = match (members, leader(&views)) {
                 (Some(members), _) if is_reached(&members) => {
                     newest.clone_from(&members);
                     return Ok(members);
@@ -261,24 +261,24 @@ impl<W: RunObserver> RealEnvironment<W> {
                 (_, None) => "no node leads".to_owned(),
                 (Some(members), Some((address, view))) => match next_change(&members) {
                     None => "a change is under way".to_owned(),
+                    Some(_) if hesitates(asked_term, view.term) => {
+                        asked_term = Some(view.term);
+                        sleep(HESITATION).await;
+                        "the leader has changed".to_owned()
+                    }
                     Some(change) => {
-                        let previous_term = asked_term.replace(view.term);
-                        if hesitates(previous_term, view.term) {
-                            sleep(HESITATION).await;
-                            "the leader has changed".to_owned()
-                        } else {
-                            let asked = administrator.change(*address, change, CALL_LIMIT).await;
-                            asked
-                                .err()
-                                .unwrap_or_else(|| "the change is not visible yet".to_owned())
-                        }
+                        asked_term = Some(view.term);
+                        let answer = administrator.change(*address, change, CALL_LIMIT).await;
+                        answer.err().unwrap_or_else(|| "the change is not visible yet".to_owned())
                     }
                 },
             };
             if Instant::now() >= deadline {
                 let seconds = limit.as_secs();
                 self.timed_out.lock().extend(nodes);
-                return Err(failed(format!("the members did not change in {seconds} s: {why}")));
+                return Err(failed(format!(
+                    "the members did not change in {seconds} s: {why_not_reached}"
+                )));
             }
             sleep(PAUSE).await;
         }

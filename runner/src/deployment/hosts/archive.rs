@@ -46,19 +46,7 @@ impl Bundle {
         if sizes.sum::<u64>() > MAX_BYTES {
             return Err(io::Error::other(format!("it has more than {} GiB", MAX_BYTES >> 30)));
         }
-        let mut digest = Sha256::new();
-        let mut buffer = vec![0; 1 << 16];
-        for name in &files {
-            let named = |error| io::Error::other(format!("{}: {error}", name.display()));
-            let mut file = File::open(root.join(name)).map_err(named)?;
-            let about = file.metadata()?;
-            digest.update(name.as_os_str().as_bytes());
-            digest.update(format!("\0{} {}\0", about.mode(), about.len()));
-            while let count @ 1.. = file.read(&mut buffer).map_err(named)? {
-                digest.update(&buffer[..count]);
-            }
-        }
-        let name = digest.finalize().iter().take(8).map(|byte| format!("{byte:02x}")).collect();
+        let name = short_digest(root, &files)?;
         Ok(Self { root: root.to_owned(), files, name })
     }
 
@@ -66,6 +54,23 @@ impl Bundle {
     pub(super) fn pack(&self, out: impl Write) -> io::Result<()> {
         pack(&self.root, &self.files, true, out)
     }
+}
+
+/// Returns 16 hex digits of a hash over the names, modes, sizes and contents of `files`, which are relative to `root`.
+fn short_digest(root: &Path, files: &[PathBuf]) -> io::Result<String> {
+    let mut digest = Sha256::new();
+    let mut buffer = vec![0; 1 << 16];
+    for name in files {
+        let with_name = |error| io::Error::other(format!("{}: {error}", name.display()));
+        let mut file = File::open(root.join(name)).map_err(with_name)?;
+        let metadata = file.metadata()?;
+        digest.update(name.as_os_str().as_bytes());
+        digest.update(format!("\0{} {}\0", metadata.mode(), metadata.len()));
+        while let count @ 1.. = file.read(&mut buffer).map_err(with_name)? {
+            digest.update(&buffer[..count]);
+        }
+    }
+    Ok(digest.finalize().iter().take(8).map(|byte| format!("{byte:02x}")).collect())
 }
 
 /// Adds the files below `folder` for [`Bundle::around`], relative to `root`. A link to an enclosing folder is skipped,

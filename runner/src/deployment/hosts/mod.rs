@@ -55,7 +55,7 @@ use fleet::Fleet;
 use launcher::HostLauncher;
 use protocol::{NodeRequest, Orders, Request};
 use records::values::exit::Failure;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
 /// Starts the nodes on the hosts, and waits until they are ready.
@@ -109,35 +109,50 @@ fn join(fleet: &Arc<Fleet>, settings: &StartSettings) -> Result<Arc<PacketNetwor
     };
     let ports: Vec<SocketAddr> =
         fleet.ask_all(|_| Request::Listen).map_err(|error| failed(&error))?;
+    let own_ip = wildcard_address(&ports)?;
+    let socket = UdpSocket::bind(SocketAddr::new(own_ip, 0)).map_err(|error| failed(&error))?;
+    let rules = traffic::hosts::base_rules(settings);
+    let addresses = fleet.addresses(&ports);
+    let mut layout =
+        Layout::new(fleet.parts(), addresses, &rules).map_err(|error| failed(&error))?;
+    if settings.capture.is_some() || settings.system.profile().nodes.addressing == Addressing::Pairs
+    {
+        layout = layout.central();
+    }
+    let agents = Box::new(paths::Agents(Arc::clone(fleet)));
+    let network = PacketNetwork::start_main(&layout, socket, rules, agents);
+    let network = Arc::new(network.map_err(|error| failed(&error))?);
+    deploy_on_agents(fleet, &layout, settings)?;
+    paths::check(fleet, &network, &ports)?;
+    paths::watch(fleet, &network).map_err(|error| failed(&error))?;
+    Ok(network)
+}
+
+/// Returns the wildcard address of the IP version that the `ports` of all hosts share. Fails if they differ in it.
+fn wildcard_address(ports: &[SocketAddr]) -> Result<IpAddr, Failure> {
     if ports.iter().any(SocketAddr::is_ipv4) && ports.iter().any(SocketAddr::is_ipv6) {
         return Err(Failure::usage(
             "`ssh` reaches some hosts by IPv4 and others by IPv6, so they cannot reach each other",
         )
         .hint("choose one for all of them in ~/.ssh/config, such as `AddressFamily inet`"));
     }
-    let any = match ports.first() {
+    Ok(match ports.first() {
         Some(SocketAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
         _ => Ipv4Addr::UNSPECIFIED.into(),
-    };
-    let socket = UdpSocket::bind(SocketAddr::new(any, 0)).map_err(|error| failed(&error))?;
-    let base = traffic::hosts::base_rules(settings);
-    let addresses = fleet.addresses(&ports);
-    let mut layout =
-        Layout::new(fleet.parts(), addresses, &base).map_err(|error| failed(&error))?;
-    if settings.capture.is_some() || settings.system.profile().nodes.addressing == Addressing::Pairs
-    {
-        layout = layout.central();
-    }
-    let others = Box::new(paths::Agents(Arc::clone(fleet)));
-    let network = PacketNetwork::start_main(&layout, socket, base, others);
-    let network = Arc::new(network.map_err(|error| failed(&error))?);
+    })
+}
+
+/// Tells each agent to prepare for the nodes in its part of the `layout`.
+fn deploy_on_agents(
+    fleet: &Arc<Fleet>,
+    layout: &Layout,
+    settings: &StartSettings,
+) -> Result<(), Failure> {
     let has_disks = settings.has_disks;
     let secrets = settings.system.secrets_for_hosts(&settings.typed_secrets);
     let orders =
         |part| Orders { layout: layout.clone(), part, has_disks, secrets: secrets.clone() };
     let deployed = fleet.ask_all::<()>(|part| Request::Deploy(Box::new(orders(part))));
     deployed.map_err(|error| Failure::environment(error.to_string()))?;
-    paths::check(fleet, &network, &ports)?;
-    paths::watch(fleet, &network).map_err(|error| failed(&error))?;
-    Ok(network)
+    Ok(())
 }

@@ -35,12 +35,12 @@ fn parse(text: &str) -> Result<Vec<String>, String> {
     let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default());
     let mut names: Vec<String> = Vec::new();
     for name in lines.flat_map(|line| line.split([',', ';'])).map(str::trim) {
-        let is_usual = |letter: char| letter.is_alphanumeric() || ".-_@:/[]%".contains(letter);
-        if name.starts_with('-') || !name.chars().all(is_usual) {
+        let is_allowed = |letter: char| letter.is_alphanumeric() || ".-_@:/[]%".contains(letter);
+        if name.starts_with('-') || !name.chars().all(is_allowed) {
             return Err(format!("`{name}` is not the name of a host"));
         }
-        if let Some((host, port)) =
-            name.split_once(':').filter(|(_, port)| port.parse::<u16>().is_ok())
+        if let Some((host, port)) = name.split_once(':')
+            && port.parse::<u16>().is_ok()
         {
             return Err(format!("`ssh` takes a port as `ssh://{host}:{port}`"));
         }

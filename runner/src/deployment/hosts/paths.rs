@@ -6,7 +6,7 @@ use super::agent::PORTS;
 use super::fleet::Fleet;
 use super::protocol::{HOST_SILENCE_LIMIT, Request};
 use faults::EnvironmentError;
-use faults::packets::{MAIN_PART, OtherParts, PacketNetwork, PartReply, PartRequest};
+use faults::packets::{MAIN_PART, OtherParts, PacketNetwork, PartReply, PartRequest, Reception};
 use records::values::exit::Failure;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
@@ -126,20 +126,7 @@ fn silent(
     max_silence: Duration,
 ) -> Result<Vec<Path>, Failure> {
     let receptions = network.receptions().map_err(|error| Failure::environment(error.0))?;
-    // The first reception is that of this machine, and those of the hosts follow.
-    for (host, reception) in fleet.hosts.iter().zip(receptions.iter().skip(1)) {
-        host.dropped.fetch_max(reception.dropped, Ordering::Relaxed);
-        // A host stands for its paths in both directions.
-        let towards_here =
-            receptions[0].silences.iter().filter(|(from, _)| *from == reception.part);
-        for (_, silence) in reception.silences.iter().chain(towards_here) {
-            if let Some(silence) = *silence
-                && silence > FRESH
-            {
-                host.connection.note_delay(silence);
-            }
-        }
-    }
+    note_delays_and_drops(fleet, &receptions);
     let mut paths = Vec::new();
     for reception in &receptions {
         for (from, silence) in &reception.silences {
@@ -149,6 +136,23 @@ fn silent(
         }
     }
     Ok(paths)
+}
+
+/// Notes for each host its dropped datagrams, and the delays on the paths to it and from it to this machine.
+fn note_delays_and_drops(fleet: &Fleet, receptions: &[Reception]) {
+    let Some((own_reception, host_receptions)) = receptions.split_first() else { return };
+    for (host, reception) in fleet.hosts.iter().zip(host_receptions) {
+        host.dropped.fetch_max(reception.dropped, Ordering::Relaxed);
+        let to_host = reception.silences.iter();
+        let from_host = own_reception.silences.iter().filter(|(from, _)| *from == reception.part);
+        for (_, silence) in to_host.chain(from_host) {
+            if let Some(silence) = *silence
+                && silence > FRESH
+            {
+                host.connection.note_delay(silence);
+            }
+        }
+    }
 }
 
 /// Names the host that receives from the fewest others. A host answers this machine only after it has heard from it, so

@@ -177,10 +177,13 @@ fn leads_to_data(link: &Path, data: &Path, since: SystemTime) -> bool {
     else {
         return false;
     };
-    if node_folder.is_some_and(|folder| target.starts_with(folder)) {
-        return false;
-    }
-    let mut unvisited = vec![target];
+    let stays_inside = node_folder.is_some_and(|folder| target.starts_with(folder));
+    !stays_inside && may_hold_changed_file(target, since)
+}
+
+/// Returns whether a file at or below `root` has changed `since`, or there are too many entries to tell.
+fn may_hold_changed_file(root: PathBuf, since: SystemTime) -> bool {
+    let mut unvisited = vec![root];
     for _ in 0..MAX_LINKED_FILES {
         let Some(path) = unvisited.pop() else { break };
         let Ok(metadata) = path.symlink_metadata() else { continue };
@@ -215,43 +218,69 @@ pub(super) fn walk(folder: &Path) -> Result<Vec<(PathBuf, fs::Metadata)>> {
 /// The `LIVE_FILES` most recently modified files count as live, and the others as at rest. With `AtRestBeside`, the
 /// files with the prefix and those without it each have their own live files.
 fn candidates(folder: &Confined, reach: Reach, random: &mut Random) -> Result<Vec<PathBuf>> {
-    let entries = folder.walk()?.into_iter().filter_map(|(path, about)| Some((path, about.ok()?)));
-    let files = entries.filter(|(_, file)| file.is_file() && file.len() > 0);
-    let mut files: Vec<_> = files.map(|(path, file)| (file.modified().ok(), path)).collect();
+    let mut files = files_oldest_first(folder)?;
+    match reach {
+        Reach::AtRest => {
+            take_live(&mut files);
+            random.shuffle(&mut files);
+            Ok(files)
+        }
+        Reach::AtRestBeside(prefix) => {
+            let has_prefix = |path: &PathBuf| {
+                path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(prefix))
+            };
+            let (mut prefixed, mut others): (Vec<_>, Vec<_>) =
+                files.into_iter().partition(has_prefix);
+            take_live(&mut prefixed);
+            take_live(&mut others);
+            let mut at_rest = [prefixed, others].concat();
+            random.shuffle(&mut at_rest);
+            Ok(at_rest)
+        }
+        Reach::Anywhere => {
+            let mut live = take_live(&mut files);
+            let mut at_rest = files;
+            random.shuffle(&mut at_rest);
+            random.shuffle(&mut live);
+            let groups =
+                if random.chance(LIVE_PERCENT) { [live, at_rest] } else { [at_rest, live] };
+            Ok(groups.concat())
+        }
+    }
+}
+
+/// Returns the non-empty files below `folder`, ordered by the time of their last change.
+fn files_oldest_first(folder: &Confined) -> Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for (path, metadata) in folder.walk()? {
+        if let Ok(metadata) = metadata
+            && metadata.is_file()
+            && metadata.len() > 0
+        {
+            files.push((metadata.modified().ok(), path));
+        }
+    }
     files.sort();
-    let mut older: Vec<PathBuf> = files.into_iter().map(|(_, path)| path).collect();
-    if let Reach::AtRestBeside(prefix) = reach {
-        let has_prefix = |path: &PathBuf| {
-            path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(prefix))
-        };
-        let (mut prefixed, mut others): (Vec<_>, Vec<_>) = older.into_iter().partition(has_prefix);
-        prefixed.truncate(prefixed.len().saturating_sub(LIVE_FILES));
-        others.truncate(others.len().saturating_sub(LIVE_FILES));
-        let mut older = [prefixed, others].concat();
-        random.shuffle(&mut older);
-        return Ok(older);
-    }
-    let mut live = older.split_off(older.len().saturating_sub(LIVE_FILES));
-    random.shuffle(&mut older);
-    if reach == Reach::AtRest {
-        return Ok(older);
-    }
-    random.shuffle(&mut live);
-    Ok(if random.chance(LIVE_PERCENT) { [live, older] } else { [older, live] }.concat())
+    Ok(files.into_iter().map(|(_, path)| path).collect())
+}
+
+/// Removes the `LIVE_FILES` newest files from the list, and returns them.
+fn take_live(oldest_first: &mut Vec<PathBuf>) -> Vec<PathBuf> {
+    oldest_first.split_off(oldest_first.len().saturating_sub(LIVE_FILES))
 }
 
 /// Draws an offset in a written block within `reach`. At rest, a block is a single byte, so no zero is chosen.
 fn choose_offset(content: &[u8], reach: Reach, random: &mut Random) -> Option<usize> {
-    let extent = content.iter().rposition(|byte| *byte != 0)? + 1;
-    let (end, block) = match reach {
-        Reach::AtRest | Reach::AtRestBeside(_) => (extent - MARGIN_BYTES.min(extent / 2), 1),
-        Reach::Anywhere => (extent, BLOCK_BYTES),
-    };
-    let blocks = content[..end].chunks(block).enumerate();
-    let mut written = blocks.filter(|(_, bytes)| bytes.iter().any(|byte| *byte != 0));
-    let chosen = random.below(written.clone().count() as u64);
-    let (number, bytes) = written.nth(chosen as usize)?;
-    Some(number * block + random.below(bytes.len() as u64) as usize)
+    let written_end = content.iter().rposition(|byte| *byte != 0)? + 1;
+    let is_at_rest = reach != Reach::Anywhere;
+    let margin = if is_at_rest { MARGIN_BYTES.min(written_end / 2) } else { 0 };
+    let block_bytes = if is_at_rest { 1 } else { BLOCK_BYTES };
+    let blocks = content[..written_end - margin].chunks(block_bytes).enumerate();
+    let mut written_blocks = blocks.filter(|(_, block)| block.iter().any(|byte| *byte != 0));
+    let chosen = random.below(written_blocks.clone().count() as u64);
+    let (block_index, block) = written_blocks.nth(chosen as usize)?;
+    let offset_in_block = random.below(block.len() as u64) as usize;
+    Some(block_index * block_bytes + offset_in_block)
 }
 
 /// Reads the byte at `offset` and up to [`WITNESS_BYTES`] before it, as far as the file reaches.

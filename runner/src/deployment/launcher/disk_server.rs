@@ -21,7 +21,7 @@ use records::values::exit::{Exit, Failure};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::{Error, Result, Write};
-use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::path::PathBuf;
@@ -81,19 +81,17 @@ pub fn execute(args: Args) -> std::result::Result<Exit, Failure> {
 fn serve(socket: &UnixDatagram) -> Result<()> {
     let mut disks: Vec<JoinHandle<Result<()>>> = Vec::new();
     let input = std::io::stdin();
-    let listener_source = getsockopt(&input, sockopt::SockType).is_ok().then(|| input.as_fd());
+    let uses_listeners = getsockopt(&input, sockopt::SockType).is_ok();
+    let sources =
+        if uses_listeners { vec![input.as_fd(), socket.as_fd()] } else { vec![socket.as_fd()] };
+    // By the folder of each disk: the socket that takes listeners to its thread.
     let mut inboxes = BTreeMap::<Vec<u8>, UnixDatagram>::new();
     loop {
-        let watched = listener_source.into_iter().chain([socket.as_fd()]);
-        let mut watched: Vec<_> = watched.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
-        match poll(&mut watched, PollTimeout::from(TICK_MS)) {
-            Ok(_) | Err(Errno::EINTR) => {}
-            Err(errno) => return Err(errno.into()),
-        }
+        await_datagram(&sources)?;
         if let Some(ended) = disks.extract_if(.., |disk| disk.is_finished()).next() {
             return ended.join().unwrap_or_else(|_| Err(Error::other("its thread panicked")));
         }
-        for source in listener_source.into_iter().chain([socket.as_fd()]) {
+        for &source in &sources {
             let Some((text, descriptor)) = receive_descriptor(source)? else { continue };
             // A listener comes with the folder of its disk. Any other datagram is a mount request.
             if let Some(inbox) = inboxes.get(&text) {
@@ -101,7 +99,7 @@ fn serve(socket: &UnixDatagram) -> Result<()> {
                 continue;
             }
             let request: MountRequest = serde_json::from_slice(&text)?;
-            let inbox = if listener_source.is_some() {
+            let inbox = if uses_listeners {
                 let (sender, inbox) = UnixDatagram::pair()?;
                 inboxes.insert(request.folder.as_os_str().as_bytes().to_vec(), sender);
                 Some(inbox)
@@ -111,6 +109,15 @@ fn serve(socket: &UnixDatagram) -> Result<()> {
             let thread = std::thread::Builder::new().name("disk".to_owned());
             disks.push(thread.spawn(move || serve_disk(&request, descriptor.into(), inbox))?);
         }
+    }
+}
+
+/// Waits until any of the `sockets` is readable, for at most `TICK_MS`.
+fn await_datagram(sockets: &[BorrowedFd<'_>]) -> Result<()> {
+    let mut watched = Vec::from_iter(sockets.iter().map(|fd| PollFd::new(*fd, PollFlags::POLLIN)));
+    match poll(&mut watched, PollTimeout::from(TICK_MS)) {
+        Ok(_) | Err(Errno::EINTR) => Ok(()),
+        Err(errno) => Err(errno.into()),
     }
 }
 

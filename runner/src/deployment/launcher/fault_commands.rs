@@ -21,28 +21,29 @@ impl FaultCommands {
         is_over: &dyn Fn() -> bool,
     ) -> Result<Option<String>, String> {
         let key = || (node, call.class.clone());
-        let output = match command {
-            Some(command) if call.step == CommandStep::Inject => {
+        let mut last_line = String::new();
+        if let Some(command) = command {
+            let output = if call.step == CommandStep::Inject {
                 let begun = command.attempt_lasting(is_over);
                 let begun = begun.map_err(|error| format!("cannot be started: {error}"))?;
                 let Some((output, background)) = begun else { return Ok(None) };
                 self.0.lock().insert(key(), background);
-                Some(output)
-            }
-            command => command.map(|command| command.attempt(is_over)),
-        };
-        if let Some(output) = &output {
+                output
+            } else {
+                command.attempt(is_over)
+            };
             if output.is_cancelled() {
                 return Ok(None);
             }
             if !output.is_success() {
                 return Err(output.failure());
             }
+            last_line = output.last_line();
         }
         if call.step == CommandStep::Heal {
             self.0.lock().remove(&key());
         }
-        Ok(Some(output.map(|output| output.last_line()).unwrap_or_default()))
+        Ok(Some(last_line))
     }
 
     /// Kills the background processes beside a node, or beside all nodes.

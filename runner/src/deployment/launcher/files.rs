@@ -34,14 +34,10 @@ pub(super) fn write_all(
         let has_work_folder = true;
         let kept = assertions::files(node_assertions(&spec.data, has_work_folder));
         work.clear(&kept).map_err(|error| failed(&workplace.folder, error))?;
-    }
-    if !in_data && lifecycle.shares_folder() {
-        // `setup` and each kind of node may run as another user.
-        let shared = shared_folder(&spec.data);
-        let mode = Permissions::from_mode(0o777);
-        let created =
-            confine(&shared).create_folder().and_then(|folder| folder.set_permissions(mode));
-        created.map_err(|error| failed(&shared, error))?;
+        if lifecycle.shares_folder() {
+            let shared = shared_folder(&spec.data);
+            create_shared_folder(&shared).map_err(|error| failed(&shared, error))?;
+        }
     }
     let folder = if in_data { data } else { &work };
     let files = lifecycle.files(spec);
@@ -49,6 +45,11 @@ pub(super) fn write_all(
         write(folder, file, account).map_err(|error| failed(&file.path, error))?;
     }
     Ok(())
+}
+
+/// Creates a folder in which every user may write, because `setup` and each kind of node may run as another user.
+fn create_shared_folder(path: &Path) -> io::Result<()> {
+    confine(path).create_folder()?.set_permissions(Permissions::from_mode(0o777))
 }
 
 /// Writes certificates and keys that only their user can read. Some servers refuse any other key.
@@ -99,16 +100,22 @@ fn write(folder: &Confined, file: &NodeFile, account: Option<&Account>) -> io::R
     let target = folder.join(&file.path);
     let old = target.path().symlink_metadata().ok().filter(Metadata::is_file);
     let mut new = target.create()?;
-    // The mode of a new file shows the umask.
-    let readable = new.metadata()?.mode() & 0o644;
-    let executable = if file.text.starts_with("#!") { (readable & 0o444) >> 2 } else { 0 };
-    new.set_permissions(Permissions::from_mode(
-        old.map_or(readable | executable, |old| old.mode()),
-    ))?;
+    let default_mode = default_mode(new.metadata()?.mode(), &file.text);
+    let mode = old.map_or(default_mode, |old| old.mode());
+    new.set_permissions(Permissions::from_mode(mode))?;
     new.write_all(file.text.as_bytes())?;
     written.insert(0, new);
     written.iter().try_for_each(|opened| give(opened, account))?;
     Ok(written)
+}
+
+/// Returns the mode for a new file with this `text`. `created_mode` is the mode that the umask has left it.
+/// Only the owner may write the file, and every user who may read a script may run it.
+fn default_mode(created_mode: u32, text: &str) -> u32 {
+    let mode = created_mode & 0o644;
+    let read_bits = mode & 0o444;
+    let execute_bits = read_bits >> 2;
+    if text.starts_with("#!") { mode | execute_bits } else { mode }
 }
 
 fn give(file: &File, account: Option<&Account>) -> io::Result<()> {

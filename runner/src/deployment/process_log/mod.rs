@@ -407,28 +407,11 @@ fn length(log: &Path) -> u64 {
 /// At the end of the run, a node may stop in any way, because no promise to clients depends on it. Before that, only
 /// a failing disk or a removal permits a panic. The check `crashes` decides whether the fault explains the error.
 fn cause(intents: &[Intent], status: ExitStatus, error: Option<Uncaught>) -> ExitCause {
-    let killed = status == ExitStatus::Signal(libc::SIGKILL);
-    // A shell reports the signal that ended its server by a code. If it hides a panic, the search of the log finds it.
-    let is_signal = |signal: i32| {
-        [ExitStatus::Signal(signal), ExitStatus::Code(128 + signal)].contains(&status)
-    };
-    let hit_processor_fault =
-        [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGTRAP]
-            .into_iter()
-            .any(is_signal);
-    // A Rust program that panics ends with code 101.
-    let crashed = hit_processor_fault || status == ExitStatus::Code(101);
-    let stopped_as_told = status == ExitStatus::Code(0)
-        || [libc::SIGTERM, libc::SIGINT, libc::SIGKILL].into_iter().any(is_signal);
-    let logged_panic = !stopped_as_told && error == Some(Uncaught::Panic);
-    let panicked = crashed || is_signal(libc::SIGABRT) || logged_panic;
-    let exited_with_error = !crashed && matches!(status, ExitStatus::Code(code) if code != 0);
-    let aborted = !hit_processor_fault
-        && matches!(status, ExitStatus::Code(_) | ExitStatus::Signal(libc::SIGABRT));
+    let ExitSymptoms { killed, stopped_as_told, panicked, exited_with_error, aborted } =
+        ExitSymptoms::new(status, error);
     // With damaged files, a node may also hang during its start.
     let may_exit = intents.contains(&Intent::PermitExit) || intents.contains(&Intent::Leave);
     let is_run_stopping = intents.contains(&Intent::Stop);
-    // The first intent that explains the exit decides.
     let explained = intents.iter().find_map(|intent| match intent {
         Intent::Kill if killed => Some(ExitCause::Fault),
         Intent::Remove if panicked && exited_with_error && may_exit => Some(ExitCause::Permitted),
@@ -450,6 +433,44 @@ fn cause(intents: &[Intent], status: ExitStatus, error: Option<Uncaught>) -> Exi
         _ => None,
     });
     explained.unwrap_or(ExitCause::Unexplained)
+}
+
+/// What the status and the log of a process show about its exit. Several symptoms can hold at once.
+struct ExitSymptoms {
+    /// It ended by SIGKILL.
+    killed: bool,
+    /// It ended with code 0, or by a signal that asks for its end.
+    stopped_as_told: bool,
+    /// It crashed, got SIGABRT, or failed with a panic in its log.
+    panicked: bool,
+    /// It ended with a non-zero code that does not stand for a crash.
+    exited_with_error: bool,
+    /// It ended itself, by SIGABRT or with any code that does not stand for a processor fault.
+    aborted: bool,
+}
+
+impl ExitSymptoms {
+    fn new(status: ExitStatus, error: Option<Uncaught>) -> Self {
+        let killed = status == ExitStatus::Signal(libc::SIGKILL);
+        // A shell reports the signal that ended its server by a code. If it hides a panic, the search of the log finds it.
+        let is_signal = |signal: i32| {
+            [ExitStatus::Signal(signal), ExitStatus::Code(128 + signal)].contains(&status)
+        };
+        let hit_processor_fault =
+            [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGTRAP]
+                .into_iter()
+                .any(is_signal);
+        // A Rust program that panics ends with code 101.
+        let crashed = hit_processor_fault || status == ExitStatus::Code(101);
+        let stopped_as_told = status == ExitStatus::Code(0)
+            || [libc::SIGTERM, libc::SIGINT, libc::SIGKILL].into_iter().any(is_signal);
+        let logged_panic = !stopped_as_told && error == Some(Uncaught::Panic);
+        let panicked = crashed || is_signal(libc::SIGABRT) || logged_panic;
+        let exited_with_error = !crashed && matches!(status, ExitStatus::Code(code) if code != 0);
+        let aborted = !hit_processor_fault
+            && matches!(status, ExitStatus::Code(_) | ExitStatus::Signal(libc::SIGABRT));
+        Self { killed, stopped_as_told, panicked, exited_with_error, aborted }
+    }
 }
 
 #[cfg(test)]

@@ -125,15 +125,21 @@ impl Deployment {
             && self.outside_data(node).is_none()
             && let Some(start) = self.service_start(node)
         {
-            let now = self.inner.settings.clock.elapsed();
-            let since = SystemTime::now() - now + start;
-            let changed = changed_files(self.outside_paths(node), since);
-            let spared = Nanos(now.as_nanos() as u64);
-            let mut outside = self.inner.outside.lock();
-            let watched = outside.watched.entry(node).or_default();
-            watched.splice(..0, changed.flat_map(|path| WatchedFile::new(path, spared)));
-            watched.truncate(WATCHED_LIMIT);
+            self.watch_spared_files(node, start);
         }
+    }
+
+    /// Begins to watch the files outside `{data}` that a node has changed since `service_start`, a time of the run.
+    /// They go before the files that earlier power losses have spared.
+    fn watch_spared_files(&self, node: NodeId, service_start: Duration) {
+        let now = self.inner.settings.clock.elapsed();
+        let run_start = SystemTime::now() - now;
+        let changed = changed_files(self.outside_paths(node), run_start + service_start);
+        let spared_at = Nanos(now.as_nanos() as u64);
+        let mut outside = self.inner.outside.lock();
+        let watched = outside.watched.entry(node).or_default();
+        watched.splice(..0, changed.flat_map(|path| WatchedFile::new(path, spared_at)));
+        watched.truncate(WATCHED_LIMIT);
     }
 
     /// Returns since when a change needs a sync. `None` while the nodes are being set up.

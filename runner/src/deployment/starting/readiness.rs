@@ -77,29 +77,35 @@ impl Inner {
         let mut ready = Vec::new();
         let mut late = BTreeMap::new();
         while !missing.lock().is_empty() {
-            if let Ok((process, result)) = results.recv_timeout(REPORT_INTERVAL) {
-                missing.lock().remove(&process.node);
-                match result {
-                    Ok(()) => ready.push(process),
-                    Err(error) if self.has_ended(process) => return Err(error),
-                    Err(error) => {
-                        late.insert(process.node, error);
-                    }
-                }
+            let Ok((process, result)) = results.recv_timeout(REPORT_INTERVAL) else {
+                self.check_still_running(&ready)?;
+                on_wait(describe(&missing.lock()));
                 continue;
-            }
-            for process in &ready {
-                if let Ok(status) = self.launcher.await_exit(*process, Duration::ZERO) {
-                    let reason = format!("exited while other nodes were starting ({status})");
-                    return Err(self.not_ready(process.node, reason));
+            };
+            missing.lock().remove(&process.node);
+            match result {
+                Ok(()) => ready.push(process),
+                Err(error) if self.has_ended(process) => return Err(error),
+                Err(error) => {
+                    late.insert(process.node, error);
                 }
             }
-            on_wait(describe(&missing.lock()));
         }
         match late.into_values().next() {
             Some(error) => Err(error),
             None => Ok(()),
         }
+    }
+
+    /// Fails if a node that was `ready` has exited since.
+    fn check_still_running(&self, ready: &[NodeProcess]) -> Result<(), DeployError> {
+        for process in ready {
+            if let Ok(status) = self.launcher.await_exit(*process, Duration::ZERO) {
+                let reason = format!("exited while other nodes were starting ({status})");
+                return Err(self.not_ready(process.node, reason));
+            }
+        }
+        Ok(())
     }
 
     /// Waits until one node is ready or `is_over` returns true, and then lets traffic reach the node. `limit` only
@@ -161,21 +167,24 @@ impl Inner {
     fn readiness(&self, node: NodeId, own: NodeAddresses) -> Result<Readiness<'_>, DeployError> {
         let lifecycle = self.settings.system.lifecycle();
         let spec = self.spec(node)?;
-        if let Some(lifecycle) =
-            lifecycle.filter(|lifecycle| lifecycle.ready_command(&spec).is_some())
+        if let Some(lifecycle) = lifecycle
+            && lifecycle.ready_command(&spec).is_some()
         {
             return Ok(Readiness::Command(lifecycle, Box::new(spec)));
         }
         let profile = &self.settings.system.profile().nodes;
-        Ok(Readiness::Ports(match lifecycle.and_then(|lifecycle| lifecycle.ready_port(&spec)) {
+        let ready_port = lifecycle.and_then(|lifecycle| lifecycle.ready_port(&spec));
+        let ports = match ready_port {
             Some(port) => vec![(SocketAddr::new(own.client.ip(), port), "`ready`")],
             None if profile.is_port_unknown => Vec::new(),
             None if profile.ports(node).client.is_none() => {
-                Vec::from_iter((own.peer.port() != 0).then_some((own.peer, "for peers")))
+                let has_peer_port = own.peer.port() != 0;
+                if has_peer_port { vec![(own.peer, "for peers")] } else { Vec::new() }
             }
             None if own.peer == own.client => vec![(own.client, "for clients")],
             None => vec![(own.peer, "for peers"), (own.client, "for clients")],
-        }))
+        };
+        Ok(Readiness::Ports(ports))
     }
 
     /// Says which of the ports are closed. `None` if all are open.

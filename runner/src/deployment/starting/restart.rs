@@ -248,15 +248,18 @@ impl Inner {
         let log = self.process_log.lock();
         let is_starting = |node: &NodeId| {
             let has_begun = log.pid(*node).is_some() || faults.restarting.contains(node);
-            has_begun && log.addresses(*node).is_none()
+            let is_ready = log.addresses(*node).is_some();
+            has_begun && !is_ready
         };
         let is_killed = |node: &NodeId| {
             let is_dead = log.pid(*node).is_none() && !is_starting(node);
             is_dead && log.last_cause(*node) == Some(ExitCause::Fault)
         };
+        // A fault only waits once it has restarted all the nodes that it killed, and some are not ready yet.
         let only_waits =
             |nodes: &Vec<NodeId>| nodes.iter().any(is_starting) && !nodes.iter().any(is_killed);
-        if !faults.killed.values().all(only_waits) {
+        let is_calm = faults.killed.values().all(only_waits);
+        if !is_calm {
             faults.calm_since = Instant::now();
         }
         faults.calm_since.elapsed()

@@ -310,7 +310,8 @@ impl LaterChanges {
     fn copy(&mut self, from: &Path, to: &Confined, since: SystemTime) -> io::Result<()> {
         let entries = Confined::entry(from).walk()?;
         let mut copied_bytes = 0;
-        for (path, metadata) in [(PathBuf::new(), fs::metadata(from))].into_iter().chain(entries) {
+        let root = (PathBuf::new(), fs::metadata(from));
+        for (path, metadata) in [root].into_iter().chain(entries) {
             let metadata = metadata?;
             let source = from.join(&path);
             let target = to.join(&path);
@@ -323,10 +324,7 @@ impl LaterChanges {
                     COPY_LIMIT_BYTES
                 };
                 let mut copy = target.create()?;
-                // This read must not look like one of the live node.
-                let without_atime =
-                    File::options().read(true).custom_flags(libc::O_NOATIME).open(&source);
-                if let Ok(file) = without_atime.or_else(|_| File::open(&source)) {
+                if let Ok(file) = open_unnoticed(&source) {
                     copied_bytes += io::copy(&mut file.take(limit), &mut copy)?;
                 }
                 copy
@@ -339,12 +337,7 @@ impl LaterChanges {
             if copied_bytes >= COPY_LIMIT_BYTES {
                 return Err(Error::other(format!("{} is too large to copy", from.display())));
             }
-            fchown(&copy, Some(metadata.uid()), Some(metadata.gid()))?;
-            copy.set_permissions(Permissions::from_mode(metadata.mode() & 0o777))?;
-            // The first read of the copy updates its access time, which `used` looks at.
-            copy.set_times(
-                FileTimes::new().set_accessed(UNIX_EPOCH).set_modified(metadata.modified()?),
-            )?;
+            copy_attributes(&metadata, &copy)?;
             if has_changed(&source, since) {
                 let shows_reads =
                     metadata.is_file() && !fstatvfs(&copy)?.flags().contains(FsFlags::ST_NOATIME);
@@ -362,6 +355,20 @@ impl LaterChanges {
         let used = self.0.iter().find(|(_, copy)| !copy.as_ref().is_some_and(is_unread));
         used.map(|(path, _)| path.as_path())
     }
+}
+
+/// Opens a file so that reads leave its access time alone, if possible. They must not look like reads of the live node.
+fn open_unnoticed(path: &Path) -> io::Result<File> {
+    let without_atime = File::options().read(true).custom_flags(libc::O_NOATIME).open(path);
+    without_atime.or_else(|_| File::open(path))
+}
+
+/// Gives `copy` the owner, mode and modification time of the `original`, and marks it as never read.
+fn copy_attributes(original: &fs::Metadata, copy: &File) -> io::Result<()> {
+    fchown(copy, Some(original.uid()), Some(original.gid()))?;
+    copy.set_permissions(Permissions::from_mode(original.mode() & 0o777))?;
+    // The first read of the copy updates its access time, which `LaterChanges::used` looks at.
+    copy.set_times(FileTimes::new().set_accessed(UNIX_EPOCH).set_modified(original.modified()?))
 }
 
 #[cfg(test)]

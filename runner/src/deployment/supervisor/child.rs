@@ -86,33 +86,14 @@ pub(super) fn start(
     secrets: Secrets,
     join_disks: Option<impl FnOnce(&mut Command)>,
 ) -> Result<(i32, Child), String> {
-    let log = OpenOptions::new()
-        .create(true)
-        .append(true)
-        .open(&spawn.log)
-        .map_err(|error| format!("open its log {}: {error}", spawn.log.display()))?;
     let Surroundings { names, machine, workplace, confinement, is_held, .. } = surroundings;
-    if let Some(account) = workplace.as_ref().and_then(|workplace| workplace.account.as_ref()) {
-        // Some servers open `/dev/stdout` anew, which only the owner of the log may do.
-        std::os::unix::fs::fchown(&log, Some(account.uid), None)
-            .map_err(|error| format!("give its log to `{}`: {error}", account.name))?;
-    }
+    let log = open_log(spawn, workplace.as_ref())?;
     let cannot_share_log = |error| format!("share its log: {error}");
     let (log, output) = ChildLog::new(log, secrets).map_err(cannot_share_log)?;
     let (ready, ready_writer) = nix::unistd::pipe2(OFlag::O_CLOEXEC | OFlag::O_NONBLOCK)
         .map_err(|errno| format!("make its ready pipe: {errno}"))?;
-    let mut command = Command::new(&spawn.program);
-    command
-        .args(&spawn.args)
-        .envs(spawn.env.iter().map(|(name, value)| (name, value)))
-        .env(NODE_VARIABLE, spawn.node.to_string())
-        .stdin(Stdio::null())
-        .stdout(output.try_clone().map_err(cannot_share_log)?)
-        .stderr(output)
-        .process_group(0);
-    if spawn.program == Path::new(OWN_PROGRAM) {
-        command.arg0(own_name());
-    }
+    let mut command = base_command(spawn);
+    command.stdout(output.try_clone().map_err(cannot_share_log)?).stderr(output);
     if is_held {
         trace_child(&mut command);
     }
@@ -145,6 +126,36 @@ pub(super) fn start(
         ready_text: Vec::new(),
     };
     Ok((pid, child))
+}
+
+/// Returns the command with its arguments and environment, without input, and in a process group of its own.
+fn base_command(spawn: &Spawn) -> Command {
+    let mut command = Command::new(&spawn.program);
+    command
+        .args(&spawn.args)
+        .envs(spawn.env.iter().map(|(name, value)| (name, value)))
+        .env(NODE_VARIABLE, spawn.node.to_string())
+        .stdin(Stdio::null())
+        .process_group(0);
+    if spawn.program == Path::new(OWN_PROGRAM) {
+        command.arg0(own_name());
+    }
+    command
+}
+
+/// Opens the child's log for appending, and gives it to the user that the child runs as.
+fn open_log(spawn: &Spawn, workplace: Option<&Workplace>) -> Result<File, String> {
+    let log = OpenOptions::new()
+        .create(true)
+        .append(true)
+        .open(&spawn.log)
+        .map_err(|error| format!("open its log {}: {error}", spawn.log.display()))?;
+    if let Some(account) = workplace.and_then(|workplace| workplace.account.as_ref()) {
+        // Some servers open `/dev/stdout` anew, which only the owner of the log may do.
+        std::os::unix::fs::fchown(&log, Some(account.uid), None)
+            .map_err(|error| format!("give its log to `{}`: {error}", account.name))?;
+    }
+    Ok(log)
 }
 
 /// Makes the supervisor trace the child, so that [`pause_at_exec`] can pause it before its first instruction.

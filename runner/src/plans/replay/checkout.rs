@@ -19,7 +19,20 @@ impl Plan {
             Err(_) => path.to_owned(),
         };
         let mut plan = self.clone();
-        let record = &mut plan.record;
+        plan.rebase_paths(&rebase);
+        plan.record.base_directory = Some(rebase(original));
+        let mut files = plan.typed_files();
+        files.retain(|file| file.starts_with(new_root));
+        if plan.base_directory.as_deref() == Some(here) {
+            plan.base_directory = None;
+        }
+        let fits_checkout = files.is_empty() || files.iter().any(|file| file.exists());
+        fits_checkout.then_some(plan)
+    }
+
+    /// Applies `rebase` to the paths of the plan's programs, and to every word that may hold a path.
+    fn rebase_paths(&mut self, rebase: &dyn Fn(&Path) -> PathBuf) {
+        let record = &mut self.record;
         let programs = &mut record.programs;
         let paths =
             [&mut record.program, &mut programs.workload, &mut programs.check, &mut programs.model];
@@ -36,14 +49,6 @@ impl Plan {
             let parts = word.split('=').map(|part| rebase(Path::new(part)).display().to_string());
             *word = Vec::from_iter(parts).join("=");
         }
-        record.base_directory = Some(rebase(original));
-        let mut files = plan.typed_files();
-        files.retain(|file| file.starts_with(new_root));
-        if plan.base_directory.as_deref() == Some(here) {
-            plan.base_directory = None;
-        }
-        let fits_checkout = files.is_empty() || files.iter().any(|file| file.exists());
-        fits_checkout.then_some(plan)
     }
 
     /// Returns the files and programs that the command line named.

@@ -339,19 +339,33 @@ fn find_timing(
     let scales_with_host_distance = nodes.takes_settings && request.election.is_none();
     let default =
         if scales_with_host_distance { machines.timing(nodes.timing) } else { nodes.timing };
+    if !nodes.takes_settings {
+        refuse_node_settings(request, system)?;
+    }
+    let heartbeat = request.heartbeat.unwrap_or(default.heartbeat);
+    let election = request.election.unwrap_or(default.election);
+    check_intervals(heartbeat, election)?;
+    let timing = Timing { heartbeat, election };
+    system.check(Setting::Timing(timing))?;
+    Ok(timing)
+}
+
+/// Fails if the request has a flag that configures the nodes. This is for a system that takes no settings.
+fn refuse_node_settings(request: &Request, system: &dyn System) -> Result<(), Failure> {
     let given = [
         ("--heartbeat", request.heartbeat.is_some()),
         ("--election", request.election.is_some()),
         ("--snapshot-every", request.snapshot_every.is_some()),
     ];
-    if !nodes.takes_settings
-        && let Some((flag, _)) = given.iter().find(|(_, is_given)| *is_given)
-    {
+    if let Some((flag, _)) = given.iter().find(|(_, is_given)| *is_given) {
         let message = format!("`{flag}`: system `{}` does not take it", system.name());
         return Err(Failure::usage(message).hint("set it in the command that starts its nodes"));
     }
-    let heartbeat = request.heartbeat.unwrap_or(default.heartbeat);
-    let election = request.election.unwrap_or(default.election);
+    Ok(())
+}
+
+/// Checks that both intervals are in range, and that the election timeout spans at least two heartbeats.
+fn check_intervals(heartbeat: Duration, election: Duration) -> Result<(), Failure> {
     for (flag, given) in [("--heartbeat", heartbeat), ("--election", election)] {
         if !(SHORTEST_TIMING..=Duration::from_secs(60)).contains(&given) {
             let given = records::values::duration::text(given);
@@ -365,9 +379,7 @@ fn find_timing(
         ))
         .hint("give it at least twice the time between heartbeats"));
     }
-    let timing = Timing { heartbeat, election };
-    system.check(Setting::Timing(timing))?;
-    Ok(timing)
+    Ok(())
 }
 
 fn find_pre_vote(request: &Request, system: &dyn System) -> Result<Option<bool>, Failure> {

@@ -17,9 +17,10 @@ pub(in crate::plans) fn check_entries(schedule: &Schedule, work: Duration) -> Re
             .map_err(|why| Failure::usage(format!("entry {}: {why}", entry.id)))?;
     }
     for entry in &schedule.entries {
-        let is_earlier =
-            |id: &u64| starts.get(id).is_some_and(|start| *start < entry.trigger.latest());
-        if let Some(other) = entry.same_as.filter(|other| !is_earlier(other)) {
+        let Some(other) = entry.same_as else { continue };
+        let is_other_earlier =
+            starts.get(&other).is_some_and(|start| *start < entry.trigger.latest());
+        if !is_other_earlier {
             let id = entry.id;
             let why = "no entry with this id strikes earlier";
             return Err(Failure::usage(format!("entry {id}: `same_as = {other}`: {why}")));

@@ -20,20 +20,25 @@ impl Plan {
         self.pacing.strikes_moments = self.has_room_for_strikes();
         self.pacing.explores = self.pacing.strikes_moments && has_time && !is_tuned;
         if self.pacing.explores {
-            // The time to converge or to drain at the end is fixed, so a backlog could look like a loss.
-            let has_backlog = self.workload().is_none_or(|workload| {
-                workload.properties().is_eventual || workload.functions().contains(&"drain")
-            }) || self.consistency.as_deref() == Some("eventual");
-            let has_no_clients = self.has_only_programs();
-            self.pacing.keeps_rate = request.rate.is_some() || has_backlog || has_no_clients;
-            self.pacing.keeps_keys = request.keys != Request::default().keys || has_no_clients;
-            // A defect of the first start shows early and every time, so it would hide all others.
-            self.pacing.tests_first_start = self.time >= FIRST_START_TIME
-                && self.seed.0.is_multiple_of(2)
-                && self.system().profile().faults.is_set_up_durable
-                && self.system().profile().nodes.containers.is_none();
+            self.limit_exploration(request);
         }
         self.shares = self.usual_shares();
+    }
+
+    /// Decides what a run that explores may vary: the rate, the keys, and whether it tests the nodes' first start.
+    fn limit_exploration(&mut self, request: &Request) {
+        // The time to converge or to drain at the end is fixed, so a backlog could look like a loss.
+        let has_backlog = self.workload().is_none_or(|workload| {
+            workload.properties().is_eventual || workload.functions().contains(&"drain")
+        }) || self.consistency.as_deref() == Some("eventual");
+        let has_no_clients = self.has_only_programs();
+        self.pacing.keeps_rate = request.rate.is_some() || has_backlog || has_no_clients;
+        self.pacing.keeps_keys = request.keys != Request::default().keys || has_no_clients;
+        // A defect of the first start shows early and every time, so it would hide all others.
+        self.pacing.tests_first_start = self.time >= FIRST_START_TIME
+            && self.seed.0.is_multiple_of(2)
+            && self.system().profile().faults.is_set_up_durable
+            && self.system().profile().nodes.containers.is_none();
     }
 
     fn usual_shares(&self) -> BTreeMap<String, u32> {
@@ -75,41 +80,44 @@ impl Plan {
     }
 }
 
-/// Checks the entries that wait for a moment.
+/// Checks the entries that wait for a moment. The *aim* of such an entry names the moment, and limits the wait.
 pub(in crate::plans) fn check(schedule: &Schedule) -> Result<(), String> {
     let mut aimed =
         Vec::from_iter(schedule.entries.iter().filter_map(|entry| Some((entry, entry.aim()?))));
     aimed.sort_by_key(|(entry, _)| entry.trigger.earliest());
-    let mut earlier: Option<&Entry> = None;
+    let mut previous: Option<&Entry> = None;
     for (entry, aim) in aimed {
-        let is_crash =
-            [faults::Kill.name(), faults::PowerLoss.name()].contains(&entry.fault.as_str());
-        // The target must be a single node however large the cluster is.
-        let crashes_one_node = || is_crash && entry.target.size(usize::MAX) == 1;
-        if aim.in_restart && !crashes_one_node() {
+        if aim.in_restart && !crashes_one_node(entry) {
             return Err(format!(
                 "entry {}: `in_restart` is for a kill or a power-loss of one node",
                 entry.id
             ));
         }
-        let is_early = |other: &&Entry| {
+        let reuses_target_too_early = |other: &&Entry| {
             other.same_as == Some(entry.id)
                 && other.trigger.earliest() <= entry.trigger.latest() + aim.within
         };
-        if let Some(other) = schedule.entries.iter().find(is_early) {
+        if let Some(other) = schedule.entries.iter().find(reuses_target_too_early) {
             return Err(format!(
                 "entry {}: `same_as = {}` may still wait for its moment; begin later, or shorten `within`",
                 other.id, entry.id
             ));
         }
-        if let Some(other) =
-            earlier.replace(entry).filter(|other| other.latest_end() > entry.trigger.earliest())
+        if let Some(other) = previous
+            && other.latest_end() > entry.trigger.earliest()
         {
             return Err(format!(
                 "entries {} and {} both have a `moment`, so they must not overlap; begin the second later, or shorten `within`",
                 other.id, entry.id
             ));
         }
+        previous = Some(entry);
     }
     Ok(())
+}
+
+/// Returns whether an entry is a kill or a power loss of a single node, however large the cluster is.
+fn crashes_one_node(entry: &Entry) -> bool {
+    let is_crash = [faults::Kill.name(), faults::PowerLoss.name()].contains(&entry.fault.as_str());
+    is_crash && entry.target.size(usize::MAX) == 1
 }

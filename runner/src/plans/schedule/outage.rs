@@ -22,13 +22,14 @@ impl Plan {
     pub(in crate::plans) fn open_with_outage(&mut self, system: &dyn System) {
         let faults = &system.profile().faults;
         let nodes = usize::from(self.nodes);
-        let is_wanted = if self.pacing.has_named_classes() {
-            faults.opens_with_outage && self.time >= TIME_PER_CLASS * (self.faults.len() as u32 + 1)
-        } else {
-            let is_durable = self.kinds.is_empty() && self.fault_budget.crash >= nodes;
-            (faults.opens_with_outage || is_durable) && self.time >= TIME_PER_CLASS * 2
-        };
+        let has_named_classes = self.pacing.has_named_classes();
+        let is_durable = self.kinds.is_empty() && self.fault_budget.crash >= nodes;
+        let is_wanted = faults.opens_with_outage || (is_durable && !has_named_classes);
+        // The outage takes the time of a class, and must leave time for each named class, or else for one drawn class.
+        let other_classes = if has_named_classes { self.faults.len() as u32 } else { 1 };
+        let has_time = self.time >= TIME_PER_CLASS * (other_classes + 1);
         if is_wanted
+            && has_time
             && nodes > 1
             && let Some(outage) = self.outage()
         {

@@ -30,18 +30,18 @@ pub(in crate::plans) fn timing(
     machines: &Machines,
     given: Timing,
 ) -> Option<Timing> {
-    let is_typed =
+    let has_user_timing =
         request.election.is_some() || request.heartbeat.is_some() || request.slow_node.is_some();
     let timing = match system.profile().nodes.fastest_timing {
-        Some(fastest) if !is_typed => machines.timing(fastest),
+        Some(fastest) if !has_user_timing => machines.timing(fastest),
         _ => given,
     };
-    let is_possible = request.faults.as_deref() == Some("all")
+    let allows_fast_rounds = request.faults.as_deref() == Some("all")
         && nodes >= 3
         && system.profile().nodes.takes_settings
         && system.fault_budget(nodes).survives_outage(usize::from(nodes))
         && request.time >= timing.election * LEAST_ELECTIONS;
-    is_possible.then_some(timing)
+    allows_fast_rounds.then_some(timing)
 }
 
 /// Returns the cluster sizes from which the seed chooses.

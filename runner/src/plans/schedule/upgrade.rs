@@ -61,31 +61,45 @@ fn of_processes(upgrade: &UpgradePlan, plan: &Plan) -> Result<(NodeVariant, Stri
             .hint("a system file declares its variables under `variables`"));
     }
     let folder = plan.directory().unwrap_or_default();
-    let anchored = |name: &String| if name.contains('/') { folder.join(name) } else { name.into() };
+    let program_path =
+        |name: &String| if name.contains('/') { folder.join(name) } else { name.into() };
     let old = plan.selection();
-    let program = upgrade.program.as_ref().map(anchored);
-    let canonical = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let program = upgrade.program.as_ref().map(program_path);
     let old_program = old.program.as_deref().or(system.profile().nodes.program.as_deref());
-    let keeps_program =
-        program.as_deref().is_none_or(|new| Some(canonical(new)) == old_program.map(canonical));
+    let keeps_program = match program.as_deref() {
+        Some(new) => old_program.is_some_and(|old| is_same_path(new, old)),
+        None => true,
+    };
     let keeps_variables =
         upgrade.variables.iter().all(|(name, new)| current_value(name) == Some(new));
     if keeps_program && keeps_variables {
         return Err(refuse("the nodes run this variant already"));
     }
-    let mut new = Selection { program: program.clone().or(old.program.clone()), ..old };
+    let new = Selection { program: program.clone().or(old.program.clone()), ..old };
+    let version = checked_version(new, upgrade)?;
+    let variables = upgrade.variables.clone();
+    Ok((NodeVariant { program, variables, ..NodeVariant::default() }, version))
+}
+
+/// Returns whether two paths are equal once their links are resolved.
+fn is_same_path(a: &Path, b: &Path) -> bool {
+    let canonical = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    canonical(a) == canonical(b)
+}
+
+/// Loads the system `new` with the variables of `upgrade`, checks it, and returns its version. Empty if unknown.
+fn checked_version(mut new: Selection, upgrade: &UpgradePlan) -> Result<String, Failure> {
     // Words after a second `--` set no variables.
     let end_of_variables = new.arguments.iter().take_while(|word| *word != "--").count();
     new.arguments.splice(end_of_variables..end_of_variables, upgrade.words());
     let checked =
         SharedSystem::load(&new, ClientKind::Unused).and_then(|new| new.check_prerequisites());
-    let version = checked.map_err(|failure| failure.within("`--upgrade-to`"))?.version;
-    let variables = upgrade.variables.clone();
-    Ok((NodeVariant { program, variables, ..NodeVariant::default() }, version.unwrap_or_default()))
+    let installation = checked.map_err(|failure| failure.within("`--upgrade-to`"))?;
+    Ok(installation.version.unwrap_or_default())
 }
 
 /// Returns the variant to which containers are upgraded, and the new image as its version. The new image replaces one
-/// old image in all nodes: the first from the same repository, or else the image of n1.
+/// old image in all nodes.
 fn of_containers(
     upgrade: &UpgradePlan,
     project: &Project,
@@ -95,17 +109,22 @@ fn of_containers(
         _ => return Err(refuse("containers can get another image, but no variables")),
     };
     let id = image_id(&image).map_err(|why| refuse(&why).hint("pull or build the image first"))?;
-    let services_and_images =
-        project.nodes.values().map(|node| (&node.service, &project.services[&node.service].image));
-    let of_same_repository =
-        services_and_images.clone().find(|(_, old)| repository(old) == repository(&image));
-    let old = of_same_repository.or(services_and_images.clone().next()).map(|(_, old)| old);
-    if old.and_then(|old| project.record.images.get(old)).is_some_and(|old| old.id == id) {
+    let old_image = replaced_image(project, &image);
+    let old_record = old_image.and_then(|old| project.record.images.get(old));
+    if old_record.is_some_and(|old| old.id == id) {
         return Err(refuse("the nodes run this image already"));
     }
-    let replaced = services_and_images.filter(|(_, current)| Some(*current) == old);
-    let images = replaced.map(|(service, _)| (service.clone(), image.clone())).collect();
+    let services = project.nodes.values().map(|node| &node.service);
+    let upgraded = services.filter(|service| Some(&project.services[*service].image) == old_image);
+    let images = upgraded.map(|service| (service.clone(), image.clone())).collect();
     Ok((NodeVariant { images, ..NodeVariant::default() }, image))
+}
+
+/// Returns the image that `new_image` replaces: the nodes' first image from the same repository, or else that of n1.
+fn replaced_image<'a>(project: &'a Project, new_image: &str) -> Option<&'a String> {
+    let mut images = project.nodes.values().map(|node| &project.services[&node.service].image);
+    let of_same_repository = images.clone().find(|old| repository(old) == repository(new_image));
+    of_same_repository.or(images.next())
 }
 
 /// Returns the name of an image without its tag and digest.
@@ -147,19 +166,11 @@ impl Plan {
             return Ok(chosen);
         }
         chosen.retain(|kind| kind.budget.down > 0 || survives_outage(kind));
-        let uses_upgraded_value = |kind: &NodeKind| {
-            // Commands refer to the program as `{bin}`.
-            let program = upgrade.program.is_some().then_some("bin");
-            let mut names = upgrade.variables.keys().map(String::as_str).chain(program);
-            names.any(|name| {
-                system.lifecycle().is_some_and(|lifecycle| lifecycle.kind_uses(&kind.name, name))
-            })
-        };
+        let is_changed = |kind: &NodeKind| changes_kind(upgrade, system, kind);
         // A script may read a variable that no command names. Then no kind is known to change.
         let first_changed_kind =
-            self.kinds.iter().map(|profile| &profile.kind).find(|kind| uses_upgraded_value(kind));
-        let misses_every_change =
-            first_changed_kind.is_some() && !chosen.iter().any(uses_upgraded_value);
+            self.kinds.iter().map(|profile| &profile.kind).find(|kind| is_changed(kind));
+        let misses_every_change = first_changed_kind.is_some() && !chosen.iter().any(is_changed);
         if chosen.is_empty() || misses_every_change {
             let why = match first_changed_kind {
                 Some(kind) => {
@@ -184,39 +195,16 @@ impl Plan {
         };
         let mut steps = Vec::new();
         for kind in self.kinds_to_upgrade(upgrade, request, system)? {
-            let is_at_once = survives_outage(&kind)
-                && (kind.budget.down == 0 || self.seed.0.is_multiple_of(ALL_AT_ONCE_PERIOD));
-            let (target, count) =
-                if is_at_once { (Target::All, 1) } else { (Target::One, kind.nodes.len()) };
-            let mut step = Entry {
-                id: 0,
-                fault: Upgrade.name().to_owned(),
-                trigger: Trigger::At { time: Duration::ZERO },
-                duration: DOWN_TIME,
-                target,
-                same_as: None,
-                shape: None,
-                heal: None,
-                how: Value::Null,
-                seed: 0,
-            };
-            if !self.kinds.is_empty() {
-                step.set_kind(&kind.name);
-            }
-            steps.extend(vec![step; count]);
+            steps.extend(self.upgrade_steps(&kind));
         }
         if system.profile().faults.survives_downgrade {
-            let mut back = steps.clone();
-            back.iter_mut().for_each(|step| Upgrade::set_downgrade(&mut step.how));
-            steps.extend(back.into_iter().rev());
+            let mut downgrades = steps.clone();
+            downgrades.iter_mut().for_each(|step| Upgrade::set_downgrade(&mut step.how));
+            steps.extend(downgrades.into_iter().rev());
         }
         let count = steps.len() as u32;
-        let (first, last) = STEP_PERCENTS;
         for (number, step) in (0..).zip(&mut steps) {
-            // A single step comes in the middle.
-            let (place, places) = if count == 1 { (1, 2) } else { (number, count - 1) };
-            let time = self.time * (first * places + (last - first) * place) / (100 * places);
-            step.trigger = Trigger::At { time: Duration::from_millis(time.as_millis() as u64) };
+            step.trigger = Trigger::At { time: step_time(number, count, self.time) };
             step.id = u64::from(number) + 1;
             // JSON readers that use doubles keep only 53 bits of an integer.
             step.seed = self.seed.derive(&format!("upgrade {number}")) >> 11;
@@ -233,6 +221,31 @@ impl Plan {
         self.faults.push(Upgrade.name().to_owned());
         self.faults.sort_unstable();
         self.check_schedule().map_err(|failure| failure.within("`--upgrade-to`"))
+    }
+
+    /// Returns the steps that upgrade `kind`: a step for each node, or a single step for all. They still lack their
+    /// IDs, times and seeds.
+    fn upgrade_steps(&self, kind: &NodeKind) -> Vec<Entry> {
+        let is_at_once = survives_outage(kind)
+            && (kind.budget.down == 0 || self.seed.0.is_multiple_of(ALL_AT_ONCE_PERIOD));
+        let target = if is_at_once { Target::All } else { Target::One };
+        let count = if is_at_once { 1 } else { kind.nodes.len() };
+        let mut step = Entry {
+            id: 0,
+            fault: Upgrade.name().to_owned(),
+            trigger: Trigger::At { time: Duration::ZERO },
+            duration: DOWN_TIME,
+            target,
+            same_as: None,
+            shape: None,
+            heal: None,
+            how: Value::Null,
+            seed: 0,
+        };
+        if !self.kinds.is_empty() {
+            step.set_kind(&kind.name);
+        }
+        vec![step; count]
     }
 
     /// Checks the variant and the steps of the upgrade, and records the versions as they are today.
@@ -271,6 +284,26 @@ impl Plan {
         self.upgrade = Some(upgrade);
         Ok(())
     }
+}
+
+/// Returns when the step `number` of `count` begins, in whole milliseconds. The steps count from 0, and are spread
+/// evenly over `STEP_PERCENTS` of the run. A single step comes in the middle.
+fn step_time(number: u32, count: u32, run_time: Duration) -> Duration {
+    let (first_percent, last_percent) = STEP_PERCENTS;
+    let gaps = if count == 1 { 2 } else { count - 1 };
+    let gaps_before = if count == 1 { 1 } else { number };
+    // The division by `gaps` comes last, so that the percentage is not rounded.
+    let percent_times_gaps = first_percent * gaps + (last_percent - first_percent) * gaps_before;
+    let time = run_time * percent_times_gaps / (100 * gaps);
+    Duration::from_millis(time.as_millis() as u64)
+}
+
+/// Returns whether the commands of `kind` use the program or a variable that `upgrade` sets.
+fn changes_kind(upgrade: &UpgradePlan, system: &dyn System, kind: &NodeKind) -> bool {
+    let Some(lifecycle) = system.lifecycle() else { return false };
+    let uses_variable = upgrade.variables.keys().any(|name| lifecycle.kind_uses(&kind.name, name));
+    // Commands refer to the program as `{bin}`.
+    uses_variable || (upgrade.program.is_some() && lifecycle.kind_uses(&kind.name, "bin"))
 }
 
 #[cfg(test)]

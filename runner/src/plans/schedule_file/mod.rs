@@ -146,10 +146,8 @@ pub(super) fn parse(text: &str) -> Result<WrittenSchedule, String> {
             "line {line}: only a file without entries has `faults`, as `{NO_FAULTS}`"
         ));
     }
-    let repeats = file
-        .entry
-        .iter()
-        .any(|table| table.get_ref().get("on").and_then(toml::Value::as_str) == Some("healthy"));
+    let mut events = file.entry.iter().filter_map(|table| table.get_ref().get("on"));
+    let repeats = events.any(|event| event.as_str() == Some("healthy"));
     let mut entries = Vec::new();
     for (table, number) in file.entry.into_iter().zip(1..) {
         let start = table.span().start;
@@ -159,8 +157,8 @@ pub(super) fn parse(text: &str) -> Result<WrittenSchedule, String> {
             Ok(written) => entry(written, number),
         };
         // Lines are counted only for an error, because that takes a pass over the text.
-        let place = |why| format!("line {}, entry {number}: {why}", line_of(text, start));
-        entries.push(entry.map_err(place)?);
+        let with_location = |why| format!("line {}, entry {number}: {why}", line_of(text, start));
+        entries.push(entry.map_err(with_location)?);
     }
     entries.sort_by_key(|entry| entry.trigger.earliest());
     Ok(WrittenSchedule {

@@ -28,32 +28,43 @@ impl Stamper {
         skipped: Vec<PathBuf>,
         now: impl Fn() -> Nanos + Send + 'static,
     ) -> io::Result<Self> {
-        // Gives each new log an index, and returns the paths to watch.
-        let search = move |indexes: &mut BTreeMap<PathBuf, Index>| {
-            for log in folder.logs().into_iter().filter(|log| !skipped.contains(&log.path)) {
-                indexes.entry(log.path.clone()).or_insert_with(|| Index::new(log));
-            }
-            let folders = [folder.root().join("nodes"), folder.containers()];
-            Vec::from_iter(indexes.keys().cloned().chain(folders))
-        };
-        let stamp = move |mut watch: FileWatch| {
-            let mut indexes: BTreeMap<PathBuf, Index> = BTreeMap::new();
-            loop {
-                let has_work_left = indexes.values().any(|index| index.is_behind);
-                let is_last_poll = !watch.wait(has_work_left, || search(&mut indexes));
-                if is_last_poll {
-                    search(&mut indexes);
-                }
-                for index in indexes.values_mut() {
-                    index.poll(&now, is_last_poll);
-                }
-                if is_last_poll {
-                    break;
-                }
-            }
-        };
+        let stamp = move |watch: FileWatch| stamp_logs(watch, &folder, &skipped, &now);
         Ok(Self { _thread: FileWatch::new(PAUSE).spawn("log-stamps", stamp)? })
     }
+}
+
+/// Polls the index of every log whenever `watch` wakes up, and a last time when it ends.
+fn stamp_logs(
+    mut watch: FileWatch,
+    folder: &RunFolder,
+    skipped: &[PathBuf],
+    now: &dyn Fn() -> Nanos,
+) {
+    let mut indexes: BTreeMap<PathBuf, Index> = BTreeMap::new();
+    let mut is_last_poll = false;
+    while !is_last_poll {
+        let has_work_left = indexes.values().any(|index| index.is_behind);
+        is_last_poll = !watch.wait(has_work_left, || index_new_logs(folder, skipped, &mut indexes));
+        if is_last_poll {
+            index_new_logs(folder, skipped, &mut indexes);
+        }
+        for index in indexes.values_mut() {
+            index.poll(&now, is_last_poll);
+        }
+    }
+}
+
+/// Gives each new log an index. Returns the paths to watch: the logs, and the folders in which new logs appear.
+fn index_new_logs(
+    folder: &RunFolder,
+    skipped: &[PathBuf],
+    indexes: &mut BTreeMap<PathBuf, Index>,
+) -> Vec<PathBuf> {
+    for log in folder.logs().into_iter().filter(|log| !skipped.contains(&log.path)) {
+        indexes.entry(log.path.clone()).or_insert_with(|| Index::new(log));
+    }
+    let folders = [folder.root().join("nodes"), folder.containers()];
+    Vec::from_iter(indexes.keys().cloned().chain(folders))
 }
 
 /// The log of a node, which this process writes together with its index.

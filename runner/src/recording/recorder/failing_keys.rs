@@ -47,13 +47,14 @@ impl FailingKeys {
 
     /// Returns the keys that have failed several times over at least `span`, those with the most failures first.
     pub(super) fn suspects(&self, span: Duration) -> Vec<String> {
-        let mut suspects = BTreeMap::new();
-        for ((key, _), Failures { count, first, last }) in &self.0 {
-            if *count >= SUSPICIOUS_FAILURES && Duration::from_nanos(last.0 - first.0) >= span {
-                *suspects.entry(key).or_insert(0) += count;
+        let mut failures_by_key = BTreeMap::new();
+        for ((key, _), failures) in &self.0 {
+            let failing_time = || Duration::from_nanos(failures.last.0 - failures.first.0);
+            if failures.count >= SUSPICIOUS_FAILURES && failing_time() >= span {
+                *failures_by_key.entry(key).or_insert(0) += failures.count;
             }
         }
-        let mut suspects = Vec::from_iter(suspects);
+        let mut suspects = Vec::from_iter(failures_by_key);
         suspects.sort_by_key(|(_, count)| Reverse(*count));
         suspects.into_iter().map(|(key, _)| key.clone()).collect()
     }

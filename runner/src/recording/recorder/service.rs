@@ -78,14 +78,18 @@ impl Service {
     /// Returns the node that accepted the last write, unless another one accepted a write shortly before. A pause of
     /// the clients changes nothing.
     pub fn sole_writer(&self) -> Option<NodeId> {
-        let named = || self.nodes.iter().filter_map(|(node, latest)| Some(((*node)?, latest)));
-        let (writer, latest) = named().max_by_key(|(_, latest)| latest.ok_write)?;
-        let others = || named().filter(|(node, _)| *node != writer).map(|(_, latest)| latest);
-        let has_refusals = others().any(|other| other.failed_write > other.ok_write);
-        let span = if has_refusals { SOLE_WRITER_NANOS } else { UNCONTESTED_WRITER_NANOS };
+        // Each node has the times of its latest operations. `None` stands for never, and is less than any time.
+        let known_nodes =
+            || self.nodes.iter().filter_map(|(node, latest)| Some(((*node)?, latest)));
+        let (writer, latest) = known_nodes().max_by_key(|(_, latest)| latest.ok_write)?;
+        let others = || known_nodes().filter(|(node, _)| *node != writer).map(|(_, latest)| latest);
+        // Nodes that have refused no write may just not have been asked, so they must have been silent for longer.
+        let is_other_refusing = others().any(|other| other.failed_write > other.ok_write);
+        let window_nanos =
+            if is_other_refusing { SOLE_WRITER_NANOS } else { UNCONTESTED_WRITER_NANOS };
         let last_write = latest.ok_write?;
-        let since = Nanos(last_write.0.saturating_sub(span));
-        let has_other_writer = others().any(|other| other.ok_write > Some(since));
+        let window_start = Nanos(last_write.0.saturating_sub(window_nanos));
+        let has_other_writer = others().any(|other| other.ok_write > Some(window_start));
         if has_other_writer { None } else { Some(writer) }
     }
 }

@@ -27,14 +27,7 @@ pub(super) fn protect(
     if let Some((name, _)) = writes.first()
         && !keeps_data
     {
-        let why = format!(
-            "{}: the test would change your data, and old data can make a correct system look wrong",
-            sentences.remove(0)
-        );
-        return Err(refusal(project, &["services", name, "volumes"], &why)
-            .details(sentences)
-            .hint("use a named volume there, which is new in every run, or add `:ro` to a folder or volume that holds no data")
-            .hint("or run anyway with `-- keep_data=true`; the harness never wipes it"));
+        return Err(data_refusal(project, name, sentences));
     }
     let reported_places = BTreeSet::from_iter(writes.iter().map(|(_, place)| place.clone()));
     for (name, service) in &mut project.services {
@@ -46,15 +39,28 @@ pub(super) fn protect(
             service.protected = writable;
         }
     }
-    let consequence = match keeps_data {
-        true => {
-            "; the run does not undo that, and old data there can make a correct system look wrong"
-        }
-        false => {
-            ", so the run mounts that read-only; add `:ro` in the file, or allow writes with `-- keep_data=true`"
-        }
+    if sentences.is_empty() {
+        return Ok(None);
+    }
+    let consequence = if keeps_data {
+        "; the run does not undo that, and old data there can make a correct system look wrong"
+    } else {
+        ", so the run mounts that read-only; add `:ro` in the file, or allow writes with `-- keep_data=true`"
     };
-    Ok((!sentences.is_empty()).then(|| sentences.join(", ") + consequence))
+    Ok(Some(sentences.join(", ") + consequence))
+}
+
+/// Returns the error for services that would change the user's data. `sentences` describe the writes, and the first
+/// sentence is about the service `name`.
+fn data_refusal(project: &Project, name: &str, mut sentences: Vec<String>) -> Failure {
+    let why = format!(
+        "{}: the test would change your data, and old data can make a correct system look wrong",
+        sentences.remove(0)
+    );
+    refusal(project, &["services", name, "volumes"], &why)
+        .details(sentences)
+        .hint("use a named volume there, which is new in every run, or add `:ro` to a folder or volume that holds no data")
+        .hint("or run anyway with `-- keep_data=true`; the harness never wipes it")
 }
 
 /// Returns the files and folders of the machine that the service `name` mounts writable, without sockets and disks.
@@ -142,28 +148,23 @@ impl<'a> Storage<'a> {
 
     /// Returns whether the data of every node lies in named volumes that the run creates, and that no other node mounts.
     pub(super) fn is_in_volumes(&self) -> bool {
-        let users = |source: &MountSource| {
-            let nodes =
-                self.project.nodes.values().map(|node| &self.project.services[&node.service]);
-            nodes.filter(|node| node.mounts.iter().any(|mount| mount.source == *source)).count()
-        };
-        let is_own = |source: Option<&MountSource>| {
-            source.is_some_and(|source| {
-                matches!(source, MountSource::Volume(_))
-                    && self.lasting(source).is_none()
-                    && users(source) == 1
-            })
-        };
         let has_mounts = |service: &str| self.mounts.iter().any(|(name, _)| *name == service);
-        self.sources().all(is_own)
+        self.sources().all(|source| source.is_some_and(|source| self.is_private_volume(source)))
             && self.project.nodes.values().all(|node| has_mounts(&node.service))
     }
 
+    /// Returns whether `source` is a named volume that the run creates, and that exactly one node mounts.
+    fn is_private_volume(&self, source: &MountSource) -> bool {
+        let is_new_volume =
+            matches!(source, MountSource::Volume(_)) && self.lasting(source).is_none();
+        let nodes = self.project.nodes.values().map(|node| &self.project.services[&node.service]);
+        let users = nodes.filter(|node| node.mounts.iter().any(|mount| mount.source == *source));
+        is_new_volume && users.count() == 1
+    }
+
     /// Returns the services that write to a place of the user which cannot be made read-only: it holds data, or is a
-    /// socket or a disk.
+    /// socket or a disk. Each item is the name of a service, and a description of the place.
     fn lasting_writes(&self) -> BTreeSet<(&'a str, String)> {
-        let own = self.mounts.iter().filter_map(|(name, mount)| Some((*name, (*mount)?)));
-        let mut mounts = Vec::from_iter(own.chain(self.of_others()));
         let mut writes = BTreeSet::new();
         for (name, service) in &self.project.services {
             for path in binds(service).map(|(path, _)| path).chain(&service.devices) {
@@ -171,13 +172,8 @@ impl<'a> Storage<'a> {
                     writes.insert((name.as_str(), place));
                 }
             }
-            for mount in &service.mounts {
-                if matches!(mount.source, MountSource::Volume(_)) {
-                    mounts.push((name.as_str(), mount));
-                }
-            }
         }
-        for (name, mount) in mounts {
+        for (name, mount) in self.data_mounts() {
             if !mount.is_read_only
                 && let Some(place) = self.lasting(&mount.source)
             {
@@ -187,27 +183,35 @@ impl<'a> Storage<'a> {
         writes
     }
 
-    /// Returns the mounts that may hold data in the running services that a node needs. The folders of other services
-    /// are usually source code.
-    fn of_others(&self) -> impl Iterator<Item = (&'a str, &'a Mount)> {
-        let services = &self.project.services;
-        let nodes = BTreeSet::from_iter(self.project.nodes.values().map(|node| &node.service));
-        let mut needed = BTreeSet::new();
-        let mut next = Vec::from_iter(nodes.iter().copied());
-        while let Some(name) = next.pop() {
-            if let Some(service) = services.get(name)
-                && needed.insert(name)
-            {
-                next.extend(service.depends_on.keys());
+    /// Returns the mounts that may hold data, each with its service: those of the nodes and of their dependencies, and
+    /// every named volume.
+    fn data_mounts(&self) -> Vec<(&'a str, &'a Mount)> {
+        let of_nodes =
+            self.mounts.iter().filter_map(|(name, mount)| mount.map(|mount| (*name, mount)));
+        let mut mounts = Vec::from_iter(of_nodes.chain(self.mounts_of_dependencies()));
+        for (name, service) in &self.project.services {
+            for mount in &service.mounts {
+                if matches!(mount.source, MountSource::Volume(_)) {
+                    mounts.push((name.as_str(), mount));
+                }
             }
         }
-        let others = services.iter().filter(move |(name, service)| {
-            needed.contains(name) && !nodes.contains(name) && !service.is_one_shot
-        });
-        others.flat_map(|(name, service)| {
-            let possible = service.mounts.iter().filter(|mount| may_hold_data(mount));
-            possible.map(|mount| (name.as_str(), mount))
-        })
+        mounts
+    }
+
+    /// Returns the mounts that may hold data in the running services that a node needs. The folders of other services
+    /// are usually source code.
+    fn mounts_of_dependencies(&self) -> Vec<(&'a str, &'a Mount)> {
+        let nodes = BTreeSet::from_iter(self.project.nodes.values().map(|node| &node.service));
+        let needed = with_dependencies(self.project, &nodes);
+        let mut mounts = Vec::new();
+        for (name, service) in &self.project.services {
+            if needed.contains(name) && !nodes.contains(name) && !service.is_one_shot {
+                let possible = service.mounts.iter().filter(|mount| may_hold_data(mount));
+                mounts.extend(possible.map(|mount| (name.as_str(), mount)));
+            }
+        }
+        mounts
     }
 
     fn sources(&self) -> impl Iterator<Item = Option<&MountSource>> {
@@ -227,6 +231,23 @@ impl<'a> Storage<'a> {
             _ => None,
         }
     }
+}
+
+/// Returns the services `roots`, and all services that they depend on, directly or not.
+fn with_dependencies<'a>(
+    project: &'a Project,
+    roots: &BTreeSet<&'a String>,
+) -> BTreeSet<&'a String> {
+    let mut reached = BTreeSet::new();
+    let mut unvisited = Vec::from_iter(roots.iter().copied());
+    while let Some(name) = unvisited.pop() {
+        if let Some(service) = project.services.get(name)
+            && reached.insert(name)
+        {
+            unvisited.extend(service.depends_on.keys());
+        }
+    }
+    reached
 }
 
 /// Returns the innermost mount that contains `folder`.

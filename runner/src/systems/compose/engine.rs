@@ -15,64 +15,86 @@ pub(super) type Images = BTreeMap<String, Value>;
 
 /// Checks that the engine runs as root on this machine's kernel, and returns its version.
 pub(super) fn check(programs: &Programs) -> Result<String, Failure> {
-    let refuse = |what: String, remedy: &str| {
-        Failure::usage(what).hint(remedy.to_owned()).hint(WITHOUT_CONTAINERS)
-    };
-    let refuse_foreign_engine = |what: String| {
-        let what = format!("{what}, where the harness cannot carry the packets of its containers");
-        refuse(
-            what,
-            "run the harness on the engine's own Linux host, or choose a local engine with `docker context use`",
-        )
-    };
-    // This variable overrides the context, and is easily forgotten.
-    let with_docker_host_hint = |failure: Failure| match std::env::var_os("DOCKER_HOST") {
-        Some(_) => failure.hint("`DOCKER_HOST` is set; unset it to use this machine's own engine"),
-        None => failure,
-    };
-    let endpoint = ["context", "inspect", "--format", "{{.Endpoints.docker.Host}}"];
-    let endpoint = programs.ask_docker(&endpoint).unwrap_or_default();
-    // The error names only the scheme, because the rest of the address may hold a password.
-    if let Some((scheme, _)) = endpoint.split_once("://").filter(|(scheme, _)| *scheme != "unix") {
-        return Err(with_docker_host_hint(refuse_foreign_engine(format!(
-            "the Docker engine is remote ({scheme})"
-        ))));
-    }
-    let info = match programs.ask_docker(&["info", "--format", "{{json .}}"]) {
-        Ok(info) => serde_json::from_str(&info).unwrap_or_default(),
-        Err(CallError::Failed(lines)) => serde_json::json!({ "ServerErrors": lines }),
-        Err(CallError::NotInstalled) => {
-            let what = "a compose file needs the program `docker`, which is not on the PATH";
-            return Err(refuse(what.to_owned(), "on Debian: `apt-get install docker.io`"));
-        }
-    };
-    let errors = texts(&info["ServerErrors"]);
+    check_endpoint(programs)?;
+    let info = engine_info(programs)?;
     let Some(version) = text(&info["ServerVersion"]).filter(|version| !version.is_empty()) else {
-        let (what, remedy) = match errors.concat().contains("permission denied") {
-            true => (
-                "you may not use the Docker engine",
-                "run the harness with `sudo`, or join the group `docker`",
-            ),
-            false => ("no Docker engine answers", "start it: `sudo systemctl start docker`"),
-        };
-        return Err(with_docker_host_hint(refuse(what.to_owned(), remedy).details(errors)));
+        return Err(unreachable_engine(texts(&info["ServerErrors"])));
     };
     if texts(&info["SecurityOptions"]).iter().any(|option| option == "name=rootless") {
         let what = "the Docker engine is rootless, so its networks cannot lead to the harness";
-        let remedy = "use an engine that runs as root: `sudo harness run …`";
-        return Err(refuse(what.to_owned(), remedy));
+        return Err(refuse(what, "use an engine that runs as root: `sudo harness run …`"));
     }
-    let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").ok();
+    let own_kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").ok();
     if info["OperatingSystem"] == "Docker Desktop" {
-        return Err(refuse_foreign_engine(
-            "Docker Desktop runs its engine in a virtual machine".to_owned(),
-        ));
+        return Err(foreign_engine("Docker Desktop runs its engine in a virtual machine"));
     }
-    match (kernel, text(&info["KernelVersion"])) {
-        (Some(own), Some(other)) if own.trim() != other => Err(refuse_foreign_engine(format!(
-            "the Docker engine runs on another kernel ({other})"
-        ))),
-        _ => Ok(version),
+    if let Some(own_kernel) = own_kernel
+        && let Some(kernel) = text(&info["KernelVersion"])
+        && own_kernel.trim() != kernel
+    {
+        return Err(foreign_engine(&format!(
+            "the Docker engine runs on another kernel ({kernel})"
+        )));
+    }
+    Ok(version)
+}
+
+/// Refuses an engine that is not reached by a Unix socket.
+fn check_endpoint(programs: &Programs) -> Result<(), Failure> {
+    let arguments = ["context", "inspect", "--format", "{{.Endpoints.docker.Host}}"];
+    let endpoint = programs.ask_docker(&arguments).unwrap_or_default();
+    if let Some((scheme, _)) = endpoint.split_once("://")
+        && scheme != "unix"
+    {
+        // The error names only the scheme, because the rest of the address may hold a password.
+        let failure = foreign_engine(&format!("the Docker engine is remote ({scheme})"));
+        return Err(with_docker_host_hint(failure));
+    }
+    Ok(())
+}
+
+/// Returns what `docker info` says. If the command fails, its output stands under `ServerErrors`.
+fn engine_info(programs: &Programs) -> Result<Value, Failure> {
+    match programs.ask_docker(&["info", "--format", "{{json .}}"]) {
+        Ok(info) => Ok(serde_json::from_str(&info).unwrap_or_default()),
+        Err(CallError::Failed(lines)) => Ok(serde_json::json!({ "ServerErrors": lines })),
+        Err(CallError::NotInstalled) => {
+            let what = "a compose file needs the program `docker`, which is not on the PATH";
+            Err(refuse(what, "on Debian: `apt-get install docker.io`"))
+        }
+    }
+}
+
+/// Explains the `errors` that `docker info` gave in place of a version.
+fn unreachable_engine(errors: Vec<String>) -> Failure {
+    let failure = if errors.concat().contains("permission denied") {
+        refuse(
+            "you may not use the Docker engine",
+            "run the harness with `sudo`, or join the group `docker`",
+        )
+    } else {
+        refuse("no Docker engine answers", "start it: `sudo systemctl start docker`")
+    };
+    with_docker_host_hint(failure.details(errors))
+}
+
+/// Returns the error for an engine outside this machine's kernel. `what` says where the engine runs.
+fn foreign_engine(what: &str) -> Failure {
+    refuse(
+        &format!("{what}, where the harness cannot carry the packets of its containers"),
+        "run the harness on the engine's own Linux host, or choose a local engine with `docker context use`",
+    )
+}
+
+fn refuse(what: &str, remedy: &str) -> Failure {
+    Failure::usage(what.to_owned()).hint(remedy.to_owned()).hint(WITHOUT_CONTAINERS)
+}
+
+/// Points out `DOCKER_HOST` if it is set. This variable overrides the context, and is easily forgotten.
+fn with_docker_host_hint(failure: Failure) -> Failure {
+    match std::env::var_os("DOCKER_HOST") {
+        Some(_) => failure.hint("`DOCKER_HOST` is set; unset it to use this machine's own engine"),
+        None => failure,
     }
 }
 
@@ -117,15 +139,11 @@ pub(super) fn fetch(
     for verb in ["build", "pull"] {
         let is_due = |(name, service): &(&String, &Service)| {
             let is_missing = !images.contains_key(&service.image);
-            match (verb, service.pull_policy.as_deref()) {
-                ("build", Some("build")) => true,
-                ("build", _) => is_missing && has_build_section(name),
-                ("pull", None | Some("missing" | "if_not_present")) => {
-                    is_missing && !has_build_section(name)
-                }
-                ("pull", Some("never" | "build")) => false,
-                // A policy such as `always` pulls in any case.
-                _ => true,
+            let policy = service.pull_policy.as_deref();
+            if verb == "build" {
+                must_build(policy, is_missing, has_build_section(name))
+            } else {
+                must_pull(policy, is_missing, has_build_section(name))
             }
         };
         let due: BTreeMap<_, _> = project.services.iter().filter(is_due).collect();
@@ -159,5 +177,20 @@ pub(super) fn fetch(
         ))
         .hint("pull the image, or bring it in a file: `docker load -i FILE`")),
         None => Ok(images),
+    }
+}
+
+/// Returns whether `compose up` would build the image of a service.
+fn must_build(pull_policy: Option<&str>, is_missing: bool, has_build_section: bool) -> bool {
+    pull_policy == Some("build") || (is_missing && has_build_section)
+}
+
+/// Returns whether `compose up` would pull the image of a service.
+fn must_pull(pull_policy: Option<&str>, is_missing: bool, has_build_section: bool) -> bool {
+    match pull_policy {
+        None | Some("missing" | "if_not_present") => is_missing && !has_build_section,
+        Some("never" | "build") => false,
+        // A policy such as `always` pulls in any case.
+        Some(_) => true,
     }
 }

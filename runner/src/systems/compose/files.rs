@@ -73,19 +73,33 @@ impl Inputs {
     pub(super) fn read(file: &str, words: &[String]) -> Result<Self, Failure> {
         let keys = own_keys(file);
         let is_system_file = keys.is_some();
-        let folder = Path::new(file).parent();
+        let folder = Path::new(file).parent().unwrap_or(Path::new(""));
         let mut inputs =
             Self { keys_file: file.into(), keys: keys.unwrap_or_default(), ..Self::default() };
         let mut paths = match inputs.keys.take_names("compose").map_err(|why| inputs.wrong(&why))? {
-            Some(names) => {
-                names.iter().map(|name| folder.unwrap_or(Path::new("")).join(name)).collect()
-            }
+            Some(names) => names.iter().map(|name| folder.join(name)).collect(),
             None => vec![PathBuf::from(file)],
         };
-        let keeps_data = inputs.take_words(words, &mut paths)?;
+        let words_keep_data = inputs.take_words(words, &mut paths)?;
         if let [only] = &paths[..] {
             paths.extend(override_of(only));
         }
+        inputs.read_compose_files(paths, is_system_file)?;
+        let nodes = inputs.keys.take_names("nodes").map_err(|why| inputs.wrong(&why))?;
+        let file_keeps_data =
+            inputs.keys.take_flag("keep_data").map_err(|why| inputs.wrong(&why))?;
+        inputs.nodes = inputs.nodes.or(nodes);
+        inputs.keeps_data = words_keep_data.unwrap_or(file_keeps_data);
+        inputs.keys.check(None).map_err(|why| inputs.wrong(&why))?;
+        Ok(inputs)
+    }
+
+    /// Parses and hashes the compose files. Without a system file, takes the harness's keys from the last `x-harness`.
+    fn read_compose_files(
+        &mut self,
+        paths: Vec<PathBuf>,
+        has_system_file: bool,
+    ) -> Result<(), Failure> {
         let mut hash = Sha256::new();
         for path in paths {
             let text = read_settings(&path).map_err(|why| unusable(&path, &why))?;
@@ -93,20 +107,14 @@ impl Inputs {
             // Compose reads `$$` as a dollar sign.
             let file =
                 yaml::parse(&text.replace("$$", "$")).map_err(|why| unusable(&path, &why))?;
-            if !is_system_file && file.value.get(EXTENSION).is_some() {
-                inputs.keys = Keys::from_extension(&file).map_err(|why| unusable(&path, &why))?;
-                inputs.keys_file.clone_from(&path);
+            if !has_system_file && file.value.get(EXTENSION).is_some() {
+                self.keys = Keys::from_extension(&file).map_err(|why| unusable(&path, &why))?;
+                self.keys_file.clone_from(&path);
             }
-            inputs.files.push((path, file));
+            self.files.push((path, file));
         }
-        inputs.hash = hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect();
-        let nodes = inputs.keys.take_names("nodes").map_err(|why| inputs.wrong(&why))?;
-        let file_keeps_data =
-            inputs.keys.take_flag("keep_data").map_err(|why| inputs.wrong(&why))?;
-        inputs.nodes = inputs.nodes.or(nodes);
-        inputs.keeps_data = keeps_data.unwrap_or(file_keeps_data);
-        inputs.keys.check(None).map_err(|why| inputs.wrong(&why))?;
-        Ok(inputs)
+        self.hash = hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect();
+        Ok(())
     }
 
     /// Returns whether a file mounts something at `target` of a service, and writes a slash after that path.

@@ -87,17 +87,12 @@ impl Keys {
     /// Refuses the keys that make no sense for containers, or for the client of this built-in system.
     pub(super) fn check(&self, built_in: Option<&str>) -> Result<(), String> {
         for (key, (line, value)) in &self.0 {
-            let mut keys = vec![key];
+            check_applies_to_containers(key, *line)?;
             if key == "kind" {
                 for (_, table) in yaml::entries(value) {
-                    keys.extend(yaml::entries(table).map(|(inner, _)| inner));
-                }
-            }
-            for key in keys {
-                if let Some(why) = keys::find(key).and_then(Key::why_not_for_containers) {
-                    return Err(format!(
-                        "line {line}: `{key}` does not apply to containers: {why}"
-                    ));
+                    for (key_of_kind, _) in yaml::entries(table) {
+                        check_applies_to_containers(key_of_kind, *line)?;
+                    }
                 }
             }
             if let Some(name) = built_in
@@ -123,6 +118,13 @@ impl Keys {
             lines.push(format!("{} = {}", json!(key), inline(value)));
         }
         lines.join("\n")
+    }
+}
+
+fn check_applies_to_containers(key: &str, line: usize) -> Result<(), String> {
+    match keys::find(key).and_then(Key::why_not_for_containers) {
+        Some(why) => Err(format!("line {line}: `{key}` does not apply to containers: {why}")),
+        None => Ok(()),
     }
 }
 

@@ -28,11 +28,7 @@ impl Kinds {
         for (name, table) in inputs.keys.get("kind").into_iter().flat_map(super::yaml::entries) {
             let mut names = super::yaml::texts(&table["services"]);
             if names.is_empty() {
-                let alike = services.iter().filter(|service| stem(&service.name) == *name);
-                names = nodes::in_order(alike.collect())
-                    .iter()
-                    .map(|service| service.name.clone())
-                    .collect();
+                names = services_named_after(name, services);
             }
             if names.is_empty() {
                 let why = format!("`kind.{name}`: no service has this name; list its `services`");
@@ -46,7 +42,8 @@ impl Kinds {
             let mut groups = nodes::guess(services, &kinds.all(), client)?.into_iter();
             kinds.main = groups.next().unwrap_or_default();
             for group in groups {
-                kinds.further.entry(stem(&group[0].name)).or_default().extend(group);
+                let kind_name = stem(&group[0].name);
+                kinds.further.entry(kind_name).or_default().extend(group);
             }
         }
         nodes::check(project, &kinds.all(), client)?;
@@ -76,6 +73,12 @@ impl Kinds {
         keys.replace("kind", Value::Object(tables.collect()));
         keys.set_default("main_kind", stem(&self.main[0].name).into());
     }
+}
+
+/// Returns the names of the services that have `kind` as their stem, in the order of the nodes.
+fn services_named_after(kind: &str, services: &[ServiceConfig]) -> Vec<String> {
+    let named = services.iter().filter(|service| stem(&service.name) == kind);
+    nodes::in_order(named.collect()).iter().map(|service| service.name.clone()).collect()
 }
 
 /// Returns the name of a service without its number, in the letters that the name of a kind may have.

@@ -103,7 +103,7 @@ fn obstacle(node: &ServiceConfig, client: Option<&str>) -> Option<&'static str> 
     .find_map(|(applies, why)| applies.then_some(why))
 }
 
-/// Guesses the kinds of node besides the services that are `taken`, the main kind first.
+/// Guesses the kinds of node among the services that are not `taken`, the main kind first.
 ///
 /// The main kind is the only image with several containers, apart from clusters of built-in systems, which it is taken
 /// to rely on. Without such an image, it is the only service, or the only known server. Once there are several kinds,
@@ -117,13 +117,7 @@ pub(super) fn guess(
         obstacle(config, client).is_none() && taken.iter().all(|other| other.name != config.name)
     };
     let groups = server_groups(services.iter().filter(is_candidate), services);
-    // Groups of several containers come first. Without any, the only group or a recognized one will do.
-    let mut likely: Vec<_> = groups.iter().filter(|group| count(group) > 1).collect();
-    if likely.is_empty() {
-        likely.extend(
-            groups.iter().filter(|group| groups.len() == 1 || recognize(group[0]).is_some()),
-        );
-    }
+    let likely = likely_groups(&groups);
     let cloned = |group: &[&ServiceConfig]| Vec::from_iter(group.iter().copied().cloned());
     if taken.is_empty()
         && let [only] = &likely[..]
@@ -134,20 +128,32 @@ pub(super) fn guess(
     let (built_in_clusters, other_clusters): (Vec<_>, Vec<_>) =
         servers.partition(|group| recognize(group[0]).is_some());
     let has_other_kinds = !built_in_clusters.is_empty() || !taken.is_empty();
-    if other_clusters.len() == 1 && has_other_kinds {
-        let mut kinds = Vec::from_iter(
-            other_clusters.into_iter().chain(built_in_clusters).map(|group| cloned(group)),
-        );
-        let is_node =
-            |config: &ServiceConfig| kinds.iter().flatten().any(|node| node.name == config.name);
-        let proxies = services
-            .iter()
-            .filter(is_candidate)
-            .filter(|config| is_proxy(config) && !is_node(config));
-        let proxies = in_order(proxies.collect());
-        kinds.extend(proxies.into_iter().map(|proxy| vec![proxy.clone()]));
-        return Ok(kinds);
+    if other_clusters.len() != 1 || !has_other_kinds {
+        return Err(ambiguous_nodes(&groups, &likely));
     }
+    let mut kinds = Vec::from_iter(
+        other_clusters.into_iter().chain(built_in_clusters).map(|group| cloned(group)),
+    );
+    let is_node =
+        |config: &ServiceConfig| kinds.iter().flatten().any(|node| node.name == config.name);
+    let proxies =
+        services.iter().filter(is_candidate).filter(|config| is_proxy(config) && !is_node(config));
+    let proxies = in_order(proxies.collect());
+    kinds.extend(proxies.into_iter().map(|proxy| vec![proxy.clone()]));
+    Ok(kinds)
+}
+
+/// Returns the groups of several containers. Without any, returns the only group, or else the groups of known servers.
+fn likely_groups<'a>(groups: &'a [Vec<&'a ServiceConfig>]) -> Vec<&'a Vec<&'a ServiceConfig>> {
+    let clusters = Vec::from_iter(groups.iter().filter(|group| count(group) > 1));
+    if !clusters.is_empty() {
+        return clusters;
+    }
+    groups.iter().filter(|group| groups.len() == 1 || recognize(group[0]).is_some()).collect()
+}
+
+/// Returns the error that lists the `groups` of servers, and asks the user to name the nodes.
+fn ambiguous_nodes(groups: &[Vec<&ServiceConfig>], likely: &[&Vec<&ServiceConfig>]) -> Failure {
     let names = |group: &[&ServiceConfig]| {
         group.iter().map(|config| config.name.as_str()).collect::<Vec<_>>().join(",")
     };
@@ -155,9 +161,9 @@ pub(super) fn guess(
         Some(group) => names(group),
         None => "a,b,c".to_owned(),
     };
-    Err(Failure::usage("cannot tell which services are the nodes")
+    Failure::usage("cannot tell which services are the nodes")
         .details(groups.iter().map(|group| format!("{}: {}", names(group), group[0].service.image)))
-        .hint(format!("name them at the end of the command, as in `-- nodes={example}`")))
+        .hint(format!("name them at the end of the command, as in `-- nodes={example}`"))
 }
 
 /// Groups the servers among `candidates` by origin and system. Groups of workloads count only if there is no other.
@@ -221,39 +227,40 @@ fn is_idle(config: &ServiceConfig) -> bool {
     programs.len() == 1 && (programs.contains("sleep") || programs.contains("tail"))
 }
 
-/// Guesses what a service is for, by comparing it with the other services of its image.
+/// Guesses what a service is for, by comparing it with the other services of its image: its *siblings*.
 fn role(config: &ServiceConfig, services: &[ServiceConfig]) -> Role {
+    if is_idle(config) {
+        return Role::Companion;
+    }
     let service = &config.service;
-    let siblings = services.iter().filter(|other| other.origin == config.origin);
-    let siblings: Vec<_> =
-        siblings.filter(|other| other.name != config.name && !is_idle(other)).collect();
-    let awaited =
-        siblings.iter().copied().filter(|sibling| service.depends_on.contains_key(&sibling.name));
-    let awaited: Vec<_> = awaited.collect();
+    let is_sibling = |other: &&ServiceConfig| {
+        other.origin == config.origin && other.name != config.name && !is_idle(other)
+    };
+    let siblings = Vec::from_iter(services.iter().filter(is_sibling));
+    let mut awaited = siblings.clone();
+    awaited.retain(|sibling| service.depends_on.contains_key(&sibling.name));
     let keeps_data =
         service.mounts.iter().any(|mount| matches!(mount.source, MountSource::Volume(_)));
-    let is_known = recognize(config).is_some();
-    let may_be_job = !awaited.is_empty() && !is_known && !keeps_data && service.replicas <= 1;
-    let has_servers =
-        siblings.iter().any(|sibling| !is_marked(sibling) && !sibling.service.is_one_shot);
-    if is_idle(config) {
-        Role::Companion
-    } else if may_be_job && !awaited.iter().any(|sibling| shares_program(config, sibling)) {
-        // It waits for other services of its image, and runs another program.
-        Role::Job
-    } else if !is_known && is_marked(config) && has_servers {
-        // A driver or a proxy that comes in the image of the servers.
-        Role::Companion
-    } else if may_be_job && count(&awaited) > 1 && is_only_caller(config, &siblings) {
-        // It waits for a cluster, and runs the servers' program with another subcommand.
-        Role::Job
-    } else if only_waits(config)
-        && !siblings.iter().any(|sibling| sibling.programs() == config.programs())
-    {
-        Role::Companion
-    } else {
-        Role::Server
+    let is_known_server = recognize(config).is_some();
+    let may_be_job =
+        !awaited.is_empty() && !is_known_server && !keeps_data && service.replicas <= 1;
+
+    // It waits for siblings, and runs another program.
+    if may_be_job && !awaited.iter().any(|sibling| shares_program(config, sibling)) {
+        return Role::Job;
     }
+    // Its name or command marks it as a driver or a proxy, which comes in the image of the servers.
+    let has_server_sibling =
+        siblings.iter().any(|sibling| !is_marked(sibling) && !sibling.service.is_one_shot);
+    if !is_known_server && is_marked(config) && has_server_sibling {
+        return Role::Companion;
+    }
+    // It waits for a cluster, and runs the servers' program with another subcommand.
+    if may_be_job && count(&awaited) > 1 && is_only_caller(config, &siblings) {
+        return Role::Job;
+    }
+    let has_twin = || siblings.iter().any(|sibling| sibling.programs() == config.programs());
+    if only_waits(config) && !has_twin() { Role::Companion } else { Role::Server }
 }
 
 /// Returns whether a single container waits for something, and starts nothing afterwards.
@@ -261,11 +268,13 @@ fn only_waits(config: &ServiceConfig) -> bool {
     let programs = config.programs();
     let waits = |name: &&str| *name == "until" || name.starts_with("wait-for");
     let idles = |name: &&str| ["sleep", "tail", "echo", "true", "done"].contains(name);
+    // As in `wait-for-it db:5432 -- server`.
+    let has_next_command = config.words.iter().any(|word| word == "--");
     programs.iter().any(waits)
         && programs.iter().all(|name| waits(name) || idles(name))
         && config.service.replicas == 1
         && !config.is_declared_server
-        && !config.words.iter().any(|word| word == "--")
+        && !has_next_command
 }
 
 fn shares_program(config: &ServiceConfig, other: &ServiceConfig) -> bool {

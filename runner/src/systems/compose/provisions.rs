@@ -19,43 +19,53 @@ const READ_LIMIT: Duration = Duration::from_secs(60);
 /// Adds the files and hooks to each service of the project.
 pub(super) fn read(resolved: &Value, project: &mut Project) -> Result<(), Failure> {
     let granted = project.services.keys().flat_map(|name| grants(resolved, name));
-    let names = Vec::from_iter(granted.filter_map(|grant| text(&grant.source["environment"])));
-    let variables = variables(&project.compose, &names)?;
-    let mut all = Vec::new();
+    let variable_names =
+        Vec::from_iter(granted.filter_map(|grant| text(&grant.source["environment"])));
+    let variables = variables(&project.compose, &variable_names)?;
+    let mut all_provisions = Vec::new();
     for name in project.services.keys() {
         let keys = &resolved["services"][name];
         let hooks = |key: &str, inherited: &Value| {
             items(&keys[key]).map(|entry| hook(entry, inherited)).collect()
         };
-        let mut files = Vec::new();
-        for grant in grants(resolved, name) {
-            let refuse = |why: String| {
-                let why = format!(
-                    "service `{name}` cannot get `{}` of `{}`: {why}",
-                    grant.name, grant.key
-                );
-                refusal(project, &[grant.key, &grant.name], &why)
-                    .hint("Compose 2 or later mounts an entry that has `file: PATH`")
-            };
-            let content = grant.content(&variables, project.compose.is_legacy).map_err(refuse)?;
-            // Without content to copy, Compose mounts the file itself.
-            let Some(content) = content else { continue };
-            if keys["read_only"] == true {
-                return Err(refuse("nothing can be copied into a `read_only` container".into()));
-            }
-            files.push(grant.file(content));
-        }
-        all.push(Provisions {
+        let files = inline_files(name, resolved, project, &variables)?;
+        all_provisions.push(Provisions {
             files,
             pre_start: hooks("pre_start", &keys["environment"]),
             post_start: hooks("post_start", &Value::Null),
             pre_stop: hooks("pre_stop", &Value::Null),
         });
     }
-    for (service, provisions) in project.services.values_mut().zip(all) {
+    for (service, provisions) in project.services.values_mut().zip(all_provisions) {
         service.provisions = provisions;
     }
     Ok(())
+}
+
+/// Returns the secrets and configs that must be copied into the containers of the service `name`.
+fn inline_files(
+    name: &str,
+    resolved: &Value,
+    project: &Project,
+    variables: &BTreeMap<String, String>,
+) -> Result<Vec<InlineFile>, Failure> {
+    let mut files = Vec::new();
+    for grant in grants(resolved, name) {
+        let refuse = |why: String| {
+            let why =
+                format!("service `{name}` cannot get `{}` of `{}`: {why}", grant.name, grant.key);
+            refusal(project, &[grant.key, &grant.name], &why)
+                .hint("Compose 2 or later mounts an entry that has `file: PATH`")
+        };
+        let content = grant.content(variables, project.compose.is_legacy).map_err(refuse)?;
+        // Without content to copy, Compose mounts the file itself.
+        let Some(content) = content else { continue };
+        if resolved["services"][name]["read_only"] == true {
+            return Err(refuse("nothing can be copied into a `read_only` container".into()));
+        }
+        files.push(grant.file(content));
+    }
+    Ok(files)
 }
 
 /// A secret or a config that a service uses.

@@ -26,25 +26,27 @@ pub(super) fn read(
         }
     }
     mark_one_shot_services(project);
-    let has_fixed_name = |key: &str, keys: &Value| {
-        text(&keys["name"]).is_some_and(|name| name != format!("{}_{key}", project.name))
-    };
     for key in project.services.values().flat_map(|service| service.networks.keys()) {
         let network = network(key, &resolved["networks"][key], project)?;
         project.networks.insert(key.clone(), network);
     }
     for mount in project.services.values().flat_map(|service| &service.mounts) {
         let MountSource::Volume(key) = &mount.source else { continue };
-        let keys = &resolved["volumes"][key];
-        let volume = Volume {
-            is_external: is_external(keys),
-            has_fixed_name: has_fixed_name(key, keys),
-            has_own_driver: text(&keys["driver"]).is_some_and(|driver| driver != "local")
-                || entries(&keys["driver_opts"]).next().is_some(),
-        };
+        let volume = named_volume(key, &resolved["volumes"][key], &project.name);
         project.volumes.insert(key.clone(), volume);
     }
     Ok(())
+}
+
+/// Reads the `keys` of the volume that the file lists as `key`.
+fn named_volume(key: &str, keys: &Value, project_name: &str) -> Volume {
+    let default_name = format!("{project_name}_{key}");
+    Volume {
+        is_external: is_external(keys),
+        has_fixed_name: text(&keys["name"]).is_some_and(|name| name != default_name),
+        has_own_driver: text(&keys["driver"]).is_some_and(|driver| driver != "local")
+            || entries(&keys["driver_opts"]).next().is_some(),
+    }
 }
 
 /// Marks the services for whose completion another service waits.
@@ -71,20 +73,21 @@ pub(super) fn is_external(keys: &Value) -> bool {
 
 /// Reads a network. Refuses one whose packets the harness cannot carry.
 fn network(key: &str, keys: &Value, project: &Project) -> Result<Network, Failure> {
-    let refuse = |inner: &str, what: &str, remedy: &str| {
+    let refuse = |setting: &str, what: &str, remedy: &str| {
         let why = format!("the network `{key}` {what}, so the harness cannot carry its packets");
-        Err(refusal(project, &["networks", key, inner], &why)
-            .hint(format!("remove `{inner}` in a copy of the file{remedy}")))
+        Err(refusal(project, &["networks", key, setting], &why)
+            .hint(format!("remove `{setting}` in a copy of the file{remedy}")))
     };
     if is_external(keys) {
         return refuse("external", "is external", "; the run then creates the network");
     } else if keys["enable_ipv4"] == false {
         return refuse("enable_ipv4", "has no IPv4", "");
     }
-    let fixed = |inner| items(&keys["ipam"]["config"]).filter_map(move |pool| text(&pool[inner]));
+    let of_address_pools =
+        |setting| items(&keys["ipam"]["config"]).filter_map(move |pool| text(&pool[setting]));
     Ok(Network {
-        subnets: fixed("subnet").collect(),
-        gateways: fixed("gateway").filter_map(|address| address.parse().ok()).collect(),
+        subnets: of_address_pools("subnet").collect(),
+        gateways: of_address_pools("gateway").filter_map(|address| address.parse().ok()).collect(),
         name: text(&keys["name"]).unwrap_or_else(|| format!("{}_{key}", project.name)),
         is_internal: keys["internal"] == true,
     })
@@ -94,29 +97,24 @@ fn network(key: &str, keys: &Value, project: &Project) -> Result<Network, Failur
 fn service(name: &str, keys: &Value, all: &Value, project: &Project) -> Result<Service, Failure> {
     let mode = text(&keys["network_mode"]);
     let shares_network_of = mode.as_deref().and_then(|mode| mode.strip_prefix("service:"));
-    let mut networks: BTreeMap<_, _> = entries(&keys["networks"]).map(attachment).collect();
-    match mode.as_deref() {
-        None if networks.is_empty() => {
-            networks = [("default".into(), Attachment::default())].into()
-        }
-        Some(mode) if mode != "none" && shares_network_of.is_none() => {
-            return Err(refusal(project, &["services", name, "network_mode"], &format!(
-                "service `{name}` has `network_mode: {mode}`, so the harness cannot carry its packets"
-            ))
+    if let Some(mode) = &mode
+        && mode != "none"
+        && shares_network_of.is_none()
+    {
+        let why = format!(
+            "service `{name}` has `network_mode: {mode}`, so the harness cannot carry its packets"
+        );
+        return Err(refusal(project, &["services", name, "network_mode"], &why)
             .hint("remove `network_mode`; services then reach each other by their names")
             .hint(super::programs::WITHOUT_CONTAINERS));
-        }
-        _ => {}
+    }
+    let mut networks: BTreeMap<_, _> = entries(&keys["networks"]).map(attachment).collect();
+    if mode.is_none() && networks.is_empty() {
+        networks.insert("default".into(), Attachment::default());
     }
     check_volumes_from(name, keys, project)?;
     let replicas = [&keys["scale"], &keys["deploy"]["replicas"]].into_iter().find_map(text);
     let separator = if project.compose.is_legacy { '_' } else { '-' };
-    let tmpfs = texts(&keys["tmpfs"]).into_iter().map(|entry| Mount {
-        source: MountSource::Tmpfs,
-        target: entry.split(':').next().unwrap_or_default().to_owned(),
-        is_read_only: false,
-        label: None,
-    });
     Ok(Service {
         replicas: replicas.and_then(|count| count.parse().ok()).unwrap_or(1),
         image: text(&keys["image"]).unwrap_or_else(|| format!("{}{separator}{name}", project.name)),
@@ -138,12 +136,20 @@ fn service(name: &str, keys: &Value, all: &Value, project: &Project) -> Result<S
         pull_policy: text(&keys["pull_policy"]),
         has_log_server: text(&keys["logging"]["driver"])
             .is_some_and(|driver| !["json-file", "local", "none"].contains(&driver.as_str())),
-        mounts: items(&keys["volumes"])
-            .map(|entry| mount(entry, &all["volumes"]))
-            .chain(tmpfs)
-            .collect(),
+        mounts: service_mounts(keys, &all["volumes"]),
         ..Service::default()
     })
+}
+
+/// Reads the `volumes` and `tmpfs` among the `keys` of a service. `volumes` has the named volumes of the file.
+fn service_mounts(keys: &Value, volumes: &Value) -> Vec<Mount> {
+    let tmpfs = texts(&keys["tmpfs"]).into_iter().map(|entry| Mount {
+        source: MountSource::Tmpfs,
+        target: entry.split(':').next().unwrap_or_default().to_owned(),
+        is_read_only: false,
+        label: None,
+    });
+    items(&keys["volumes"]).map(|entry| mount(entry, volumes)).chain(tmpfs).collect()
 }
 
 /// Refuses a service that may write to the volumes of a container outside the project.
@@ -207,19 +213,7 @@ fn dependency((service, keys): (&String, &Value)) -> (String, Condition) {
 /// Reads an entry of a service's `volumes`: a mapping, or `[SOURCE:]TARGET[:MODES]`. `volumes` has the named volumes
 /// of the file.
 fn mount(entry: &Value, volumes: &Value) -> Mount {
-    let (source, target, is_read_only) = match entry.as_str() {
-        Some(short) => match short.splitn(3, ':').collect::<Vec<_>>()[..] {
-            [source, target, modes] => {
-                (Some(source), target, modes.split(',').any(|mode| mode == "ro"))
-            }
-            [source, target] => (Some(source), target, false),
-            _ => (None, short, false),
-        },
-        None => {
-            let target = entry["target"].as_str().unwrap_or_default();
-            (entry["source"].as_str(), target, entry["read_only"] == true)
-        }
-    };
+    let MountEntry { source, target, is_read_only } = MountEntry::parse(entry);
     let source = match source {
         _ if entry["type"] == "tmpfs" => MountSource::Tmpfs,
         Some(path) if path.starts_with('/') || entry["type"] == "bind" => {
@@ -231,6 +225,31 @@ fn mount(entry: &Value, volumes: &Value) -> Mount {
     };
     let label = selinux_label(entry);
     Mount { source, target: target.to_owned(), is_read_only, label }
+}
+
+/// What both forms of an entry in a service's `volumes` state.
+struct MountEntry<'a> {
+    source: Option<&'a str>,
+    target: &'a str,
+    is_read_only: bool,
+}
+
+impl<'a> MountEntry<'a> {
+    fn parse(entry: &'a Value) -> Self {
+        let Some(short_form) = entry.as_str() else {
+            return Self {
+                source: entry["source"].as_str(),
+                target: entry["target"].as_str().unwrap_or_default(),
+                is_read_only: entry["read_only"] == true,
+            };
+        };
+        let Some((source, rest)) = short_form.split_once(':') else {
+            return Self { source: None, target: short_form, is_read_only: false };
+        };
+        let (target, modes) = rest.split_once(':').unwrap_or((rest, ""));
+        let is_read_only = modes.split(',').any(|mode| mode == "ro");
+        Self { source: Some(source), target, is_read_only }
+    }
 }
 
 /// Returns the mode `z` or `Z` of an entry of `volumes`, in its short or long form.

@@ -12,29 +12,46 @@ use std::path::{Path, PathBuf};
 /// variables of this process that the files use, and in each service's `environment`. `written` are the compose files
 /// before their variables were replaced.
 pub(super) fn find(resolved: &Value, written: &[&Value], env_files: &[PathBuf]) -> Vec<Secret> {
-    let all_text: String = written.iter().map(|file| file.to_string()).collect();
     let mut finder = Finder::new(&own_names(resolved));
     let inherited = environment();
     let mut variables = read_variables(env_files, &inherited);
-    let is_used =
-        |name: &str| ["$", "${"].iter().any(|sign| all_text.contains(&format!("{sign}{name}")));
-    for (name, value) in &inherited {
-        if name != "PWD" && is_confidential(name) && is_used(name) {
-            variables.push((name.clone(), value.clone()));
-        }
-    }
+    variables.extend(used_confidential_variables(&inherited, written));
     for (name, keys) in entries(&resolved["secrets"]) {
-        let file = text(&keys["file"]).and_then(|path| read_file(Path::new(&path)));
+        let file_content = text(&keys["file"]).and_then(|path| read_file(Path::new(&path)));
         let variable = text(&keys["environment"]).unwrap_or_default();
-        let of_files =
+        let variable_values =
             variables.iter().filter(|(name, _)| *name == variable).map(|(_, value)| value);
-        for value in of_files.chain(inherited.get(&variable)).chain(&file) {
-            finder.add(name, value, true);
+        for value in variable_values.chain(inherited.get(&variable)).chain(&file_content) {
+            let is_confidential = true;
+            finder.add(name, value, is_confidential);
         }
     }
     for (name, value) in &variables {
         finder.add(name, value, is_confidential(name));
     }
+    add_service_variables(&mut finder, resolved, written);
+    finder.finish()
+}
+
+/// Returns the confidential variables among the `inherited` that the `written` files use as `$NAME` or `${NAME}`.
+fn used_confidential_variables(
+    inherited: &BTreeMap<String, String>,
+    written: &[&Value],
+) -> Vec<(String, String)> {
+    let all_text: String = written.iter().map(|file| file.to_string()).collect();
+    let is_used =
+        |name: &str| ["$", "${"].iter().any(|sign| all_text.contains(&format!("{sign}{name}")));
+    let mut variables = Vec::new();
+    for (name, value) in inherited {
+        if name != "PWD" && is_confidential(name) && is_used(name) {
+            variables.push((name.clone(), value.clone()));
+        }
+    }
+    variables
+}
+
+/// Adds the variables of each service that are confidential or come from an `env_file`.
+fn add_service_variables(finder: &mut Finder, resolved: &Value, written: &[&Value]) {
     // Compose has merged each `env_file` into `environment`, so its variables are those that no compose file sets.
     for (service, keys) in entries(&resolved["services"]) {
         for (name, value) in entries(&keys["environment"]) {
@@ -44,7 +61,6 @@ pub(super) fn find(resolved: &Value, written: &[&Value], env_files: &[PathBuf]) 
             }
         }
     }
-    finder.finish()
 }
 
 /// Returns whether a compose file sets the variable `name` for `service`, in a mapping or in a list.

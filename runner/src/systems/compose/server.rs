@@ -70,28 +70,6 @@ impl ServiceConfig {
     pub(super) fn new(name: &str, service: &Service, resolved: &Value, image: &Value) -> Self {
         let keys = &resolved["services"][name];
         let defaults = &image["Config"];
-        let entrypoint = words(&keys["entrypoint"]);
-        let command = words(&keys["command"]);
-        let has_entrypoint = !keys["entrypoint"].is_null();
-        let has_own_program =
-            has_entrypoint || command.first().is_some_and(|word| !word.starts_with('-'));
-        let words = if has_entrypoint {
-            [entrypoint, command]
-        } else if command.is_empty() {
-            [words(&defaults["Entrypoint"]), words(&defaults["Cmd"])]
-        } else if has_own_program {
-            [words(&defaults["Entrypoint"]), command]
-        } else {
-            // The command has only options. By convention, an entry point passes them on to the image's usual program.
-            let usual_program =
-                [words(&defaults["Entrypoint"]), words(&defaults["Cmd"][0])].concat();
-            [usual_program, command]
-        };
-        let inherited = texts(&defaults["Env"]);
-        let inherited = inherited.iter().filter_map(|variable| variable.split_once('='));
-        let inherited = inherited.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let own = entries(&keys["environment"]);
-        let own = own.filter_map(|(name, value)| Some((name.clone(), text(value)?)));
         let mut ports: BTreeSet<u16> =
             items(&keys["ports"]).chain(items(&keys["expose"])).filter_map(tcp_port).collect();
         let is_declared_server = !ports.is_empty() || has_health_check(keys, &Value::Null);
@@ -102,9 +80,9 @@ impl ServiceConfig {
         Self {
             name: name.to_owned(),
             service: service.clone(),
-            words: words.concat(),
-            environment: inherited.chain(own).collect(),
-            has_own_program,
+            words: command_line(keys, defaults),
+            environment: merged_environment(keys, defaults),
+            has_own_program: has_own_program(keys),
             ports,
             is_declared_server,
             origin: text(&keys["image"]).unwrap_or_else(|| keys["build"].to_string()),
@@ -203,6 +181,40 @@ impl ServiceConfig {
     pub(crate) fn hosts(&self) -> impl Iterator<Item = String> {
         self.service.hosts(&self.name)
     }
+}
+
+/// Returns whether the `keys` of a service name a program, as opposed to no command or only options.
+fn has_own_program(keys: &Value) -> bool {
+    let command = words(&keys["command"]);
+    !keys["entrypoint"].is_null() || command.first().is_some_and(|word| !word.starts_with('-'))
+}
+
+/// Returns the entry point and the command, from the `keys` of a service and the `defaults` of its image.
+fn command_line(keys: &Value, defaults: &Value) -> Vec<String> {
+    let command = words(&keys["command"]);
+    if !keys["entrypoint"].is_null() {
+        return [words(&keys["entrypoint"]), command].concat();
+    }
+    let entrypoint = words(&defaults["Entrypoint"]);
+    if command.is_empty() {
+        [entrypoint, words(&defaults["Cmd"])].concat()
+    } else if has_own_program(keys) {
+        [entrypoint, command].concat()
+    } else {
+        // The command has only options. By convention, an entry point passes them on to the image's usual program.
+        let usual_program = words(&defaults["Cmd"][0]);
+        [entrypoint, usual_program, command].concat()
+    }
+}
+
+/// Returns the variables in the `defaults` of an image, overridden by those in the `keys` of a service.
+fn merged_environment(keys: &Value, defaults: &Value) -> BTreeMap<String, String> {
+    let inherited = texts(&defaults["Env"]);
+    let inherited = inherited.iter().filter_map(|variable| variable.split_once('='));
+    let inherited = inherited.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let own = entries(&keys["environment"]);
+    let own = own.filter_map(|(name, value)| Some((name.clone(), text(value)?)));
+    inherited.chain(own).collect()
 }
 
 /// Splits a command roughly as a shell would. That is enough to find its programs and options.

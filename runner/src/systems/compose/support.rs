@@ -108,20 +108,27 @@ fn obstacle(key: &str, value: &Value, replicas: u16) -> Option<(String, &'static
         return Some((format!("{key}: {mode}"), "that container is no part of the run"));
     }
     // Some keys hold a list or a mapping of entries, whose own keys are checked too.
-    let (_, known) = ENTRY_KEYS.iter().find(|(name, _)| *name == key)?;
-    let all = items(value).chain(entries(value).map(|(_, entry)| entry));
-    all.flat_map(stated).find_map(|(inner, _)| {
-        let why = match inner.as_str() {
-            "ipv6_address" => "IPv6 is not carried",
-            "link_local_ips" => "only one address of a container is carried in each network",
-            _ if !is_among(inner, known) => "the harness does not know this key",
-            _ if replicas > 1 && is_among(inner, LOST_BY_REPLICAS) => {
-                "the harness cannot apply it to replicas"
-            }
-            _ => return None,
-        };
-        Some((format!("{key}.{inner}"), why))
-    })
+    let (_, known_keys) = ENTRY_KEYS.iter().find(|(name, _)| *name == key)?;
+    let all_entries = items(value).chain(entries(value).map(|(_, entry)| entry));
+    for (entry_key, _) in all_entries.flat_map(stated) {
+        if let Some(why) = why_unsupported(entry_key, known_keys, replicas) {
+            return Some((format!("{key}.{entry_key}"), why));
+        }
+    }
+    None
+}
+
+/// Returns why a run cannot honour a key within an entry, or `None` if it can.
+fn why_unsupported(entry_key: &str, known_keys: &str, replicas: u16) -> Option<&'static str> {
+    match entry_key {
+        "ipv6_address" => Some("IPv6 is not carried"),
+        "link_local_ips" => Some("only one address of a container is carried in each network"),
+        _ if !is_among(entry_key, known_keys) => Some("the harness does not know this key"),
+        _ if replicas > 1 && is_among(entry_key, LOST_BY_REPLICAS) => {
+            Some("the harness cannot apply it to replicas")
+        }
+        _ => None,
+    }
 }
 
 #[cfg(test)]

@@ -53,47 +53,35 @@ pub(super) fn create(
     let has_own_workload =
         !programs_key["workload"].is_null() || !programs_key["template"].is_null();
     project.drivers = nodes::drivers(services, &node_services);
+
     let has_programs = has_own_workload || client == ClientKind::Unused;
-    let mut built_in = None;
+    let mut built_in_name = None;
     let mut adapter = None;
     if client_key.is_none() && client != ClientKind::Rust {
         match adapt(&mut node_services, selection) {
             Ok((name, found)) => {
-                built_in = Some(name);
+                built_in_name = Some(name);
                 adapter = Some(found);
             }
             Err(_) if has_programs || has_templates(&project) => client = ClientKind::Unused,
             Err(failure) => return Err(with_driver_hint(failure, &project)),
         }
     }
-    inputs.keys.check(built_in).map_err(|why| inputs.wrong(&why))?;
+    inputs.keys.check(built_in_name).map_err(|why| inputs.wrong(&why))?;
+
     number_nodes(&mut project, &node_services);
-    project.jobs = nodes::jobs(services, &node_services, project.client_service.as_deref());
-    if client == ClientKind::Unused {
-        // The drivers are the workload, which must still run when the faults begin. So they are not awaited as jobs.
-        project.jobs.retain(|job| !project.drivers.contains(job));
-    }
+    project.jobs = awaited_jobs(&project, services, &node_services, client);
     project.has_setup = inputs.keys.get("setup").is_some();
-    project.record.built_in = built_in.map(str::to_owned);
+    project.record.built_in = built_in_name.map(str::to_owned);
     let folders = adapter.as_ref().map(|adapter| adapter.data.clone()).unwrap_or_default();
     let warning = data::protect(&mut project, &folders, &inputs)?;
     let project = Arc::new(project);
     let storage = Storage::new(&project, &folders);
-    let port = adapter.as_ref().map(|adapter| adapter.port).or_else(|| only_port(&kinds.main));
+
     let client = if adapter.is_some() { ClientKind::Rust } else { client };
-    // The user's programs know their ports themselves.
-    let has_ports = inputs.keys.get("ports").is_some() || inputs.keys.has_serving_kind();
-    let is_port_unknown = client == ClientKind::Unused && port.is_none() && !has_ports;
-    kinds.complete(&mut inputs.keys);
-    // A description needs a port, so an unknown port gets a placeholder.
-    let port = if is_port_unknown { Some(1) } else { port };
-    let mut described = describe(&mut inputs, &project, port, client)?;
-    described.add_protocol(selection.isolation, client).map_err(|why| inputs.wrong(&why))?;
+    let mut described =
+        describe_with_client(selection, &mut inputs, &project, &kinds, adapter.as_ref(), client)?;
     let profile = described.profile_mut();
-    profile.nodes.is_port_unknown = is_port_unknown;
-    if let Some(adapter) = &adapter {
-        adopt(profile, adapter);
-    }
     let has_only_own_workload = has_own_workload && inputs.keys.get("client").is_none();
     if has_only_own_workload || client == ClientKind::Unused {
         profile.clients.default_workload = PROGRAMS;
@@ -101,16 +89,68 @@ pub(super) fn create(
     if client == ClientKind::Unused {
         profile.clients.workloads.clear();
     }
-    limit_faults(profile, &storage, inputs.keys.get("powers").is_some());
-    if let Some(why) = why_not_replaceable(&project, &storage) {
+    fit_to_containers(profile, &project, &storage, &inputs);
+    let version = version(&node_services[0], built_in_name);
+    let built_in = adapter.map(|adapter| adapter.system);
+    Ok(Box::new(ComposeSystem { described, built_in, project, version, warning }))
+}
+
+/// Returns the services that the start of the project awaits as set-up jobs.
+fn awaited_jobs(
+    project: &Project,
+    services: &[ServiceConfig],
+    node_services: &[ServiceConfig],
+    client: ClientKind,
+) -> Vec<String> {
+    let mut jobs = nodes::jobs(services, node_services, project.client_service.as_deref());
+    if client == ClientKind::Unused {
+        // The drivers are the workload, which must still run when the faults begin.
+        jobs.retain(|job| !project.drivers.contains(job));
+    }
+    jobs
+}
+
+/// Returns the system that the keys describe, with the port and the protocol of its client. The `adapter` of a built-in
+/// system supplies the port and a part of the profile.
+fn describe_with_client(
+    selection: &Selection,
+    inputs: &mut Inputs,
+    project: &Arc<Project>,
+    kinds: &Kinds,
+    adapter: Option<&Adapter>,
+    client: ClientKind,
+) -> Result<DescribedSystem, Failure> {
+    let port = adapter.map(|adapter| adapter.port).or_else(|| only_port(&kinds.main));
+    // The user's programs know their ports themselves.
+    let has_ports = inputs.keys.get("ports").is_some() || inputs.keys.has_serving_kind();
+    let is_port_unknown = client == ClientKind::Unused && port.is_none() && !has_ports;
+    kinds.complete(&mut inputs.keys);
+    // A description needs a port, so an unknown port gets a placeholder.
+    let port = if is_port_unknown { Some(1) } else { port };
+    let mut described = describe(inputs, project, port, client)?;
+    described.add_protocol(selection.isolation, client).map_err(|why| inputs.wrong(&why))?;
+    let profile = described.profile_mut();
+    profile.nodes.is_port_unknown = is_port_unknown;
+    if let Some(adapter) = adapter {
+        adopt(profile, adapter);
+    }
+    Ok(described)
+}
+
+/// Records in the profile that the nodes are containers, and rules out the faults that these do not allow.
+fn fit_to_containers(
+    profile: &mut Profile,
+    project: &Arc<Project>,
+    storage: &Storage<'_>,
+    inputs: &Inputs,
+) {
+    limit_faults(profile, storage, inputs.keys.get("powers").is_some());
+    if let Some(why) = why_not_replaceable(project, storage) {
         profile.faults.impossible.push(("upgrade", why));
     }
     // A shell that is the first process of a container ignores SIGTERM.
     profile.nodes.is_killed_at_the_end = true;
-    profile.nodes.containers = Some(Arc::clone(&project));
-    let version = version(&node_services[0], built_in);
-    let built_in = adapter.map(|adapter| adapter.system);
-    Ok(Box::new(ComposeSystem { described, built_in, project, version, warning }))
+    profile.nodes.containers = Some(Arc::clone(project));
 }
 
 /// The name of a service is only a guess, so the user decides whether it is the workload.

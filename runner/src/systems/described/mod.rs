@@ -95,11 +95,24 @@ pub(super) fn create_for(
         return Err(unusable(name, why));
     }
     let words = description.claims.take_overrides(&selection.arguments).map_err(Failure::usage)?;
-    let words = &words;
     let bin = selection.program.clone();
-    let variant = Variant::parse(words, bin, &description.lifecycle.variables)?;
+    let variant = Variant::parse(&words, bin, &description.lifecycle.variables)?;
     let mut system = DescribedSystem::new(name, description, variant, None);
     system.add_protocol(selection.isolation, client).map_err(|why| unusable(name, &why))?;
+    check_bin(&system, selection)?;
+    if let Some(class) = system.lifecycle.class_deleting_nothing() {
+        let why =
+            format!("`faults.{class}` deletes the folder `{{data}}`, which its nodes never use");
+        return Err(unusable(name, &why));
+    }
+    system.lifecycle.check_environment().map_err(|why| unusable(name, &why))?;
+    system.lifecycle.make_keys().map_err(Failure::environment)?;
+    Ok(Box::new(system))
+}
+
+/// Checks that `--bin` is given if the file needs `{bin}`, and only if the file uses it.
+fn check_bin(system: &DescribedSystem, selection: &Selection) -> Result<(), Failure> {
+    let name = &selection.name;
     if selection.program.is_some() && !system.lifecycle.uses("bin") {
         return Err(Failure::usage(format!("`--bin`: what `{name}` runs is set in that file"))
             .hint("write `{bin}` in its commands to refer to this program"));
@@ -110,14 +123,7 @@ pub(super) fn create_for(
     if selection.program.is_none() && needs_bin {
         return Err(unusable(name, "its commands use `{bin}`, and no `--bin` names a program"));
     }
-    if let Some(class) = system.lifecycle.class_deleting_nothing() {
-        let why =
-            format!("`faults.{class}` deletes the folder `{{data}}`, which its nodes never use");
-        return Err(unusable(name, &why));
-    }
-    system.lifecycle.check_environment().map_err(|why| unusable(name, &why))?;
-    system.lifecycle.make_keys().map_err(Failure::environment)?;
-    Ok(Box::new(system))
+    Ok(())
 }
 
 fn read(file: &str, client: ClientKind) -> Result<Description, String> {
@@ -405,15 +411,7 @@ impl System for DescribedSystem {
 
 /// Builds the profile of the system that a file describes.
 fn profile(file: &Description) -> Profile {
-    let unshared = (!file.shareable).then(|| {
-        format!("the file of system `{}` does not say `shared_network = true`", file.name)
-    });
-    let ports = || file.kinds.iter().map(|kind| &kind.ports);
-    let client = ports().find_map(|ports| ports.client).unwrap_or_default();
-    let mut peers: Vec<u16> = ports().flat_map(|ports| ports.peers.clone()).collect();
-    let mut seen = std::collections::BTreeSet::new();
-    peers.retain(|port| seen.insert(*port));
-    let listed =
+    let with_reason =
         |class: &String| (class.clone(), "the system's file lists it under `does_not_survive`");
     let has_own_workload = file.programs.workload.is_some() || file.programs.template.is_some();
     let only_programs = vec![PROGRAMS];
@@ -421,7 +419,7 @@ fn profile(file: &Description) -> Profile {
         if has_own_workload && file.client.is_none() { &only_programs } else { &file.workloads };
     let mut profile = Profile {
         nodes: NodeProfile {
-            addressing: Addressing::OneAddress { peers, client, unshared },
+            addressing: addressing(file),
             kinds: file.kind_profiles(),
             default_count: file.count(),
             has_leaders: file.main().probe.is_some(),
@@ -439,7 +437,7 @@ fn profile(file: &Description) -> Profile {
         },
         faults: FaultProfile {
             capabilities: file.capabilities.clone(),
-            not_survived: file.does_not_survive.iter().map(listed).collect(),
+            not_survived: file.does_not_survive.iter().map(with_reason).collect(),
             disk_promises: file.file_system,
             recovery: match file.claims_recovery {
                 true => Recovery::claimed(file.recovery_limit, 0),
@@ -451,6 +449,19 @@ fn profile(file: &Description) -> Profile {
     };
     file.add_to(&mut profile);
     profile
+}
+
+/// Returns the ports of the nodes: the first port for clients, and the distinct ports for peers of all kinds.
+fn addressing(file: &Description) -> Addressing {
+    let unshared = (!file.shareable).then(|| {
+        format!("the file of system `{}` does not say `shared_network = true`", file.name)
+    });
+    let ports = || file.kinds.iter().map(|kind| &kind.ports);
+    let client = ports().find_map(|ports| ports.client).unwrap_or_default();
+    let mut peers: Vec<u16> = ports().flat_map(|ports| ports.peers.clone()).collect();
+    let mut seen = std::collections::BTreeSet::new();
+    peers.retain(|port| seen.insert(*port));
+    Addressing::OneAddress { peers, client, unshared }
 }
 
 /// Returns `kv` if it is among the workloads, or else the first one.

@@ -114,28 +114,36 @@ impl Names<'_> {
     /// Checks that every placeholder and list in `text` is available in this scope. `listed` has further valid names:
     /// those of the listed node, if `text` is the item of a list.
     fn check_with(self, text: &str, listed: &[&str]) -> Result<(), String> {
-        pieces(text).into_iter().try_for_each(|piece| match piece {
-            Piece::Name(name) if !self.has(name) && !listed.contains(&name) => {
-                Err(self.unknown(name))
+        for piece in pieces(text) {
+            match piece {
+                Piece::Name(name) if !self.has(name) && !listed.contains(&name) => {
+                    return Err(self.unknown(name));
+                }
+                Piece::List(list) => self.check_list(&list)?,
+                _ => {}
             }
-            Piece::List(_) if self.scope < Scope::Cluster => {
-                Err("a list of nodes is not available in this command".to_owned())
-            }
-            Piece::List(list) if list.is_of_peers && self.scope < Scope::Node => {
-                Err("this command belongs to no node, so it has no peers; list `all` or `each`"
-                    .to_owned())
-            }
-            Piece::List(list) if list.is_nested() => {
-                Err("a list of nodes cannot hold another one".to_owned())
-            }
-            Piece::List(NodeList { kind: Some(kind), .. })
-                if !self.kinds.iter().any(|known| known == kind) =>
-            {
-                Err(format!("there is no kind `{kind}`; there are {}", self.kinds.join(", ")))
-            }
-            Piece::List(list) => self.check_with(list.item, &LISTED),
-            _ => Ok(()),
-        })
+        }
+        Ok(())
+    }
+
+    /// Checks that a list of nodes, and every placeholder in its item, is available in this scope.
+    fn check_list(self, list: &NodeList<'_>) -> Result<(), String> {
+        if self.scope < Scope::Cluster {
+            return Err("a list of nodes is not available in this command".to_owned());
+        }
+        if list.is_of_peers && self.scope < Scope::Node {
+            let why = "this command belongs to no node, so it has no peers; list `all` or `each`";
+            return Err(why.to_owned());
+        }
+        if list.is_nested() {
+            return Err("a list of nodes cannot hold another one".to_owned());
+        }
+        if let Some(kind) = list.kind
+            && !self.kinds.iter().any(|known| known == kind)
+        {
+            return Err(format!("there is no kind `{kind}`; there are {}", self.kinds.join(", ")));
+        }
+        self.check_with(list.item, &LISTED)
     }
 
     /// Describes the first placeholder in a text that only other commands have.
@@ -211,20 +219,20 @@ pub(super) fn names(text: &str) -> Vec<&str> {
 /// Splits a text into placeholders and what lies between them.
 pub(super) fn pieces(text: &str) -> Vec<Piece<'_>> {
     let mut pieces = Vec::new();
-    let mut from = 0;
-    for (at, _) in text.match_indices('{') {
-        if at >= from
-            && let Some((piece, length)) = placeholder(&text[at..])
+    let mut consumed = 0;
+    for (brace, _) in text.match_indices('{') {
+        if brace >= consumed
+            && let Some((piece, length)) = placeholder(&text[brace..])
         {
-            if at > from {
-                pieces.push(Piece::Text(&text[from..at]));
+            if brace > consumed {
+                pieces.push(Piece::Text(&text[consumed..brace]));
             }
             pieces.push(piece);
-            from = at + length;
+            consumed = brace + length;
         }
     }
-    if from < text.len() {
-        pieces.push(Piece::Text(&text[from..]));
+    if consumed < text.len() {
+        pieces.push(Piece::Text(&text[consumed..]));
     }
     pieces
 }

@@ -28,15 +28,7 @@ fn adapt(nodes: &mut [ServiceConfig], _: &Selection) -> Result<Adapter, String> 
         return Err("the members listen for clients on different ports".to_owned());
     };
     check_one_cluster(nodes)?;
-    let mut hosts = BTreeMap::new();
-    let mut number = 1;
-    for node in nodes.iter() {
-        // The replicas of a service share their host names, so these identify no node.
-        if node.service.replicas == 1 {
-            hosts.extend(node.hosts().map(|host| (host, NodeId(number))));
-        }
-        number += node.service.replicas;
-    }
+    let hosts = nodes_by_host(nodes);
     let system = Etcd { hosts: Some(Arc::new(hosts)), ..Etcd::new(None, Vec::new()) };
     let millis = |name| setting(&nodes[0], name)?.parse().ok().map(Duration::from_millis);
     let usual = system.profile().nodes.timing;
@@ -47,6 +39,20 @@ fn adapt(nodes: &mut [ServiceConfig], _: &Selection) -> Result<Adapter, String> 
     let folder = |node| setting(node, "data-dir").filter(|folder| folder.starts_with('/'));
     let data = nodes.iter().filter_map(|node| Some((node.name.clone(), folder(node)?))).collect();
     Ok(Adapter { system: Box::new(system), port, data, timing: Some(timing) })
+}
+
+/// Returns the node that each host name stands for. Every replica of a service is a node, numbered from n1.
+fn nodes_by_host(nodes: &[ServiceConfig]) -> BTreeMap<String, NodeId> {
+    let mut hosts = BTreeMap::new();
+    let mut number = 1;
+    for node in nodes {
+        // The replicas of a service share their host names, so these identify no node.
+        if node.service.replicas == 1 {
+            hosts.extend(node.hosts().map(|host| (host, NodeId(number))));
+        }
+        number += node.service.replicas;
+    }
+    hosts
 }
 
 /// Returns the port on which a member accepts clients from outside its container, without TLS or a login.

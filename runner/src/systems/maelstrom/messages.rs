@@ -15,17 +15,15 @@ const BOOKKEEPING: [&str; 9] =
 pub(super) fn describe(line: &[u8]) -> Content {
     let parsed: Value = serde_json::from_slice(line).unwrap_or_default();
     let Some(body) = parsed["body"].as_object() else {
-        let line = String::from_utf8_lossy(line);
-        let text = line.split_once("\"body\":").map_or(&*line, |(_, body)| body).to_owned();
-        let values = numbers(&text).map(str::to_owned).collect();
-        return Content { kind: "message".to_owned(), text, values, ..Content::default() };
+        return describe_as_text(line);
     };
     let kind = body.get("type").and_then(Value::as_str).unwrap_or("message");
-    let has = |parts: &[&str]| parts.iter().any(|part| kind.to_lowercase().contains(part));
+    let kind_contains_any =
+        |parts: &[&str]| parts.iter().any(|part| kind.to_lowercase().contains(part));
     let is_empty_append = body.get("entries").and_then(Value::as_array).is_some_and(Vec::is_empty);
-    let weight = if has(&ROUTINE) || is_empty_append {
+    let weight = if kind_contains_any(&ROUTINE) || is_empty_append {
         Weight::Routine
-    } else if has(&NOTABLE) {
+    } else if kind_contains_any(&NOTABLE) {
         Weight::Notable
     } else {
         Weight::Ordinary
@@ -40,6 +38,14 @@ pub(super) fn describe(line: &[u8]) -> Content {
         asks: body.get("msg_id").and_then(Value::as_u64),
         answers: body.get("in_reply_to").and_then(Value::as_u64),
     }
+}
+
+/// Describes a line without a readable body by the text after `"body":`, or else by the whole line.
+fn describe_as_text(line: &[u8]) -> Content {
+    let line = String::from_utf8_lossy(line);
+    let text = line.split_once("\"body\":").map_or(&*line, |(_, body)| body).to_owned();
+    let values = numbers(&text).map(str::to_owned).collect();
+    Content { kind: "message".to_owned(), text, values, ..Content::default() }
 }
 
 /// Returns the fields of a body as words, without its type and the numbers that pair requests with answers.

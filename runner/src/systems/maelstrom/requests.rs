@@ -142,22 +142,16 @@ impl RequestFormat {
 /// Returns the `topology` message: each node's neighbours in Maelstrom's default topology, a nearly
 /// square grid.
 pub(super) fn topology(nodes: &[String]) -> Value {
-    let side = (1..).find(|side| side * side >= nodes.len()).unwrap_or(1);
-    let at = |row: Option<usize>, column: Option<usize>| {
-        let row = row?;
-        let column = column.filter(|column| *column < side)?;
-        nodes.get(row * side + column)
-    };
+    let side: usize = (1..).find(|side| side * side >= nodes.len()).unwrap_or(1);
     let mut neighbours = Map::new();
     for (place, node) in nodes.iter().enumerate() {
-        let (row, column) = (place / side, place % side);
-        let around = [
-            at(Some(row + 1), Some(column)),
-            at(row.checked_sub(1), Some(column)),
-            at(Some(row), Some(column + 1)),
-            at(Some(row), column.checked_sub(1)),
-        ];
-        let around: Vec<&String> = around.into_iter().flatten().collect();
+        let column = place % side;
+        let below = Some(place + side);
+        let above = place.checked_sub(side);
+        let right = if column + 1 < side { Some(place + 1) } else { None };
+        let left = if column > 0 { Some(place - 1) } else { None };
+        let places = [below, above, right, left].into_iter().flatten();
+        let around: Vec<&String> = places.filter_map(|place| nodes.get(place)).collect();
         neighbours.insert(node.clone(), json!(around));
     }
     json!({"type": "topology", "topology": neighbours})

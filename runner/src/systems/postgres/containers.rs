@@ -20,6 +20,23 @@ const PORT: u16 = 5432;
 
 /// Moves the only primary to the front of `nodes`, and reads the port, the login and the data folders.
 fn adapt(nodes: &mut [ServiceConfig], selection: &Selection) -> Result<Adapter, String> {
+    move_primary_to_front(nodes)?;
+    let primary = &nodes[0];
+    let port = port_of(primary);
+    if nodes.iter().any(|node| port_of(node) != port) {
+        return Err("the servers listen on different ports".to_owned());
+    }
+    let system = system_of(primary, selection);
+    let folder = |node: &ServiceConfig| {
+        let variable = || node.variable("PGDATA").or_else(|| node.variable("POSTGRESQL_DATA_DIR"));
+        Some((node.name.clone(), node.option("-D").or_else(variable)?))
+    };
+    let data = nodes.iter().filter_map(folder).collect();
+    Ok(Adapter { system: Box::new(system), port, data, timing: None })
+}
+
+/// Sorts the primary before its replicas. Fails unless exactly one container is a primary.
+fn move_primary_to_front(nodes: &mut [ServiceConfig]) -> Result<(), String> {
     let names: Vec<String> = nodes.iter().map(|node| node.name.clone()).collect();
     let is_alone = nodes.len() == 1;
     nodes.sort_by_key(|node| is_replica(node, &names));
@@ -33,11 +50,11 @@ fn adapt(nodes: &mut [ServiceConfig], selection: &Selection) -> Result<Adapter, 
             names[0]
         ));
     }
-    let primary = &nodes[0];
-    let port = port_of(primary);
-    if nodes.iter().any(|node| port_of(node) != port) {
-        return Err("the servers listen on different ports".to_owned());
-    }
+    Ok(())
+}
+
+/// Returns the system with the login and the connection limit of the service `primary`.
+fn system_of(primary: &ServiceConfig, selection: &Selection) -> Postgres {
     let login = login(primary);
     let has_failover = false;
     let mut system =
@@ -51,12 +68,7 @@ fn adapt(nodes: &mut [ServiceConfig], selection: &Selection) -> Result<Adapter, 
     system.login = Some(login.clone());
     system.profile.clients.set_up =
         Some(Arc::new(move |addresses| Box::pin(set_up(login.clone(), addresses))));
-    let folder = |node: &ServiceConfig| {
-        let variable = || node.variable("PGDATA").or_else(|| node.variable("POSTGRESQL_DATA_DIR"));
-        Some((node.name.clone(), node.option("-D").or_else(variable)?))
-    };
-    let data = nodes.iter().filter_map(folder).collect();
-    Ok(Adapter { system: Box::new(system), port, data, timing: None })
+    system
 }
 
 /// Returns a setting from the command, given as `-c NAME=VALUE` or `--NAME=VALUE`.

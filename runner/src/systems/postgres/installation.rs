@@ -44,11 +44,7 @@ impl Installation {
             ))
             .hint("run the harness as an ordinary user, or install PostgreSQL where every user can run it")
         })?;
-        let password = (0..3).map(|_| Seed::draw().map(|seed| format!("{:x}", seed.0)));
-        let password = password.collect::<Result<_, _>>();
-        let password = password
-            .map_err(|error| Failure::environment(format!("no password can be drawn: {error}")))?;
-        Ok(Self { server, version, password })
+        Ok(Self { server, version, password: draw_password()? })
     }
 
     /// Returns the setting that keeps 256 log files, so that a replica can catch up after a fault.
@@ -59,6 +55,13 @@ impl Installation {
             "--wal_keep_size=256MB"
         }
     }
+}
+
+/// Returns three random seeds in hex digits.
+fn draw_password() -> Result<String, Failure> {
+    let parts = (0..3).map(|_| Seed::draw().map(|seed| format!("{:x}", seed.0)));
+    let password = parts.collect::<Result<String, _>>();
+    password.map_err(|error| Failure::environment(format!("no password can be drawn: {error}")))
 }
 
 fn unusable(message: String) -> Failure {

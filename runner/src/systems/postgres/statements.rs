@@ -195,21 +195,24 @@ async fn write(
 async fn on_rows(sql: &mut Connection, mut steps: Vec<Value>) -> Result<Value, SqlError> {
     // A step is `["insert", row]`, `["delete", row]` or `["r", [low, high], rows]`.
     // The sum of the rows and upper bounds stands in for a random draw: it selects scan or index, and the pause.
-    let choice: u64 =
-        steps.iter().filter_map(|step| step[1].as_u64().or(step[1][1].as_u64())).sum();
+    let row_or_upper_bound = |step: &Value| step[1].as_u64().or(step[1][1].as_u64());
+    let choice: u64 = steps.iter().filter_map(row_or_upper_bound).sum();
     let column = if choice.is_multiple_of(TRANSACTIONS_PER_SCAN) { "unindexed" } else { "id" };
     for step in &mut steps {
-        let row = &step[1];
-        let low = &step[1][0];
-        let high = &step[1][1];
-        if step[0] == "insert" {
+        let action = &step[0];
+        let argument = &step[1];
+        if action == "insert" {
+            let row = argument;
             sql.change(&format!("insert into {NUMBERS} values ({row}, {row})")).await?;
-        } else if step[0] == "delete" {
+        } else if action == "delete" {
+            let row = argument;
             let delete = format!("delete from {NUMBERS} where {column} = {row} returning id");
             if sql.select(&delete).await?.is_empty() {
                 return Err(SqlError::NoSuchRow);
             }
         } else {
+            let low = &argument[0];
+            let high = &argument[1];
             let select =
                 format!("select id from {NUMBERS} where {column} between {low} and {high}");
             let rows = sql.select(&select).await?;

@@ -50,22 +50,11 @@ pub(in crate::systems) fn run_logged(
     is_over: &dyn Fn() -> bool,
     log: &dyn Fn(&[u8]),
 ) -> CommandOutput {
-    // For each stream, how many bytes were taken from it, and its unfinished line.
-    let streams: RefCell<[(usize, Vec<u8>); 2]> = RefCell::default();
+    let stdout = RefCell::new(LineBuffer::default());
+    let stderr = RefCell::new(LineBuffer::default());
     let pass_on = |output: &CommandOutput, has_ended: bool| {
-        let mut streams = streams.borrow_mut();
-        for (tail, (taken, line)) in [&output.stdout, &output.stderr].into_iter().zip(&mut *streams)
-        {
-            // This runs after every read, and a tail holds a whole read, so nothing is missed.
-            line.extend_from_slice(&tail.bytes()[taken.saturating_sub(tail.dropped)..]);
-            *taken = tail.dropped + tail.bytes().len();
-            let whole = line.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
-            let is_due = has_ended || line.len() - whole > OUTPUT_LIMIT_BYTES;
-            let count = if is_due { line.len() } else { whole };
-            if count > 0 {
-                log(line.drain(..count).as_slice());
-            }
-        }
+        stdout.borrow_mut().pass_on(&output.stdout, has_ended, log);
+        stderr.borrow_mut().pass_on(&output.stderr, has_ended, log);
     };
     let output = capture(program, None, &|output| {
         pass_on(output, false);
@@ -73,6 +62,33 @@ pub(in crate::systems) fn run_logged(
     });
     pass_on(&output, true);
     output
+}
+
+/// Holds back the unfinished line of an output stream.
+#[derive(Default)]
+struct LineBuffer {
+    /// How many bytes of the stream were taken so far.
+    taken_bytes: usize,
+    /// The bytes that were taken, but not logged yet.
+    pending: Vec<u8>,
+}
+
+impl LineBuffer {
+    /// Takes the new bytes from the `tail` of the stream, and logs the whole lines. Also logs the unfinished line if it
+    /// is very long, or the stream has ended.
+    fn pass_on(&mut self, tail: &Tail, has_ended: bool, log: &dyn Fn(&[u8])) {
+        // This runs after every read, and a tail holds a whole read, so nothing is missed.
+        let first_new = self.taken_bytes.saturating_sub(tail.dropped);
+        self.pending.extend_from_slice(&tail.bytes()[first_new..]);
+        self.taken_bytes = tail.dropped + tail.bytes().len();
+        let last_newline = self.pending.iter().rposition(|byte| *byte == b'\n');
+        let end_of_lines = last_newline.map_or(0, |at| at + 1);
+        let is_rest_too_long = self.pending.len() - end_of_lines > OUTPUT_LIMIT_BYTES;
+        let count = if has_ended || is_rest_too_long { self.pending.len() } else { end_of_lines };
+        if count > 0 {
+            log(self.pending.drain(..count).as_slice());
+        }
+    }
 }
 
 /// The processes that a command has left in the background. Dropping it kills them, and waits for that.

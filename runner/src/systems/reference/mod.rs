@@ -102,13 +102,15 @@ impl System for Reference {
         let settings = &spec.settings;
         let mut args = vec!["node".to_owned()];
         let mut flag = |name: &str, value: String| args.push(format!("--{name}={value}"));
+        // A node that is replaced joins as a new member. Its `life`, or incarnation, counts the replacements.
+        let joins_later = spec.incarnation > 0;
         let member_id = |node, life| administrator::encode_id(Member { node, life }).to_string();
         flag("id", member_id(spec.node, spec.incarnation));
         flag("data", spec.data.display().to_string());
         for (peer, address) in &spec.peers {
             // `--peer` names a voter of a new cluster. A node that joins later only needs the
             // addresses of its peers (`--dial`).
-            let name = if spec.incarnation == 0 { "peer" } else { "dial" };
+            let name = if joins_later { "dial" } else { "peer" };
             flag(name, format!("{}={address}", member_id(*peer, 0)));
             if settings.replaceable {
                 for life in 1..=INCARNATIONS {
@@ -124,14 +126,7 @@ impl System for Reference {
         flag("heartbeat", format!("{}ms", settings.heartbeat.as_millis()));
         flag("election", format!("{}ms", settings.election.as_millis()));
         flag("segment-size", settings.segment_bytes.to_string());
-        let least = if settings.layers.shards.is_some() {
-            SHARDED_MESSAGE_BYTES_MIN
-        } else {
-            MESSAGE_BYTES_MIN
-        };
-        let message_bytes =
-            (settings.segment_bytes / MESSAGES_PER_SEGMENT).clamp(least, MESSAGE_BYTES_MAX);
-        flag("message-size", message_bytes.to_string());
+        flag("message-size", max_message_bytes(spec).to_string());
         if let Some(entries) = settings.snapshot_every {
             flag("snapshot-every", entries.to_string());
         }
@@ -151,7 +146,7 @@ impl System for Reference {
             flag("bug", bug.clone());
             flag("marks", spec.bug_counters.display().to_string());
         }
-        if spec.incarnation > 0 {
+        if joins_later {
             args.push("--join".to_owned());
         }
         NodeCommand {
@@ -176,6 +171,13 @@ impl System for Reference {
     fn fault_budget(&self, nodes: u16) -> Budget {
         Budget::majority(usize::from(nodes))
     }
+}
+
+/// Returns the maximum size of a node's messages, which grows with the size of its log segments.
+fn max_message_bytes(spec: &NodeSpec) -> u64 {
+    let has_shards = spec.settings.layers.shards.is_some();
+    let least = if has_shards { SHARDED_MESSAGE_BYTES_MIN } else { MESSAGE_BYTES_MIN };
+    (spec.settings.segment_bytes / MESSAGES_PER_SEGMENT).clamp(least, MESSAGE_BYTES_MAX)
 }
 
 fn profile() -> Profile {

@@ -165,7 +165,12 @@ impl Agent {
                 value(answer)
             }
             Request::Listen => {
-                reply(listen().and_then(|socket| self.socket.lock().insert(socket).local_addr()))
+                let address = listen().and_then(|socket| {
+                    let address = socket.local_addr();
+                    *self.socket.lock() = Some(socket);
+                    address
+                });
+                reply(address)
             }
             Request::Deploy(orders) => {
                 let socket = self.socket.lock().take().ok_or_else(too_early)?;
@@ -179,7 +184,10 @@ impl Agent {
             Request::Node(node, request) => nodes()?.handle(node, *request, is_cancelled),
             Request::Audit => nodes()?.audit(),
             Request::WriteBackDisks => reply(nodes()?.disks().write_back()),
-            Request::ReleaseDisks => nodes().map(|nodes| nodes.disks().release()).and_then(value),
+            Request::ReleaseDisks => {
+                nodes()?.disks().release();
+                value(())
+            }
             Request::Close => {
                 let closed = self.nodes.get().map_or(Ok(()), Nodes::close);
                 self.is_closed.store(closed.is_ok(), Ordering::Relaxed);

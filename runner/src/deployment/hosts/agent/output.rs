@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -52,6 +52,7 @@ pub(super) struct Tails {
 
 impl Tails {
     /// Begins to follow the log and the assertions of each node, until the harness is gone.
+    /// `files` has each node with the path of its log and the path of its assertions.
     pub(super) fn start(
         files: impl Iterator<Item = (NodeId, PathBuf, PathBuf)>,
         outbox: Arc<Outbox>,
@@ -69,17 +70,24 @@ impl Tails {
         let waited = Mutex::new((Duration::ZERO, Instant::now()));
         let tails =
             Arc::new(Self { logs, assertions, library: LibraryWatch::start(), outbox, waited });
-        let followed = Arc::clone(&tails);
-        std::thread::Builder::new().name("tails".to_owned()).spawn(move || {
-            let send_lines = |node: &NodeId| followed.send_assertions(*node, Tail::read).is_ok();
-            let mut watch = FileWatch::new(PAUSE);
-            while let Ok(has_more) = followed.send(None)
-                && followed.assertions.keys().all(send_lines)
-            {
-                watch.wait(has_more, || paths.clone());
-            }
-        })?;
+        let shared = Arc::clone(&tails);
+        std::thread::Builder::new()
+            .name("tails".to_owned())
+            .spawn(move || shared.follow(&paths))?;
         Ok(tails)
+    }
+
+    /// Sends what is new whenever a file in `paths` changes, until sending fails.
+    fn follow(&self, paths: &[PathBuf]) {
+        let mut watch = FileWatch::new(PAUSE);
+        while let Ok(has_more) = self.send(None) {
+            for node in self.assertions.keys() {
+                if self.send_assertions(*node, Tail::read).is_err() {
+                    return;
+                }
+            }
+            watch.wait(has_more, || paths.to_vec());
+        }
     }
 
     /// Sends what a node has written before its exit, because the harness quotes the last lines as the reason.
@@ -139,31 +147,36 @@ impl Tails {
     ///
     /// Each log gets at most `TURN_BYTES` in one call. Returns whether that has left bytes to send.
     fn send(&self, only: Option<NodeId>) -> io::Result<bool> {
-        let file = OutputFile::Log;
         let mut has_more = false;
         for (&node, (path, sent_bytes)) in &self.logs {
             if only.is_some_and(|only| only != node) {
                 continue;
             }
-            let mut sent_bytes = sent_bytes.lock();
-            let length = fs::metadata(path).map_or(*sent_bytes, |metadata| metadata.len());
-            // The clock is read after the length, so that the stamp is not early.
-            let time = machine_time();
-            // A shell's `>/dev/stderr` empties the log.
-            if length < *sent_bytes {
-                *sent_bytes = 0;
-            }
-            let turn_end = length.min(*sent_bytes + TURN_BYTES);
-            while *sent_bytes < turn_end {
-                let mut bytes = vec![0; CHUNK_BYTES.min((turn_end - *sent_bytes) as usize)];
-                let read = File::open(path).and_then(|file| file.read_at(&mut bytes, *sent_bytes));
-                let Ok(count @ 1..) = read else { break };
-                self.outbox.send(&FromAgent::Output { node, file, time }, &bytes[..count])?;
-                *sent_bytes += count as u64;
-            }
-            has_more |= *sent_bytes == turn_end && turn_end < length;
+            has_more |= self.send_log(node, path, &mut sent_bytes.lock())?;
         }
         Ok(has_more)
+    }
+
+    /// Sends up to `TURN_BYTES` of a log from the offset `sent_bytes`, and advances that offset. Returns whether the
+    /// limit has left bytes to send.
+    fn send_log(&self, node: NodeId, path: &Path, sent_bytes: &mut u64) -> io::Result<bool> {
+        let file = OutputFile::Log;
+        let length = fs::metadata(path).map_or(*sent_bytes, |metadata| metadata.len());
+        // The clock is read after the length, so that the stamp is not early.
+        let time = machine_time();
+        // A shell's `>/dev/stderr` empties the log.
+        if length < *sent_bytes {
+            *sent_bytes = 0;
+        }
+        let turn_end = length.min(*sent_bytes + TURN_BYTES);
+        while *sent_bytes < turn_end {
+            let mut bytes = vec![0; CHUNK_BYTES.min((turn_end - *sent_bytes) as usize)];
+            let read = File::open(path).and_then(|file| file.read_at(&mut bytes, *sent_bytes));
+            let Ok(count @ 1..) = read else { break };
+            self.outbox.send(&FromAgent::Output { node, file, time }, &bytes[..count])?;
+            *sent_bytes += count as u64;
+        }
+        Ok(*sent_bytes == turn_end && turn_end < length)
     }
 }
 

@@ -152,16 +152,18 @@ fn search_due(
     due: Vec<PendingRequest>,
     stats: &Mutex<LookupStats>,
 ) -> Vec<PendingRequest> {
-    let calls: Vec<AcceptedConnection> = due.iter().map(|pending| pending.request.call).collect();
+    let connections: Vec<AcceptedConnection> =
+        due.iter().map(|pending| pending.request.call).collect();
     let mut again = Vec::new();
-    for (mut pending, seen) in due.into_iter().zip(search.search(&calls)) {
+    for (mut pending, result) in due.into_iter().zip(search.search(&connections)) {
         pending.searches += 1;
-        match seen {
+        match result {
             SearchResult::NotFound if pending.searches < MAX_SEARCHES => {
-                pending.due = Instant::now() + PAUSE * (1 << (pending.searches - 1));
+                let backoff_factor: u32 = 1 << (pending.searches - 1);
+                pending.due = Instant::now() + PAUSE * backoff_factor;
                 again.push(pending);
             }
-            _ => reply(pending.request, seen, stats),
+            _ => reply(pending.request, result, stats),
         }
     }
     again

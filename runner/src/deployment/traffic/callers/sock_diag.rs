@@ -140,6 +140,7 @@ fn parse(message: &[u8], sequence: u32) -> io::Result<ParsedReply> {
     let u32_at = |at: usize| Some(u32::from_ne_bytes(message.get(at..at + 4)?.try_into().ok()?));
     let u16_at = |at: usize| Some(u16::from_ne_bytes(message.get(at..at + 2)?.try_into().ok()?));
     let truncated = || invalid("truncated header");
+    // The offsets are those of `struct nlmsghdr`.
     let length = u32_at(0).ok_or_else(truncated)? as usize;
     let kind = u16_at(4).ok_or_else(truncated)?;
     let answered_sequence = u32_at(8).ok_or_else(truncated)?;
@@ -151,18 +152,21 @@ fn parse(message: &[u8], sequence: u32) -> io::Result<ParsedReply> {
     }
     let body = &message[HEADER_BYTES..length];
     match kind {
-        NLMSG_ERROR => {
-            // The body begins with a negated errno.
-            match body.get(..4).and_then(|code| code.try_into().ok()).map(i32::from_ne_bytes) {
-                Some(code) if code == -(Errno::ENOENT as i32) => Ok(ParsedReply::NoSocket),
-                Some(code @ ..0) => Err(io::Error::from_raw_os_error(code.wrapping_neg())),
-                _ => Err(invalid("invalid error code")),
-            }
-        }
+        NLMSG_ERROR => parse_error(body),
         SOCK_DIAG_BY_FAMILY => parse_socket(body)
             .map(ParsedReply::Socket)
             .ok_or_else(|| invalid("truncated socket record")),
         _ => Err(invalid("unexpected message type")),
+    }
+}
+
+/// Parses the body of an error message, which begins with a negated errno. `ENOENT` is an answer: there is no socket.
+fn parse_error(body: &[u8]) -> io::Result<ParsedReply> {
+    let negated_errno = body.first_chunk::<4>().copied().map(i32::from_ne_bytes);
+    match negated_errno {
+        Some(code) if code == -(Errno::ENOENT as i32) => Ok(ParsedReply::NoSocket),
+        Some(code) if code < 0 => Err(io::Error::from_raw_os_error(code.wrapping_neg())),
+        _ => Err(invalid("invalid error code")),
     }
 }
 

@@ -164,26 +164,16 @@ impl Plan {
         draw: impl Fn(&mut Self) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let whole = self.clone();
-        let mut lists = Vec::<Vec<Round>>::new();
+        let mut rounds_by_kind = Vec::<Vec<Round>>::new();
         for kind in kinds {
-            let mut part = whole.clone();
-            part.faults.retain(|class| {
-                faults::registry::by_name(class).is_some_and(|fault| admit(fault, kind).is_ok())
-                    && check_clients(class, kind, &whole.kinds).is_ok()
-            });
-            if part.faults.is_empty() {
-                continue;
-            }
-            part.nodes = kind.nodes.len() as u16;
-            part.fault_budget = kind.budget;
-            part.seed = Seed(whole.seed.derive(&kind.name));
-            part.kinds = Vec::new();
+            let Some(mut part) = whole.plan_of_kind(kind) else { continue };
             draw(&mut part)?;
-            let is_measured = lists.iter().flatten().any(|listed| listed.name == Round::FAILOVER);
+            let has_failover_round =
+                rounds_by_kind.iter().flatten().any(|listed| listed.name == Round::FAILOVER);
             for round in &mut part.rounds {
                 round.schedule.entries.iter_mut().for_each(|entry| kind.adopt(entry));
                 // All rounds follow one failover time, so only one kind may measure it.
-                if round.name == Round::FAILOVER && is_measured {
+                if round.name == Round::FAILOVER && has_failover_round {
                     round.name = format!("{}-{}", kind.name, round.name);
                 }
             }
@@ -191,12 +181,27 @@ impl Plan {
             if !self.pacing.scales_rounds {
                 self.pacing = part.pacing;
             }
-            lists.push(part.record.rounds);
+            rounds_by_kind.push(part.record.rounds);
         }
-        let turns = 0..lists.iter().map(Vec::len).max().unwrap_or(0);
-        let rounds = turns.flat_map(|turn| lists.iter().filter_map(move |list| list.get(turn)));
-        self.rounds = rounds.cloned().collect();
+        self.rounds = interleave(&rounds_by_kind);
         Ok(())
+    }
+
+    /// Returns this plan as if the nodes of `kind` were the whole cluster. `None` if no class of the plan can hit them.
+    fn plan_of_kind(&self, kind: &NodeKind) -> Option<Self> {
+        let mut part = self.clone();
+        part.faults.retain(|class| {
+            faults::registry::by_name(class).is_some_and(|fault| admit(fault, kind).is_ok())
+                && check_clients(class, kind, &self.kinds).is_ok()
+        });
+        if part.faults.is_empty() {
+            return None;
+        }
+        part.nodes = kind.nodes.len() as u16;
+        part.fault_budget = kind.budget;
+        part.seed = Seed(self.seed.derive(&kind.name));
+        part.kinds = Vec::new();
+        Some(part)
     }
 
     /// Keeps the faults that would hit all nodes to the first kind of `--faults-on`.
@@ -208,6 +213,16 @@ impl Plan {
         let entries = self.rounds.iter_mut().flat_map(|round| &mut round.schedule.entries);
         entries.filter(|entry| entry.kind().is_none()).for_each(|entry| entry.set_kind(name));
     }
+}
+
+/// Takes a round from each list in turn: `[a, b, c]` and `[x]` give `[a, x, b, c]`.
+fn interleave(lists: &[Vec<Round>]) -> Vec<Round> {
+    let longest = lists.iter().map(Vec::len).max().unwrap_or(0);
+    let mut rounds = Vec::new();
+    for turn in 0..longest {
+        rounds.extend(lists.iter().filter_map(|list| list.get(turn)).cloned());
+    }
+    rounds
 }
 
 #[cfg(test)]

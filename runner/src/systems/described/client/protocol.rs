@@ -139,16 +139,13 @@ pub(super) fn answer<R: Request>(
     }
     let node = match fields.get("node") {
         None | Some(Value::Null) => None,
-        Some(named) => {
-            let node = named.as_str().and_then(|name| name.parse::<NodeId>().ok());
-            let node = node.filter(|node| nodes.contains(node));
-            Some(node.ok_or_else(|| format!("names {named}, which is not a node"))?)
-        }
+        Some(name) => Some(known_node(name, nodes)?),
     };
     let error = || match fields.get("error").and_then(Value::as_str) {
         Some(error) if !error.is_empty() => Ok(error),
         _ => Err("has no `error` string".to_owned()),
     };
+    // An `Err` in `outcome` is a valid answer about a failed operation. Each `?` rejects the answer itself.
     let outcome = match fields.get("type").and_then(Value::as_str) {
         Some("ok") => Ok(operation.ok(fields.get("value"))?),
         Some("fail") => match error()? {
@@ -159,6 +156,14 @@ pub(super) fn answer<R: Request>(
         _ => return Err("has no `type` that is \"ok\", \"fail\" or \"info\"".to_owned()),
     };
     Ok(Answer { outcome, node, reuse: fields.get("reuse").and_then(Value::as_bool) })
+}
+
+/// Parses the field `node` of an answer, which must name a member of `nodes`.
+fn known_node(name: &Value, nodes: &BTreeSet<NodeId>) -> Result<NodeId, String> {
+    match name.as_str().and_then(|name| name.parse::<NodeId>().ok()) {
+        Some(node) if nodes.contains(&node) => Ok(node),
+        _ => Err(format!("names {name}, which is not a node")),
+    }
 }
 
 fn refused(class: ErrorClass, error: &str) -> ClientError {

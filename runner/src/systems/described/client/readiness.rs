@@ -80,24 +80,10 @@ impl ChildClient {
         }
     }
 
-    /// Decides whether the process can take an operation, without waiting. Reads what it has written since the last
-    /// one: only the line `ready` and a late answer to that operation are allowed.
+    /// Decides whether the process can take an operation, without waiting.
     fn readiness(&self, conversation: &mut Conversation) -> Readiness {
-        while let Some(output) = conversation.process.whole_output() {
-            let UnsolicitedOutput::Line(line) = &output else { return Readiness::Broken(output) };
-            if conversation.accept_ready(line, &*self.notes) {
-                continue;
-            }
-            let late_answer =
-                conversation.late_since.and_then(|_| protocol::late_answer(line, self.id));
-            let Some(late_answer) = late_answer else { return Readiness::Broken(output) };
-            self.notes.answered();
-            conversation.late_since = None;
-            conversation.allows_reuse = late_answer.reuse.unwrap_or(conversation.allows_reuse);
-            // A process that answers `info` relies on being replaced, unless it has said otherwise.
-            if !conversation.allows_reuse && (late_answer.is_info || conversation.asked > 1) {
-                return Readiness::Spent;
-            }
+        if let Some(unusable) = self.read_pending_output(conversation) {
+            return unusable;
         }
         let has_read_input = conversation.process.has_read();
         let is_starting = conversation.process.started.elapsed() < START_LIMIT;
@@ -117,5 +103,29 @@ impl ChildClient {
                 if has_read_input { "write the line `ready`" } else { "read its first line" };
             Readiness::Overdue(format!("it did not {step} in {} s", START_LIMIT.as_secs()))
         }
+    }
+
+    /// Reads what the process has written since its last operation. Only the line `ready` and a late answer to that
+    /// operation are allowed. Returns `Broken` or `Spent` if the output shows that the process must be replaced.
+    fn read_pending_output(&self, conversation: &mut Conversation) -> Option<Readiness> {
+        while let Some(output) = conversation.process.whole_output() {
+            let UnsolicitedOutput::Line(line) = &output else {
+                return Some(Readiness::Broken(output));
+            };
+            if conversation.accept_ready(line, &*self.notes) {
+                continue;
+            }
+            let owes_answer = conversation.late_since.is_some();
+            let late_answer = if owes_answer { protocol::late_answer(line, self.id) } else { None };
+            let Some(late_answer) = late_answer else { return Some(Readiness::Broken(output)) };
+            self.notes.answered();
+            conversation.late_since = None;
+            conversation.allows_reuse = late_answer.reuse.unwrap_or(conversation.allows_reuse);
+            // A process that answers `info` relies on being replaced, unless it has said otherwise.
+            if !conversation.allows_reuse && (late_answer.is_info || conversation.asked > 1) {
+                return Some(Readiness::Spent);
+            }
+        }
+        None
     }
 }

@@ -75,21 +75,24 @@ impl Folders {
     }
 }
 
-/// Returns the entry of `folder` that each of its paths in `text` begins with, or else the folder itself.
+/// Finds the paths in `text` that begin with `folder`, and cuts each after the first name below that folder.
+///
+/// For `/tmp`, the text `cp /tmp/a/b /tmp /var/tmp /tmpfs` gives `/tmp/a` and `/tmp`.
 fn named_entries(text: &str, folder: &str) -> impl Iterator<Item = PathBuf> {
-    let is_name = |c: char| c.is_alphanumeric() || "._-+@{}$".contains(c);
+    let is_name_character = |c: char| c.is_alphanumeric() || "._-+@{}$".contains(c);
     text.match_indices(folder).filter_map(move |(at, _)| {
         let before = &text[..at];
         let after = &text[at + folder.len()..];
         // A path may follow a short option, as in `-k/tmp`, or be a default, as in `${TMPDIR:-/tmp}`.
-        let word = before.rsplit(|c| !is_name(c)).next().unwrap_or_default();
-        let is_short_option = word.starts_with('-') && word.len() <= 2;
-        let is_start = word.is_empty() || is_short_option;
-        let is_whole = !after.starts_with(|c| is_name(c) && c != '}');
-        if !is_start || !is_whole {
+        let word_before = before.rsplit(|c| !is_name_character(c)).next().unwrap_or_default();
+        let is_short_option = word_before.starts_with('-') && word_before.len() <= 2;
+        let begins_path = word_before.is_empty() || is_short_option;
+        let ends_folder_name = !after.starts_with(|c| is_name_character(c) && c != '}');
+        if !begins_path || !ends_folder_name {
             return None;
         }
-        let name = after.strip_prefix('/').and_then(|rest| rest.split(|c| !is_name(c)).next());
+        let name =
+            after.strip_prefix('/').and_then(|rest| rest.split(|c| !is_name_character(c)).next());
         Some(Path::new(folder).join(name.unwrap_or_default()))
     })
 }

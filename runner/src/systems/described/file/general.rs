@@ -65,12 +65,12 @@ pub(super) fn reach(entry: &Entry<'_>) -> Parsed<Vec<SocketAddrV4>> {
 fn outside_port(value: &Spanned<String>) -> Parsed<SocketAddrV4> {
     let text = value.get_ref();
     let wrong = |why: &str| (value.span().start, format!("`reach`: `{text}` {why}"));
-    let port = text.replacen("localhost:", "127.0.0.1:", 1).parse::<SocketAddrV4>().ok();
-    let port = port
-        .filter(|port| port.port() != 0 && !port.ip().is_unspecified())
-        .ok_or_else(|| wrong("is not an IPv4 address with a port, such as 127.0.0.1:9000"))?;
-    if faults::packets::is_inside(*port.ip()) {
+    let address = match text.replacen("localhost:", "127.0.0.1:", 1).parse::<SocketAddrV4>() {
+        Ok(address) if address.port() != 0 && !address.ip().is_unspecified() => address,
+        _ => return Err(wrong("is not an IPv4 address with a port, such as 127.0.0.1:9000")),
+    };
+    if faults::packets::is_inside(*address.ip()) {
         return Err(wrong("is inside the test's network, where every port can be reached"));
     }
-    Ok(port)
+    Ok(address)
 }

@@ -74,17 +74,24 @@ fn fault(
         (Join, table.join),
         (CaughtUp, table.caught_up),
     ];
-    let mut given_keys = Vec::from_iter(
-        texts.iter().filter(|(_, text)| text.is_some()).map(|(step, _)| step.name()),
-    );
-    given_keys.extend(table.loses_node.is_some().then_some("loses_node"));
-    given_keys.extend(table.target.is_some().then_some("target"));
-    given_keys.extend(table.lasts.is_some().then_some("lasts"));
+    let given_steps = texts.iter().filter(|(_, text)| text.is_some());
+    let mut given_keys = Vec::from_iter(given_steps.map(|(step, _)| step.name()));
+    for (setting, is_given) in [
+        ("loses_node", table.loses_node.is_some()),
+        ("target", table.target.is_some()),
+        ("lasts", table.lasts.is_some()),
+    ] {
+        if is_given {
+            given_keys.push(setting);
+        }
+    }
     check_keys(name.get_ref(), &given_keys).map_err(wrong)?;
     let mut commands = Vec::new();
     for (step, text) in texts {
         let command = context.optional(&format!("{key}.{}", step.name()), text, Scope::Node)?;
-        commands.extend(command.map(|command| (step, command)));
+        if let Some(command) = command {
+            commands.push((step, command));
+        }
     }
     let limit = table.limit.map(|value| limit(&format!("{key}.limit"), value)).transpose()?;
     Ok(OwnFault { class, commands, limit: limit.unwrap_or(COMMAND_LIMIT) })
@@ -92,11 +99,7 @@ fn fault(
 
 /// Checks the name and the settings of a fault, and creates its class. It hits the main kind unless it names another.
 fn class(name: &str, table: &Table, kinds: &[KindKeys]) -> Result<&'static OwnClass, String> {
-    let is_name_character = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    let is_valid_name = name.starts_with(|c: char| c.is_ascii_lowercase())
-        && name.len() <= 24
-        && name.chars().all(is_name_character);
-    if !is_valid_name {
+    if !is_valid_name(name) {
         return Err(
             "a name has up to 24 lowercase letters, digits and `-`, and begins with a letter"
                 .to_owned(),
@@ -111,20 +114,34 @@ fn class(name: &str, table: &Table, kinds: &[KindKeys]) -> Result<&'static OwnCl
             return Err(format!("`target` is \"one\", \"leader\" or \"follower\", {all}"));
         }
     }
-    let lasts = table.lasts.as_deref().map(duration::parse).transpose();
-    let lasts = lasts.map_err(|error| format!("`lasts`: {error}"))?;
-    let range = Duration::from_millis(1)..=Duration::from_secs(60);
-    if lasts.is_some_and(|time| !range.contains(&time) || time.subsec_nanos() % 1_000_000 != 0) {
-        return Err("`lasts` is out of range: whole milliseconds, from 1ms to 1m".to_owned());
-    }
+    let lasts = table.lasts.as_deref().map(parse_lasts).transpose()?;
     let known: Vec<&str> = kinds.iter().map(|kind| kind.name.as_str()).collect();
-    let kind = table.kind.as_deref().or(known.first().copied());
+    let main_kind = known.first().copied();
+    let kind = table.kind.as_deref().or(main_kind);
     if let Some(kind) = kind.filter(|kind| !known.contains(kind)) {
         return Err(format!("there is no kind `{kind}`, only {}", known.join(", ")));
     }
     // The class names its kind only if there are several.
     let kind = if known.len() > 1 { kind } else { None };
     Ok(OwnClass::new(name, kind, loses_node, table.target, lasts))
+}
+
+fn is_valid_name(name: &str) -> bool {
+    let is_name_character = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    name.starts_with(|c: char| c.is_ascii_lowercase())
+        && name.len() <= 24
+        && name.chars().all(is_name_character)
+}
+
+/// Parses the key `lasts`, which is the duration of a fault.
+fn parse_lasts(text: &str) -> Result<Duration, String> {
+    let time = duration::parse(text).map_err(|error| format!("`lasts`: {error}"))?;
+    let range = Duration::from_millis(1)..=Duration::from_secs(60);
+    let is_whole_millis = time.subsec_nanos().is_multiple_of(1_000_000);
+    if !range.contains(&time) || !is_whole_millis {
+        return Err("`lasts` is out of range: whole milliseconds, from 1ms to 1m".to_owned());
+    }
+    Ok(time)
 }
 
 /// Checks that the table of the class `name` has the keys that it needs, and no others.

@@ -30,16 +30,20 @@ pub(super) fn exit_codes(entry: &Entry<'_>) -> Parsed<Vec<i32>> {
 /// Checks that `start_after` names only kinds that exist, and that no kinds wait for each other in a cycle.
 pub(super) fn check_order(kinds: &[KindKeys]) -> Parsed {
     let names = Vec::from_iter(kinds.iter().map(|kind| kind.name.as_str()));
-    let is_among =
-        |name: &Spanned<String>, names: &[&str]| names.contains(&name.get_ref().as_str());
-    let first_awaited_kind_not_in = |names: &[&str]| {
-        kinds.iter().flat_map(|kind| &kind.start_after).find(|name| !is_among(name, names))
-    };
-    if let Some(name) = first_awaited_kind_not_in(&names) {
+    let awaited = || kinds.iter().flat_map(|kind| &kind.start_after);
+    if let Some(name) = awaited().find(|name| !is_among(name, &names)) {
         let why =
             format!("`start_after`: there is no kind `{name}`; there are {}", names.join(", "));
         return Err((name.span().start, why));
     }
+    let startable = startable_kinds(kinds);
+    let Some(name) = awaited().find(|name| !is_among(name, &startable)) else { return Ok(()) };
+    let why = format!("`start_after`: `{name}` can never start, because kinds wait for each other");
+    Err((name.span().start, why))
+}
+
+/// Returns the names of the kinds that wait for no cycle, directly or not.
+fn startable_kinds(kinds: &[KindKeys]) -> Vec<&str> {
     let mut started = Vec::new();
     // Each pass starts at least one more kind, unless the rest wait for each other.
     for _ in kinds {
@@ -47,7 +51,9 @@ pub(super) fn check_order(kinds: &[KindKeys]) -> Parsed {
             |kind: &&KindKeys| kind.start_after.iter().all(|name| is_among(name, &started));
         started = kinds.iter().filter(can_start).map(|kind| kind.name.as_str()).collect();
     }
-    let Some(name) = first_awaited_kind_not_in(&started) else { return Ok(()) };
-    let why = format!("`start_after`: `{name}` can never start, because kinds wait for each other");
-    Err((name.span().start, why))
+    started
+}
+
+fn is_among(name: &Spanned<String>, names: &[&str]) -> bool {
+    names.contains(&name.get_ref().as_str())
 }

@@ -5,7 +5,7 @@ use super::entry::{FileError, Parsed};
 use super::keys::{self, Key, Rule};
 use records::values::exit::nearest;
 use records::values::settings_file::{line_of, toml_error};
-use toml::de::{DeTable, Error};
+use toml::de::{DeTable, DeValue, Error};
 
 /// How many lines above a syntax error the start of its value is looked for.
 const MAX_VALUE_LINES: usize = 100;
@@ -13,15 +13,7 @@ const MAX_VALUE_LINES: usize = 100;
 /// Returns the top of the file. All its keys are known, and the required ones are present.
 pub(super) fn parse(text: &str, client: ClientKind) -> Parsed<DeTable<'_>> {
     let table = DeTable::parse(text).map_err(|error| explain(text, &error))?.into_inner();
-    for word in table.keys() {
-        let name = word.get_ref().as_ref();
-        if keys::find(name).is_none() {
-            let known: Vec<&str> = keys::known().map(|key| key.name).collect();
-            let near = nearest(name, &known).map(|near| format!("; did you mean `{near}`?"));
-            let near = near.unwrap_or_else(|| format!("; there are {}", known.join(", ")));
-            return Err((word.span().start, format!("unknown word `{name}`{near}")));
-        }
-    }
+    check_unknown(&table)?;
     check_misplaced(&table)?;
     let programs = table.get("programs").and_then(|value| value.get_ref().as_table());
     let has_workload =
@@ -35,6 +27,20 @@ pub(super) fn parse(text: &str, client: ClientKind) -> Parsed<DeTable<'_>> {
         return Err((text.len(), format!("there is no `{name}`; write it like {example}")));
     }
     Ok(table)
+}
+
+/// Refuses an unknown key at the top of the file, and suggests a known key.
+fn check_unknown(table: &DeTable<'_>) -> Parsed {
+    for word in table.keys() {
+        let name = word.get_ref().as_ref();
+        if keys::find(name).is_none() {
+            let known: Vec<&str> = keys::known().map(|key| key.name).collect();
+            let near = nearest(name, &known).map(|near| format!("; did you mean `{near}`?"));
+            let near = near.unwrap_or_else(|| format!("; there are {}", known.join(", ")));
+            return Err((word.span().start, format!("unknown word `{name}`{near}")));
+        }
+    }
+    Ok(())
 }
 
 fn is_missing(key: &Key, file: &DeTable<'_>) -> bool {
@@ -52,25 +58,8 @@ fn check_misplaced(file: &DeTable<'_>) -> Parsed {
     }
     for (name, table) in tables {
         for (key, value) in table.get_ref().as_table().into_iter().flatten() {
-            let word = key.get_ref().as_ref();
-            let Some(known) = keys::find(word) else { continue };
-            let value = value.get_ref();
-            let is_misplaced = match name.split('.').next().unwrap_or_default() {
-                "variables" | "files" | "programs" => {
-                    let may_be_own_name = known.has(Rule::MayNameVariable) && !value.is_table();
-                    !may_be_own_name
-                }
-                // The user chooses the names in these tables, and their values are texts. A text counts as misplaced only
-                // if the top of the file lacks a required key of that name.
-                "environment" | "needs" => {
-                    !value.is_str() || (is_missing(known, file) && word != "client")
-                }
-                // `client` is also the name of a port, but a port is never a list.
-                "ports" => word != "client" || (value.is_array() && is_missing(known, file)),
-                "node" => !["start", "restart", "prepare", "variables"].contains(&word),
-                _ => false,
-            };
-            if is_misplaced {
+            let word: &str = key.get_ref().as_ref();
+            if is_misplaced(word, value.get_ref(), &name, file) {
                 let can_be_renamed = ["variables", "files"].contains(&name.as_str());
                 let alternative = if can_be_renamed { ", or choose another name" } else { "" };
                 let why = format!(
@@ -81,6 +70,25 @@ fn check_misplaced(file: &DeTable<'_>) -> Parsed {
         }
     }
     Ok(())
+}
+
+/// Returns whether `word = value`, which stands below `[heading]`, was meant for the top of the `file`.
+fn is_misplaced(word: &str, value: &DeValue<'_>, heading: &str, file: &DeTable<'_>) -> bool {
+    let Some(known) = keys::find(word) else { return false };
+    let outer_table = heading.split('.').next().unwrap_or_default();
+    match outer_table {
+        "variables" | "files" | "programs" => {
+            let may_be_own_name = known.has(Rule::MayNameVariable) && !value.is_table();
+            !may_be_own_name
+        }
+        // The user chooses the names in these tables, and their values are texts. A text counts as misplaced only
+        // if the top of the file lacks a required key of that name.
+        "environment" | "needs" => !value.is_str() || (is_missing(known, file) && word != "client"),
+        // `client` is also the name of a port, but a port is never a list.
+        "ports" => word != "client" || (value.is_array() && is_missing(known, file)),
+        "node" => !["start", "restart", "prepare", "variables"].contains(&word),
+        _ => false,
+    }
 }
 
 /// Converts a syntax error, and adds its likely cause.

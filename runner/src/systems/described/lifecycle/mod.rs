@@ -98,14 +98,16 @@ impl Lifecycle {
         variant: Variant,
         project: Option<Arc<Project>>,
     ) -> Self {
-        let users = description.kinds.iter().filter_map(|kind| kind.user.clone());
-        let accounts = users.filter_map(|user| {
-            if !is_root() {
-                return None;
+        let mut accounts = BTreeMap::new();
+        for kind in &description.kinds {
+            if let Some(user) = &kind.user
+                && is_root()
+                && let Some(account) = Account::find(user)
+                && account.uid != 0
+            {
+                accounts.insert(user.clone(), account);
             }
-            Account::find(&user).filter(|account| account.uid != 0).map(|account| (user, account))
-        });
-        let accounts = accounts.collect();
+        }
         let hosts = Arc::new(HostNames::new(project.as_deref()));
         let mut lifecycle = Self {
             description,

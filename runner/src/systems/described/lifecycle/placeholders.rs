@@ -184,11 +184,10 @@ impl Lifecycle {
         if !self.has_certificates {
             return Ok(Vec::new());
         }
-        let filled_text = |key: &ClientKey| Some(self.file_values().fill(key.value.as_str()?));
         let file = |name, text| NodeFile { is_data: false, path: path_of(name), text };
         let authority = Authority::get()?;
-        let user =
-            self.client_key("user").and_then(filled_text).unwrap_or_else(|| CLIENT.to_owned());
+        let user = self.client_key("user").and_then(|key| self.filled_text(key));
+        let user = user.unwrap_or_else(|| CLIENT.to_owned());
         let key = authority.key(CLIENT)?;
         let mut files = vec![
             file("authority", authority.certificate.clone()),
@@ -196,18 +195,29 @@ impl Lifecycle {
             file("client_key", key.serialize_pem()),
         ];
         if let Some(spec) = spec {
-            let values = self.node_values(spec);
-            let hosts = ["{node}", "{address}", "{known_as}", "localhost", "127.0.0.1"];
-            let mut hosts = BTreeSet::from(hosts.map(|host| values.fill(host)));
-            hosts.extend(
-                self.client_key("tls").and_then(|tls| tls.get("name")).and_then(filled_text),
-            );
+            let hosts = self.certified_hosts(spec);
             let node = spec.node.to_string();
             let key = authority.key(&node)?;
-            files.push(file("certificate", authority.sign(&key, &node, Vec::from_iter(hosts))?));
+            files.push(file("certificate", authority.sign(&key, &node, hosts)?));
             files.push(file("private_key", key.serialize_pem()));
         }
         Ok(files)
+    }
+
+    /// Returns the names and addresses for which the certificate of a node is valid, sorted and without duplicates.
+    fn certified_hosts(&self, spec: &NodeSpec) -> Vec<String> {
+        let values = self.node_values(spec);
+        let hosts = ["{node}", "{address}", "{known_as}", "localhost", "127.0.0.1"];
+        let mut hosts = BTreeSet::from(hosts.map(|host| values.fill(host)));
+        if let Some(name) = self.client_key("tls").and_then(|tls| tls.get("name")) {
+            hosts.extend(self.filled_text(name));
+        }
+        Vec::from_iter(hosts)
+    }
+
+    /// Returns the value of a key of `client` with its placeholders filled in. `None` if the value is no text.
+    fn filled_text(&self, key: &ClientKey) -> Option<String> {
+        Some(self.file_values().fill(key.value.as_str()?))
     }
 }
 

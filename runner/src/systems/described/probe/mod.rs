@@ -178,12 +178,8 @@ impl ProbeRun {
         // The first answer is held back for a tick, because it does not count if the command then fails.
         let mut held_answer = None;
         // A power loss leaves the command behind in the old network of its node.
-        let network_inode = || {
-            let (_user, network) = program.host.as_ref()?.descriptors();
-            fstat(network).ok().map(|status| status.st_ino)
-        };
-        let first_network = network_inode();
-        while self.last.lock().is_wanted() && network_inode() == first_network {
+        let first_network = network_inode(program);
+        while self.last.lock().is_wanted() && network_inode(program) == first_network {
             match timeout(TICK, process.next_line()).await {
                 Ok(Reply::Line(line)) if line.trim().is_empty() => {}
                 Ok(Reply::Line(line)) => {
@@ -207,24 +203,29 @@ impl ProbeRun {
                 Ok(Reply::End(rest)) => {
                     return self.end(process, &rest, last_heard + silence_limit).await;
                 }
-                Err(_) => {
+                Err(_tick_elapsed) => {
                     if let Some(answer) = held_answer.take() {
                         self.last.lock().set(answer);
                     }
                 }
             }
             if last_heard.elapsed() >= silence_limit {
-                // A command may print only when the role changes. Its last line holds until the next process answers.
-                return match (self.objects, self.output.trim()) {
-                    (0, "") => {
-                        Err(format!("the probe printed nothing in {} s", silence_limit.as_secs()))
-                    }
-                    (0, output) => parse(output).map(drop),
-                    _ => Ok(()),
-                };
+                return self.check_silent_command(silence_limit);
             }
         }
         Ok(())
+    }
+
+    /// Decides whether a command that has been silent for `silence_limit` has failed.
+    fn check_silent_command(&self, silence_limit: Duration) -> Result<(), String> {
+        // A command may print only when the role changes. Its last line holds until the next process answers.
+        if self.objects > 0 {
+            return Ok(());
+        }
+        match self.output.trim() {
+            "" => Err(format!("the probe printed nothing in {} s", silence_limit.as_secs())),
+            output => parse(output).map(drop),
+        }
     }
 
     /// Takes a line, and returns what it says. Before the first object, other lines may be parts of an object.
@@ -259,6 +260,12 @@ impl ProbeRun {
         self.last.lock().set(Ok(output));
         Ok(())
     }
+}
+
+/// Identifies the current network namespace of the program's node. `None` if the node has no namespace.
+fn network_inode(program: &Program) -> Option<libc::ino_t> {
+    let (_user, network) = program.host.as_ref()?.descriptors();
+    fstat(network).ok().map(|status| status.st_ino)
 }
 
 impl Drop for ProbeRun {

@@ -241,15 +241,26 @@ impl<T: Transport> RoutingClient<T> {
                 return Ok((node, reply));
             };
             call.is_key_moving |= *is_key_moving;
-            let suggested = to.as_deref().and_then(|host| self.hosts.node(host));
-            let suggested =
-                suggested.filter(|to| *to != node && self.settings.addresses.contains_key(to));
-            let next = suggested.or_else(|| self.others(node).find(|other| !asked.contains(other)));
+            let next = self.redirect_target(node, to.as_deref(), &asked);
             let may_ask_again = asked.len() < self.settings.addresses.len() + SPARE_REQUESTS;
             match next {
                 Some(next) if may_ask_again && Instant::now() < end => node = next,
                 _ => return Ok((node, reply)),
             }
+        }
+    }
+
+    /// Returns the node to ask after a redirect by the node `from`: the `suggested_host` if that is another node that
+    /// serves clients, or else a node that was not `asked` yet.
+    fn redirect_target(
+        &self,
+        from: NodeId,
+        suggested_host: Option<&str>,
+        asked: &[NodeId],
+    ) -> Option<NodeId> {
+        match suggested_host.and_then(|host| self.hosts.node(host)) {
+            Some(node) if node != from && self.settings.addresses.contains_key(&node) => Some(node),
+            _ => self.others(from).find(|other| !asked.contains(other)),
         }
     }
 

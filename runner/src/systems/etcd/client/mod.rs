@@ -184,13 +184,7 @@ impl EtcdClient {
             let is_last_attempt = error.row.next == Next::Stop || !may_retry;
             let is_timeout = error.row == TIMEOUT;
             self.select_next(is_timeout);
-            // Keep the error to report if no attempt succeeds: the last indefinite one, or else the
-            // last definite one.
-            let has_indefinite_error =
-                error_to_report.as_ref().is_some_and(|kept| kept.row.class != ErrorClass::Definite);
-            if is_indefinite || !has_indefinite_error {
-                error_to_report = Some(error);
-            }
+            keep_for_report(&mut error_to_report, error);
             if is_last_attempt {
                 break;
             }
@@ -268,6 +262,15 @@ impl EtcdClient {
         let open = || api::channel_over(&self.connector, address, self.attempt);
         let channel = self.channels.entry(node).or_insert_with(open);
         Some((node, Stub::new(channel.clone()).with_login(self.login.clone())))
+    }
+}
+
+/// Updates the error to report if no attempt succeeds: the last indefinite error, or else the last definite error.
+fn keep_for_report(kept: &mut Option<AttemptError>, error: AttemptError) {
+    let has_indefinite_error =
+        kept.as_ref().is_some_and(|kept| kept.row.class != ErrorClass::Definite);
+    if error.row.class == ErrorClass::Indefinite || !has_indefinite_error {
+        *kept = Some(error);
     }
 }
 

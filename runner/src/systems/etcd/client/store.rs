@@ -5,7 +5,7 @@
 use super::super::answer::{self, AttemptError, COMPACTED, LEASE_NOT_FOUND, UNCONFIRMED};
 use super::super::api::{
     Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseRequest, PutRequest, RangeRequest,
-    RequestOp, Stub, TxnRequest, prefix_end,
+    RequestOp, Stub, TxnRequest, TxnResponse, prefix_end,
 };
 use super::watch::{OpenWatch, WatchProgress};
 use super::{EtcdClient, Repeat, SeenRevision, final_error};
@@ -27,6 +27,7 @@ impl EtcdClient {
         steps: Vec<StoreStep>,
         lease: u64,
     ) -> Result<Option<Committed>, ClientError> {
+        // etcd executes the operations in `success` if all comparisons hold.
         let mut success =
             steps.iter().map(|step| request_op(step, lease)).collect::<Result<Vec<_>, _>>()?;
         if success.iter().any(|step| step.put.is_some()) {
@@ -40,20 +41,21 @@ impl EtcdClient {
         let send = |_, mut stub: Stub| async move {
             let response = stub.txn(request.clone()).await?;
             let revision = answer::revision(response.header.as_ref());
-            let wrote = response.responses.iter().any(|result| {
-                result.put.is_some()
-                    || result.delete.as_ref().is_some_and(|delete| delete.deleted > 0)
-            });
+            let seen = SeenRevision::new(f, key, revision, has_written(&response));
             let ranges = response.responses.iter().filter_map(|result| result.range.as_ref());
             let reads = ranges.map(|range| range.pairs.first().map(StoreEntry::from)).collect();
             let committed = Committed { revision: revision.unwrap_or(0), reads };
-            Ok((
-                response.succeeded.then_some(committed),
-                SeenRevision::new(f, key, revision, wrote),
-            ))
+            Ok((response.succeeded.then_some(committed), seen))
         };
         self.perform(repeat, send).await
     }
+}
+
+/// Returns whether a transaction has put a key, or deleted a key that existed.
+fn has_written(response: &TxnResponse) -> bool {
+    response.responses.iter().any(|result| {
+        result.put.is_some() || result.delete.as_ref().is_some_and(|delete| delete.deleted > 0)
+    })
 }
 
 impl Store for EtcdClient {

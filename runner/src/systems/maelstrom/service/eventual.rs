@@ -27,7 +27,7 @@ struct Replica {
 }
 
 impl Eventual {
-    /// Merges the state of the replica `from` into the replica `to`.
+    /// Merges the state of the replica `from` into the replica `to`. Only the keys in which they differ are sent.
     fn replicate(&mut self, from: usize, to: usize, size: &mut StoreSize) {
         if from == to {
             return;
@@ -35,18 +35,15 @@ impl Eventual {
         for key in std::mem::take(&mut self.differ) {
             let sent = self.replicas[from].values.get(&key).cloned();
             let receiver = &mut self.replicas[to].values;
-            match sent {
-                Some((sent_clock, value))
-                    if receiver.get(&key).is_none_or(|(own_clock, _)| *own_clock <= sent_clock) =>
-                {
-                    let old = receiver.get(&key).map_or(0, |(_, old)| entry_bytes(&key, old));
-                    size.replace_unlimited(old, entry_bytes(&key, &value));
-                    receiver.insert(key, (sent_clock, value));
-                }
-                // The receiver's value is newer, so the sender still lacks it.
-                _ => {
-                    self.differ.insert(key);
-                }
+            if let Some((sent_clock, value)) = sent
+                && receiver.get(&key).is_none_or(|(own_clock, _)| *own_clock <= sent_clock)
+            {
+                let old_bytes = receiver.get(&key).map_or(0, |(_, old)| entry_bytes(&key, old));
+                size.replace_unlimited(old_bytes, entry_bytes(&key, &value));
+                receiver.insert(key, (sent_clock, value));
+            } else {
+                // The receiver's value is newer, so the replicas still differ in this key.
+                self.differ.insert(key);
             }
         }
         self.replicas[to].clock = self.replicas[to].clock.max(self.replicas[from].clock);

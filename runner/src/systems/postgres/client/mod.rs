@@ -108,15 +108,16 @@ impl PostgresClient {
             Ok(answer)
         };
         let executed = within(time_left(), statements).await;
-        let (outcome, is_transaction_closed) = match executed {
-            Ok(answer) => {
-                let ended = within(time_left(), session.sql.commit()).await;
-                (ended.map(|()| answer).map_err(|error| after_commit(&error)), true)
-            }
+        let mut is_transaction_closed = true;
+        let outcome = match executed {
+            Ok(answer) => match within(time_left(), session.sql.commit()).await {
+                Ok(()) => Ok(answer),
+                Err(error) => Err(after_commit(&error)),
+            },
             Err(error @ SqlError::Unanswered(_)) => return Err(before_commit(&error)),
             Err(error) => {
-                let ended = within(time_left(), session.sql.rollback()).await;
-                (Err(before_commit(&error)), ended.is_ok())
+                is_transaction_closed = within(time_left(), session.sql.rollback()).await.is_ok();
+                Err(before_commit(&error))
             }
         };
         // The session is kept after a success, a conflict or a lack of funds. Any other error may be due to the session.

@@ -29,21 +29,20 @@ pub(super) fn decide(
 ) -> Option<RoleChange> {
     let status = seen.get(&own)?;
     let current_primary = if status.role == Role::Leader { own } else { source };
+    // The `term` of a status is its timeline.
     let current_rank = (status.term, Reverse(current_primary));
     let primaries = seen.iter().filter(|(_, status)| status.role == Role::Leader);
-    match primaries.map(|(node, status)| (status.term, Reverse(*node))).max() {
-        Some(best_rank) if best_rank == current_rank => None,
-        Some(best_rank @ (_, Reverse(node))) if best_rank > current_rank => {
-            Some(RoleChange::Follow(node))
-        }
-        _ => {
-            let (most_advanced, _) = seen
-                .iter()
-                .max_by_key(|(node, status)| (status.term, status.applied, Reverse(**node)))?;
-            let reaches_majority = seen.len() > nodes / 2;
-            (*most_advanced == own && reaches_majority).then_some(RoleChange::Promote)
-        }
+    let best_rank = primaries.map(|(node, status)| (status.term, Reverse(*node))).max();
+    if let Some(best_rank) = best_rank
+        && best_rank >= current_rank
+    {
+        let (_, Reverse(best_primary)) = best_rank;
+        return (best_rank > current_rank).then_some(RoleChange::Follow(best_primary));
     }
+    let (most_advanced, _) =
+        seen.iter().max_by_key(|(node, status)| (status.term, status.applied, Reverse(**node)))?;
+    let reaches_majority = seen.len() > nodes / 2;
+    (*most_advanced == own && reaches_majority).then_some(RoleChange::Promote)
 }
 
 #[cfg(test)]

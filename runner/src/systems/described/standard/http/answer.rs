@@ -121,39 +121,8 @@ impl AnswerRules {
     /// Reads what each answer to an operation means, and where its value is. `table` is that of the operation, and
     /// `general` is the table `client`, whose keys hold for all operations. A condition that is listed twice keeps its first meaning.
     pub(super) fn parse(table: &ClientKey, general: &ClientKey) -> Result<Self, String> {
-        let f = table.name.as_str();
-        if f == "cas" {
-            table.require("mismatch", "409")?;
-        }
-        let impossible_outcomes = [
-            ("missing", CREATING.contains(&f)),
-            ("mismatch", ["read", "write", "delete"].contains(&f)),
-        ];
-        for (outcome, is_impossible) in impossible_outcomes {
-            if is_impossible && let Some(key) = table.get(outcome) {
-                return Err(
-                    key.wrong(&format!("a `{f}` has no such outcome; did you mean `refused`?"))
-                );
-            }
-        }
-        let mut conditions: Vec<(Condition, Meaning)> = Vec::new();
-        for (key, meaning) in [
-            (table.get("redirect"), Meaning::Redirect),
-            (table.get("refused"), Meaning::Refused),
-            (table.get("missing"), Meaning::Missing),
-            (table.get("mismatch"), Meaning::Mismatch),
-            (general.get("redirect"), Meaning::Redirect),
-            (general.get("refused"), Meaning::Refused),
-            (table.get("ok"), Meaning::Ok),
-        ] {
-            let mut listed = key.map(Condition::parse_all).transpose()?.unwrap_or_default();
-            listed.retain(|condition| conditions.iter().all(|(earlier, _)| earlier != condition));
-            conditions.extend(listed.into_iter().map(|condition| (condition, meaning)));
-        }
-        if table.get("ok").is_none() {
-            let ok = |status| (Condition { status, ..Condition::default() }, Meaning::Ok);
-            conditions.extend(OK_STATUSES.map(ok));
-        }
+        check_outcomes(table)?;
+        let conditions = parse_conditions(table, general)?;
         let decode = table.get("decode");
         if let Some(key) = decode.filter(|key| key.value != "base64") {
             return Err(key.wrong("expected \"base64\""));
@@ -256,4 +225,50 @@ impl AnswerRules {
         let number = if is_numeric { text.trim().parse::<i64>().ok() } else { None };
         Some(number.map_or_else(|| text.into(), Value::from))
     }
+}
+
+/// Checks that the `table` of an operation lists the outcomes that the operation needs, and no impossible outcome.
+fn check_outcomes(table: &ClientKey) -> Result<(), String> {
+    let f = table.name.as_str();
+    if f == "cas" {
+        table.require("mismatch", "409")?;
+    }
+    let impossible_outcomes = [
+        ("missing", CREATING.contains(&f)),
+        ("mismatch", ["read", "write", "delete"].contains(&f)),
+    ];
+    for (outcome, is_impossible) in impossible_outcomes {
+        if is_impossible && let Some(key) = table.get(outcome) {
+            return Err(key.wrong(&format!("a `{f}` has no such outcome; did you mean `refused`?")));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the conditions of an operation with their meanings. Without the key `ok`, the
+/// `OK_STATUSES` mean success.
+fn parse_conditions(
+    table: &ClientKey,
+    general: &ClientKey,
+) -> Result<Vec<(Condition, Meaning)>, String> {
+    let mut conditions: Vec<(Condition, Meaning)> = Vec::new();
+    for (key, meaning) in [
+        (table.get("redirect"), Meaning::Redirect),
+        (table.get("refused"), Meaning::Refused),
+        (table.get("missing"), Meaning::Missing),
+        (table.get("mismatch"), Meaning::Mismatch),
+        (general.get("redirect"), Meaning::Redirect),
+        (general.get("refused"), Meaning::Refused),
+        (table.get("ok"), Meaning::Ok),
+    ] {
+        let Some(key) = key else { continue };
+        let mut listed = Condition::parse_all(key)?;
+        listed.retain(|condition| conditions.iter().all(|(earlier, _)| earlier != condition));
+        conditions.extend(listed.into_iter().map(|condition| (condition, meaning)));
+    }
+    if table.get("ok").is_none() {
+        let ok = |status| (Condition { status, ..Condition::default() }, Meaning::Ok);
+        conditions.extend(OK_STATUSES.map(ok));
+    }
+    Ok(conditions)
 }

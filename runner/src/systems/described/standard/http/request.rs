@@ -145,13 +145,7 @@ fn placeholder(
 ) -> Result<Part, String> {
     let name = written.strip_suffix(":base64").unwrap_or(written);
     let is_base64 = name != written;
-    // The fields of other operations are known only when they are invoked.
-    let fields: Option<&[&str]> = match operation.name.as_str() {
-        "read" | "delete" => Some(&["key"]),
-        "write" => Some(&["key", "value"]),
-        "cas" => Some(&["key", "from", "to"]),
-        _ => None,
-    };
+    let fields = fixed_fields(&operation.name);
     let login = match name {
         "user" => settings.user.clone(),
         "password" => settings.password.clone(),
@@ -181,6 +175,16 @@ fn placeholder(
     )))
 }
 
+/// Returns the fields of an operation, or `None` if they are known only when it is invoked.
+fn fixed_fields(operation: &str) -> Option<&'static [&'static str]> {
+    match operation {
+        "read" | "delete" => Some(&["key"]),
+        "write" => Some(&["key", "value"]),
+        "cas" => Some(&["key", "from", "to"]),
+        _ => None,
+    }
+}
+
 /// The request of one operation.
 pub(super) struct RequestTemplate {
     method: Method,
@@ -195,57 +199,71 @@ impl RequestTemplate {
         table: &ClientKey,
         settings: &ProtocolSettings<'_>,
     ) -> Result<Self, String> {
-        let parse = |key: &ClientKey, escape| Template::parse(key, escape, table, settings);
-        let key = table.require("method", "\"PUT\"")?;
-        let method = key.text()?.to_ascii_uppercase().parse();
-        let method = method.map_err(|_| key.wrong("expected a method, such as \"PUT\""))?;
-        let key = table.require("path", "\"/kv/{key}\"")?;
-        let is_path = |text: &str| text.starts_with('/') && text.parse::<PathAndQuery>().is_ok();
-        let why = "expected a path that begins with `/` and has no spaces, such as \"/kv/{key}\"";
-        let path = parse(key, Escape::Url)?.check(key, is_path, why)?;
-        let mut body = None;
-        let mut headers = HashMap::from([
-            (ACCEPT_ENCODING, Template::constant("identity".to_owned())),
-            (USER_AGENT, Template::constant("harness".to_owned())),
-        ]);
-        if let Some(credentials) = settings.basic_credentials() {
-            headers.insert(AUTHORIZATION, Template::constant(format!("Basic {credentials}")));
-        }
+        let method = parse_method(table)?;
+        let path = parse_path(table, settings)?;
+        let mut request = Self { method, path, headers: default_headers(settings), body: None };
+        request.read_body(table, settings)?;
+        request.read_headers(table, settings)?;
+        request.check_sends_version(table)?;
+        Ok(request)
+    }
+
+    /// Sets the body and its content type, if the `table` of the operation has a body.
+    fn read_body(
+        &mut self,
+        table: &ClientKey,
+        settings: &ProtocolSettings<'_>,
+    ) -> Result<(), String> {
         for (name, escape, content_type) in BODIES {
             let Some(key) = table.get(name) else { continue };
-            let mut template = parse(key, escape)?;
+            let mut template = Template::parse(key, escape, table, settings)?;
             if escape == Escape::Json {
                 let is_json = |text: &str| serde_json::from_str::<Value>(text).is_ok();
                 let why =
                     r#"this is not JSON; write it like json = '{"key": "{key}", "n": {value}}'"#;
                 template = template.check(key, is_json, why)?;
             }
-            if body.replace(template).is_some() {
+            if self.body.is_some() {
                 return Err(key.wrong("a request has one body; keep `body`, `json` or `form`"));
             }
-            headers.insert(CONTENT_TYPE, Template::constant(content_type.to_owned()));
+            self.body = Some(template);
+            self.headers.insert(CONTENT_TYPE, Template::constant(content_type.to_owned()));
         }
-        for table in [settings.table, table].iter().filter_map(|table| table.get("headers")) {
-            if !table.value.is_object() {
-                return Err(table.wrong("expected a table, such as { Accept = \"text/plain\" }"));
+        Ok(())
+    }
+
+    /// Adds the general headers of the file, and then those in the `table` of the operation.
+    fn read_headers(
+        &mut self,
+        table: &ClientKey,
+        settings: &ProtocolSettings<'_>,
+    ) -> Result<(), String> {
+        for headers in [settings.table.get("headers"), table.get("headers")].into_iter().flatten() {
+            if !headers.value.is_object() {
+                return Err(headers.wrong("expected a table, such as { Accept = \"text/plain\" }"));
             }
-            for key in &table.children {
+            for key in &headers.children {
                 let name =
                     key.name.parse().map_err(|_| key.wrong("no header can have this name"))?;
                 let is_value = |text: &str| HeaderValue::from_str(text).is_ok();
-                let value = parse(key, Escape::None)?.check(key, is_value, "expected one line")?;
-                headers.insert(name, value);
+                let value = Template::parse(key, Escape::None, table, settings)?;
+                self.headers.insert(name, value.check(key, is_value, "expected one line")?);
             }
         }
-        // A `cas` must send every part of its version. An unconditional write would make a correct store look wrong.
-        for part in table.get(versions::KEY).into_iter().flat_map(|parts| &parts.children) {
-            let mut templates = headers.values().chain(&body).chain([&path]);
+        Ok(())
+    }
+
+    /// Checks that a `cas` sends every part of its version. An unconditional write would make a correct store look wrong.
+    fn check_sends_version(&self, table: &ClientKey) -> Result<(), String> {
+        let Some(version) = table.get(versions::KEY) else { return Ok(()) };
+        for part in &version.children {
+            let mut templates = self.headers.values().chain(&self.body).chain([&self.path]);
             if !templates.any(|template| template.has_field(&part.name)) {
                 let remedy = format!("put `{{{}}}` into its path, a header or its body", part.name);
                 return Err(part.wrong(&format!("the request does not send it; {remedy}")));
             }
         }
-        Ok(Self { method, path, headers, body })
+        Ok(())
     }
 
     /// Builds the request. A placeholder is looked up in `version` first, and then in the key and the value of `call`.
@@ -278,4 +296,29 @@ impl RequestTemplate {
         }
         request.body(body).map_err(|error| error.to_string())
     }
+}
+
+fn parse_method(table: &ClientKey) -> Result<Method, String> {
+    let key = table.require("method", "\"PUT\"")?;
+    let method = key.text()?.to_ascii_uppercase().parse();
+    method.map_err(|_| key.wrong("expected a method, such as \"PUT\""))
+}
+
+fn parse_path(table: &ClientKey, settings: &ProtocolSettings<'_>) -> Result<Template, String> {
+    let key = table.require("path", "\"/kv/{key}\"")?;
+    let is_path = |text: &str| text.starts_with('/') && text.parse::<PathAndQuery>().is_ok();
+    let why = "expected a path that begins with `/` and has no spaces, such as \"/kv/{key}\"";
+    Template::parse(key, Escape::Url, table, settings)?.check(key, is_path, why)
+}
+
+/// Returns the headers that every request has unless the file overrides them.
+fn default_headers(settings: &ProtocolSettings<'_>) -> HashMap<HeaderName, Template> {
+    let mut headers = HashMap::from([
+        (ACCEPT_ENCODING, Template::constant("identity".to_owned())),
+        (USER_AGENT, Template::constant("harness".to_owned())),
+    ]);
+    if let Some(credentials) = settings.basic_credentials() {
+        headers.insert(AUTHORIZATION, Template::constant(format!("Basic {credentials}")));
+    }
+    headers
 }

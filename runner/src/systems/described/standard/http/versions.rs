@@ -77,14 +77,7 @@ impl Versions {
         if value.is_null() {
             return Ok(());
         }
-        let mut version = Version::new();
-        for (name, place) in &self.places {
-            let Some(part) = part_at(place, answer) else {
-                let why = format!("no `{place}` for `cas.version.{name}`; {}", answer.quoted());
-                return Err(ClientError::wrong_answer(why));
-            };
-            version.insert(name.clone(), part);
-        }
+        let version = self.version_in(answer)?;
         let key = read.key.map(str::to_owned);
         let mut entries = self.entries.lock();
         entries.retain(|old| old.key != key || old.value != value);
@@ -97,6 +90,19 @@ impl Versions {
         }
         entries.push_back(Entry { key, value, version });
         Ok(())
+    }
+
+    /// Collects the parts of the version from an answer. Fails if a part is missing.
+    fn version_in(&self, answer: &Answer) -> Result<Version, ClientError> {
+        let mut version = Version::new();
+        for (name, place) in &self.places {
+            let Some(part) = part_at(place, answer) else {
+                let why = format!("no `{place}` for `cas.version.{name}`; {}", answer.quoted());
+                return Err(ClientError::wrong_answer(why));
+            };
+            version.insert(name.clone(), part);
+        }
+        Ok(version)
     }
 
     pub(super) fn clear(&self) {

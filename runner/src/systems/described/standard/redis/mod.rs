@@ -372,27 +372,15 @@ fn has_only_read(f: &str, answer: &Frame) -> bool {
     matches!((f, answer), ("read" | "contains", _) | ("cas", Frame::Integer(0)))
 }
 
-/// Interprets the answer to an operation.
+/// Interprets the answer to the operation `f`. A `cas` answers 1 if it has swapped, and otherwise 0.
 fn reply(f: &str, role: &ServerRole, answer: &Frame) -> Reply {
     let is_replica = *role != ServerRole::Master;
     let master = if let ServerRole::Replica(master) = role { master.as_deref() } else { None };
-    let to_master = || Reply::Redirect { to: master.map(str::to_owned), is_key_moving: false };
     if let Some(error) = error_of(answer) {
-        let mut words = error.split(' ');
-        let code = words.next().unwrap_or_default().to_ascii_lowercase();
-        return match (code.as_str(), REFUSALS.iter().find(|known| **known == code)) {
-            // These errors have the form `MOVED SLOT HOST:PORT`.
-            ("moved" | "ask", _) => Reply::Redirect {
-                to: words.nth(1).map(str::to_owned),
-                is_key_moving: code == "ask",
-            },
-            ("readonly", _) => to_master(),
-            (_, Some(code)) => Reply::Error(ClientError::definite(code, error)),
-            (_, None) => Reply::Error(unknown("server-error", error)),
-        };
+        return error_reply(error, master);
     }
     match (f, answer) {
-        _ if is_replica && has_only_read(f, answer) => to_master(),
+        _ if is_replica && has_only_read(f, answer) => redirect_to(master),
         _ if is_replica => Reply::Error(unknown("demoted", "a replica has executed it")),
         ("cas", Frame::Integer(0)) => Reply::Mismatch,
         ("read" | "contains" | "dequeue" | "drain", _) => Reply::Done(value_of(answer)),
@@ -401,6 +389,27 @@ fn reply(f: &str, role: &ServerRole, answer: &Frame) -> Reply {
         | ("delete" | "add" | "remove" | "enqueue", Frame::Integer(_)) => Reply::Done(Value::Null),
         _ => Reply::Error(not_understood(&value_of(answer))),
     }
+}
+
+/// Interprets an error, which begins with its code. `master` is the server's master, if known.
+fn error_reply(error: &str, master: Option<&str>) -> Reply {
+    let mut words = error.split(' ');
+    let code = words.next().unwrap_or_default().to_ascii_lowercase();
+    match code.as_str() {
+        // These errors have the form `MOVED SLOT HOST:PORT`.
+        "moved" | "ask" => {
+            Reply::Redirect { to: words.nth(1).map(str::to_owned), is_key_moving: code == "ask" }
+        }
+        "readonly" => redirect_to(master),
+        _ => match REFUSALS.iter().find(|known| **known == code) {
+            Some(refusal) => Reply::Error(ClientError::definite(refusal, error)),
+            None => Reply::Error(unknown("server-error", error)),
+        },
+    }
+}
+
+fn redirect_to(master: Option<&str>) -> Reply {
+    Reply::Redirect { to: master.map(str::to_owned), is_key_moving: false }
 }
 
 /// Asks a server for its role. A master is a leader, and there are no terms.

@@ -42,24 +42,9 @@ impl RoleQuery {
 
     /// Returns the status of a server with this role and answer. A replica without a link to its master is a candidate.
     pub(super) fn status(self, role: &ServerRole, answer: &Frame) -> NodeStatus {
-        let (link, offset) = match (self, answer) {
-            (Self::Role, Frame::Array(fields)) => {
-                let offset_field = match role {
-                    ServerRole::Master => MASTER_OFFSET_FIELD,
-                    ServerRole::Replica(_) => REPLICA_OFFSET_FIELD,
-                };
-                let offset = match fields.get(offset_field) {
-                    Some(Frame::Integer(offset)) => u64::try_from(*offset).ok(),
-                    _ => None,
-                };
-                (fields.get(LINK_FIELD).and_then(Frame::as_str), offset)
-            }
-            _ => {
-                let text = answer.as_str().unwrap_or_default();
-                let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
-                let offset = field("slave_repl_offset:").or_else(|| field("master_repl_offset:"));
-                (field("master_link_status:"), offset.and_then(|offset| offset.parse().ok()))
-            }
+        let Replication { link, offset } = match (self, answer) {
+            (Self::Role, Frame::Array(fields)) => Replication::from_role(role, fields),
+            _ => Replication::from_info(answer.as_str().unwrap_or_default()),
         };
         let role = match (role, link) {
             (ServerRole::Master, _) => Role::Leader,
@@ -90,6 +75,39 @@ impl RoleQuery {
             "slave" | "replica" => ServerRole::Replica(master.map(str::to_owned)),
             _ => ServerRole::Master,
         })
+    }
+}
+
+/// What a server reports about its replication.
+struct Replication<'a> {
+    /// The state of a replica's link to its master.
+    link: Option<&'a str>,
+    /// The server's position in the replication stream.
+    offset: Option<u64>,
+}
+
+impl<'a> Replication<'a> {
+    /// Reads the answer to `ROLE`.
+    fn from_role(role: &ServerRole, fields: &'a [Frame]) -> Self {
+        let offset_field = match role {
+            ServerRole::Master => MASTER_OFFSET_FIELD,
+            ServerRole::Replica(_) => REPLICA_OFFSET_FIELD,
+        };
+        let offset = match fields.get(offset_field) {
+            Some(Frame::Integer(offset)) => u64::try_from(*offset).ok(),
+            _ => None,
+        };
+        Self { link: fields.get(LINK_FIELD).and_then(Frame::as_str), offset }
+    }
+
+    /// Reads the answer to `INFO replication`.
+    fn from_info(text: &'a str) -> Self {
+        let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
+        let offset = field("slave_repl_offset:").or_else(|| field("master_repl_offset:"));
+        Self {
+            link: field("master_link_status:"),
+            offset: offset.and_then(|offset| offset.parse().ok()),
+        }
     }
 }
 

@@ -55,16 +55,7 @@ impl Connection {
         &mut self,
         commands: &[Command],
     ) -> Result<Vec<Frame>, String> {
-        const INTEGERS_AS_STRINGS: bool = false;
-        let mut output = Vec::new();
-        for command in commands {
-            let words = command.iter().map(|word| Frame::BulkString(word.clone().into()));
-            let frame = Frame::Array(words.collect());
-            let start = output.len();
-            output.resize(start + frame.encode_len(INTEGERS_AS_STRINGS), 0);
-            encode(&mut output[start..], &frame, INTEGERS_AS_STRINGS)
-                .map_err(|error| error.to_string())?;
-        }
+        let output = encode_commands(commands)?;
         self.stream.write_all(&output).await.map_err(|error| error.to_string())?;
         self.stream.flush().await.map_err(|error| error.to_string())?;
         let mut answers = Vec::new();
@@ -94,6 +85,21 @@ impl Connection {
             }
         }
     }
+}
+
+/// Encodes each command as an array of bulk strings.
+fn encode_commands(commands: &[Command]) -> Result<Vec<u8>, String> {
+    const INTEGERS_AS_STRINGS: bool = false;
+    let mut output = Vec::new();
+    for command in commands {
+        let words = command.iter().map(|word| Frame::BulkString(word.clone().into()));
+        let frame = Frame::Array(words.collect());
+        let start = output.len();
+        output.resize(start + frame.encode_len(INTEGERS_AS_STRINGS), 0);
+        encode(&mut output[start..], &frame, INTEGERS_AS_STRINGS)
+            .map_err(|error| error.to_string())?;
+    }
+    Ok(output)
 }
 
 pub(super) fn error_of(frame: &Frame) -> Option<&str> {
