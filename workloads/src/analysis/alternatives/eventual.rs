@@ -194,40 +194,31 @@ impl<'a> SetOperations<'a> {
         })
     }
 
-    /// Returns whether `read` may report the element as present (if `there`) or as absent
-    /// (otherwise).
-    fn may_be(&self, read: &Operation, element: &Datum, there: bool, last: LastReads) -> bool {
+    /// Returns whether `read` may report the element as present or as absent, as `is_present` says.
+    ///
+    /// The report must match the initial set or a change that began before the read ended. A change that the read must
+    /// show is *required*, and supersedes the initial set and every change that ended before it began.
+    fn may_be(&self, read: &Operation, element: &Datum, is_present: bool, last: LastReads) -> bool {
         let changes = self.changes.get(element).into_iter().flatten();
         let begun: Vec<&&Operation> = changes.filter(|change| !precedes(read, change)).collect();
-        let certain = begun.iter().filter(|change| last.must_show(read, change));
-        let latest_certain_start = certain.map(|change| change.start).max();
+        let required = begun.iter().filter(|change| last.must_show(read, change));
+        let latest_required_start = required.map(|change| change.start).max();
         let matches_initial =
-            latest_certain_start.is_none() && self.held.contains(element) == there;
-        let is_superseded = |change: &Operation| match (change.end, latest_certain_start) {
-            (Some(end), Some(latest_certain_start)) => end < latest_certain_start,
+            latest_required_start.is_none() && self.held.contains(element) == is_present;
+        let is_superseded = |change: &Operation| match (change.end, latest_required_start) {
+            (Some(end), Some(latest_required_start)) => end < latest_required_start,
             _ => false,
         };
+        let matches_report = |change: &Operation| (change.f == "add") == is_present;
         matches_initial
-            || begun.iter().any(|change| (change.f == "add") == there && !is_superseded(change))
+            || begun.iter().any(|change| matches_report(change) && !is_superseded(change))
     }
 }
 
 /// Returns whether every read shows a sum of adds that had begun, and the last reads include the adds that they must
 /// show. Returns `None` if an operation does not fit a counter.
 fn is_legal_counter(history: &History, stop: &dyn Fn() -> bool) -> Option<bool> {
-    let amount = |value| number(value, "").map(i128::from).ok();
-    let initial =
-        if history.header.initial.is_null() { 0 } else { amount(&history.header.initial)? };
-    let mut adds = Vec::new();
-    let mut reads = Vec::new();
-    for operation in history.operations.iter().filter(|operation| !failed(operation)) {
-        match (operation.f.as_str(), answer_and_end(operation)) {
-            ("add", _) => adds.push((operation, amount(&operation.input)?)),
-            ("read", Some((answer, _))) => reads.push((operation, sum(answer).ok()? - initial)),
-            ("read", None) => {}
-            _ => return None,
-        }
-    }
+    let CounterOperations { adds, mut reads } = CounterOperations::of(history)?;
     let last = LastReads::of(reads.iter().map(|(read, _)| *read), adds.iter().map(|(add, _)| *add));
     // The sums of all subsets of the adds begun so far. `None` once there are too many, or time is up.
     let mut stale_sums = Some(PossibleSums::of(0, &[], stop).ok()?);
@@ -241,23 +232,60 @@ fn is_legal_counter(history: &History, stop: &dyn Fn() -> bool) -> Option<bool> 
         if stale_sums.as_ref().is_some_and(|stale_sums| !stale_sums.has(sum)) {
             return Some(false);
         }
-        if !last.is_last(read) {
-            continue;
-        }
-        let mut required_sum = 0;
-        let mut optional_amounts = Vec::new();
-        for (add, amount) in &adds {
-            if last.must_show(read, add) {
-                required_sum += amount;
-            } else if !precedes(read, add) {
-                optional_amounts.push(*amount);
-            }
-        }
-        // If too many sums are possible to enumerate, the read counts as valid.
-        let possible = PossibleSums::of(required_sum, &optional_amounts, stop);
-        if possible.is_ok_and(|possible| !possible.has(sum)) {
+        if last.is_last(read) && is_impossible_last_sum(read, sum, &adds, last, stop) {
             return Some(false);
         }
     }
     Some(true)
+}
+
+/// Returns whether a last read cannot show `sum`, which must consist of all adds that the read must show and any others
+/// that had begun. `adds` has each add with its amount.
+fn is_impossible_last_sum(
+    read: &Operation,
+    sum: i128,
+    adds: &[(&Operation, i128)],
+    last: LastReads,
+    stop: &dyn Fn() -> bool,
+) -> bool {
+    let mut required_sum = 0;
+    let mut optional_amounts = Vec::new();
+    for (add, amount) in adds {
+        if last.must_show(read, add) {
+            required_sum += amount;
+        } else if !precedes(read, add) {
+            optional_amounts.push(*amount);
+        }
+    }
+    // If too many sums are possible to enumerate, the read counts as valid.
+    let possible = PossibleSums::of(required_sum, &optional_amounts, stop);
+    possible.is_ok_and(|possible| !possible.has(sum))
+}
+
+/// The operations on one counter, excluding those that failed.
+struct CounterOperations<'a> {
+    /// Each add with its amount.
+    adds: Vec<(&'a Operation, i128)>,
+    /// Each answered read with the sum of adds that it shows: its answer minus the initial value.
+    reads: Vec<(&'a Operation, i128)>,
+}
+
+impl<'a> CounterOperations<'a> {
+    /// Sorts the operations into adds and reads. Returns `None` if an operation does not fit a counter.
+    fn of(history: &'a History) -> Option<Self> {
+        let amount = |value| number(value, "").map(i128::from).ok();
+        let initial =
+            if history.header.initial.is_null() { 0 } else { amount(&history.header.initial)? };
+        let mut adds = Vec::new();
+        let mut reads = Vec::new();
+        for operation in history.operations.iter().filter(|operation| !failed(operation)) {
+            match (operation.f.as_str(), answer_and_end(operation)) {
+                ("add", _) => adds.push((operation, amount(&operation.input)?)),
+                ("read", Some((answer, _))) => reads.push((operation, sum(answer).ok()? - initial)),
+                ("read", None) => {}
+                _ => return None,
+            }
+        }
+        Some(Self { adds, reads })
+    }
 }
