@@ -99,11 +99,15 @@ fn strip_cell(night: &NightCounts<'_>) -> Markup {
 /// Renders a row for each night. A bar compares each value with the largest in its column.
 fn trend(summary: &NightSummary<'_>) -> Markup {
     let nights = summary.trend();
+    let largest_in = |column: usize| {
+        let values = nights.iter().map(|night| &night[column]).map(|(_text, value)| *value);
+        values.fold(0.0, f64::max)
+    };
     let rows = html! {
         @for night in &nights {
             tr {
                 @for (column, (text, value)) in night.iter().enumerate() {
-                    @let largest = nights.iter().map(|night| night[column].1).fold(0.0, f64::max);
+                    @let largest = largest_in(column);
                     td {
                         (printable(text))
                         @if nights.len() > 1 && largest > 0.0 {

@@ -34,16 +34,8 @@ pub(crate) fn merge(
         announce(false, "Warning", "the shards tested different commits, so the night names none");
         header.commit = None;
     }
-    let total: usize = shards.values().map(|shard| shard.runs.len()).sum();
-    if let Some(fuller) = NightJournal::similar(results, &header)
-        .find(|night| night.header == header && night.runs.len() > total)
-    {
-        return Err(Failure::usage(format!(
-            "{} already has more runs of this night",
-            fuller.folder.display()
-        ))
-        .hint("name all shards, or another folder with `--results`"));
-    }
+    let total_runs = shards.values().map(|shard| shard.runs.len()).sum();
+    refuse_to_lose_runs(results, &header, total_runs)?;
     let mut writer = JournalWriter::create(results, header)?;
     // Mark the merged night as ended up front, so that `harness nightly` never resumes it.
     writer.append(JournalLine::End)?;
@@ -53,14 +45,31 @@ pub(crate) fn merge(
             continue;
         };
         announce(quiet, "Merging", &shard.folder.display().to_string());
-        let unfinished =
-            (!shard.has_ended).then(|| format!("shard {number}/{count} did not finish"));
-        for gap in shard.gaps.iter().cloned().chain(unfinished) {
-            writer.append(JournalLine::Gap(gap))?;
+        for gap in &shard.gaps {
+            writer.append(JournalLine::Gap(gap.clone()))?;
+        }
+        if !shard.has_ended {
+            writer.append(JournalLine::Gap(format!("shard {number}/{count} did not finish")))?;
         }
         append_runs(&mut writer, shard, number)?;
     }
     Ok(writer.journal)
+}
+
+/// Fails if an earlier merge of this night, which the new merge would overwrite, has more than `total_runs` runs.
+fn refuse_to_lose_runs(
+    results: &Path,
+    header: &NightHeader,
+    total_runs: usize,
+) -> Result<(), Failure> {
+    for night in NightJournal::similar(results, header) {
+        if night.header == *header && night.runs.len() > total_runs {
+            let text = format!("{} already has more runs of this night", night.folder.display());
+            let hint = "name all shards, or another folder with `--results`";
+            return Err(Failure::usage(text).hint(hint));
+        }
+    }
+    Ok(())
 }
 
 /// Appends the runs of shard `number` to the merged journal, and links their folders. A run whose folder is gone names none.
@@ -118,26 +127,29 @@ fn read_shards(
         if shard.header.shard == Shard::SINGLE || shards.values().any(is_copy) {
             continue;
         }
-        let conflicts = |other: &&NightJournal| {
-            !other.header.has_same_runs(&shard.header) || other.header.shard == shard.header.shard
-        };
-        if let Some(other) = shards.values().find(conflicts) {
-            let why = match (&other.header, &shard.header) {
-                (a, b) if a.plan != b.plan => "their plans differ",
-                (a, b) if a.seed != b.seed => "their `--seed` differs",
-                (a, b) if a.shard == b.shard => "they are the same shard",
-                _ => "their numbers of shards differ",
-            };
-            let current = folder.display();
-            let other = other.folder.display();
-            return Err(Failure::usage(format!(
-                "{other} and {current} are not two parts of one night: {why}"
-            ))
-            .hint("`DIR/latest` names only the newest shard in a folder"));
+        for other in shards.values() {
+            require_same_night(other, &shard)?;
         }
         shards.insert(shard.header.shard.number, shard);
     }
     Ok(shards)
+}
+
+/// Fails unless the journals are two different shards of the same night.
+fn require_same_night(other: &NightJournal, shard: &NightJournal) -> Result<(), Failure> {
+    if other.header.has_same_runs(&shard.header) && other.header.shard != shard.header.shard {
+        return Ok(());
+    }
+    let why = match (&other.header, &shard.header) {
+        (a, b) if a.plan != b.plan => "their plans differ",
+        (a, b) if a.seed != b.seed => "their `--seed` differs",
+        (a, b) if a.shard == b.shard => "they are the same shard",
+        _ => "their numbers of shards differ",
+    };
+    let current = shard.folder.display();
+    let other = other.folder.display();
+    let text = format!("{other} and {current} are not two parts of one night: {why}");
+    Err(Failure::usage(text).hint("`DIR/latest` names only the newest shard in a folder"))
 }
 
 fn find_nights(folder: PathBuf, depth: usize, found: &mut BTreeSet<PathBuf>) {

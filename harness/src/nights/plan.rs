@@ -63,16 +63,20 @@ impl NightPlan {
             runs.extend((0..planned.seeds).map(|repetition| RunId { repetition, combination }));
         }
         runs.sort_unstable();
+        // The work of each shard so far. Shard 1 is at index 0.
         let mut loads = vec![Duration::ZERO; shard.count];
-        runs.retain(|run| {
+        let mut own_runs = Vec::new();
+        for run in runs {
             // Rotate the tie-break on each repetition, so that losing a shard does not lose all runs of a combination.
-            let turn = |number: usize| (number - 1 + run.repetition as usize) % shard.count;
-            let least = (1..).zip(&mut loads).min_by_key(|(number, load)| (**load, turn(*number)));
-            least.is_some_and(|(number, load)| {
-                *load = load.saturating_add(self.combinations[run.combination].time);
-                number == shard.number
-            })
-        });
-        runs
+            let tie_break = |index: usize| (index + run.repetition as usize) % shard.count;
+            let least_loaded =
+                (0..shard.count).min_by_key(|&index| (loads[index], tie_break(index)));
+            let Some(index) = least_loaded else { break };
+            loads[index] = loads[index].saturating_add(self.combinations[run.combination].time);
+            if index + 1 == shard.number {
+                own_runs.push(run);
+            }
+        }
+        own_runs
     }
 }

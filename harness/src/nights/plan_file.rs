@@ -60,16 +60,22 @@ pub(super) fn parse(name: &str, text: &str) -> Result<NightPlan, Failure> {
             "it has no `[[runs]]` table; write that heading, with both pairs of brackets",
         ));
     }
+    let combinations = expand_all(tables, &defaults)?;
+    Ok(NightPlan { name: name.to_owned(), budget: budget.transpose()?, combinations, known })
+}
+
+/// Returns the combinations of all `[[runs]]` tables. Fails as soon as the night becomes too large.
+fn expand_all(tables: Vec<Table>, defaults: &Table) -> Result<Vec<Combination>, Failure> {
     let mut combinations: Vec<Combination> = Vec::new();
     for (number, table) in (1..).zip(tables) {
-        let table = with_defaults(table, &defaults);
+        let table = with_defaults(table, defaults);
         combinations.extend(expand(table).map_err(|e| e.within(&format!("`[[runs]]` {number}")))?);
         let runs: u64 = combinations.iter().map(|combination| combination.seeds).sum();
         if combinations.len() > MAX_COMBINATIONS || runs > MAX_RUNS {
             return Err(too_large());
         }
     }
-    Ok(NightPlan { name: name.to_owned(), budget: budget.transpose()?, combinations, known })
+    Ok(combinations)
 }
 
 /// Returns the reason for each id in the `[[known]]` tables.
@@ -110,38 +116,52 @@ fn with_defaults(table: Table, defaults: &Table) -> Table {
 /// Expands a table into the Cartesian product of its values. The keys `seeds` and `arguments` are not flags, and apply
 /// to every combination.
 fn expand(mut table: Table) -> Result<Vec<Combination>, Failure> {
-    let seeds = table.remove("seeds").map_or(Ok(1), Value::try_into).ok();
-    let seeds = seeds.filter(|seeds| (1..=MAX_RUNS).contains(seeds)).ok_or_else(|| {
-        Failure::usage(format!(
-            "`seeds` is the number of runs of each combination, 1 to {MAX_RUNS} without quotes"
-        ))
-    })?;
+    let seeds = table.remove("seeds").map_or(Ok(1), seed_count)?;
     let arguments = table.remove("arguments").map_or(Ok(Vec::new()), Value::try_into);
     let arguments =
         arguments.map_err(|_| Failure::usage("`arguments` must be a list of strings"))?;
     let mut commands = vec![RunCommand { arguments, ..RunCommand::default() }];
     for (key, value) in &table {
-        let is_switch = is_switch(key)?;
-        let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-        match commands.len() * values.len() {
-            0 => return Err(Failure::usage(format!("`{key}` is an empty list"))),
-            1..=MAX_COMBINATIONS => {}
-            _ => return Err(too_large()),
-        }
-        let set = |command: &RunCommand, value: &Value| match (is_switch, value.as_bool()) {
-            (true, Some(is_on)) => Ok(command.clone().with_switch(key, is_on)),
-            (true, None) => Err(Failure::usage(format!("`{key}` must be true or false"))),
-            (false, _) => Ok(command.clone().with(key, scalar(key, value)?)),
-        };
-        let mut expanded = Vec::new();
-        for command in &commands {
-            for value in values {
-                expanded.push(set(command, value)?);
-            }
-        }
-        commands = expanded;
+        commands = with_each_value(&commands, key, value)?;
     }
     commands.into_iter().map(|command| Combination::new(command, seeds)).collect()
+}
+
+/// Parses the value of the key `seeds`.
+fn seed_count(value: Value) -> Result<u64, Failure> {
+    match value.try_into::<u64>() {
+        Ok(seeds @ 1..=MAX_RUNS) => Ok(seeds),
+        _ => Err(Failure::usage(format!(
+            "`seeds` is the number of runs of each combination, 1 to {MAX_RUNS} without quotes"
+        ))),
+    }
+}
+
+/// Returns a copy of each command for each value of the flag `key`. `value` is a list or a single value.
+fn with_each_value(
+    commands: &[RunCommand],
+    key: &str,
+    value: &Value,
+) -> Result<Vec<RunCommand>, Failure> {
+    let is_switch = is_switch(key)?;
+    let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+    match commands.len() * values.len() {
+        0 => return Err(Failure::usage(format!("`{key}` is an empty list"))),
+        1..=MAX_COMBINATIONS => {}
+        _ => return Err(too_large()),
+    }
+    let set = |command: &RunCommand, value: &Value| match (is_switch, value.as_bool()) {
+        (true, Some(is_on)) => Ok(command.clone().with_switch(key, is_on)),
+        (true, None) => Err(Failure::usage(format!("`{key}` must be true or false"))),
+        (false, _) => Ok(command.clone().with(key, scalar(key, value)?)),
+    };
+    let mut expanded = Vec::new();
+    for command in commands {
+        for value in values {
+            expanded.push(set(command, value)?);
+        }
+    }
+    Ok(expanded)
 }
 
 /// Returns whether the flag with this name takes no value.

@@ -71,12 +71,14 @@ impl RunRecord {
         let failed_folder = if document.verdict == Verdict::Invalid { folder } else { None };
         let plan = failed_folder.as_ref().and_then(|folder| read_plan(folder).ok());
         let recovery = document.checks.iter().find(|check| check.is(CheckName::Recovery));
-        let effective = document.coverage.faults.iter().filter(|(_, class)| class.effective > 0);
+        let effective = Vec::from_iter(
+            document.coverage.faults.iter().filter(|(_, class)| class.effective > 0),
+        );
         let failures = failures(document, plan.as_ref().map_or("", |plan| &plan.workload));
         let (symptoms, failed_checks): (Vec<_>, Vec<_>) = failures.into_iter().unzip();
         let is_undecided =
             |check: &&Check| matches!(check.verdict, Verdict::Unknown | Verdict::Error);
-        let undecided = document.checks.iter().filter(is_undecided);
+        let undecided = Vec::from_iter(document.checks.iter().filter(is_undecided));
         Self {
             id,
             seed: command.value("seed").unwrap_or_default().to_owned(),
@@ -86,16 +88,19 @@ impl RunRecord {
             headline: explanation::headline(document),
             symptoms,
             proofs: failed_checks.into_iter().map(short_proof).collect(),
-            undecided: undecided.clone().next().map(|check| label(&check.message, LINE_LIMIT)),
-            undecided_checks: undecided.map(|check| (check.name.clone(), check.verdict)).collect(),
+            undecided: undecided.first().map(|check| label(&check.message, LINE_LIMIT)),
+            undecided_checks: undecided
+                .iter()
+                .map(|check| (check.name.clone(), check.verdict))
+                .collect(),
             suspects: failed_folder.map(|folder| suspects(&folder, document)).unwrap_or_default(),
             seconds: document.seconds.run,
             recovery_seconds: recovery.and_then(|check| check.facts.get("seconds")?.as_f64()),
             operations: document.totals().total(),
             leader_changes: document.coverage.leader_changes,
             leaders_unobserved: document.leader_changes().is_none(),
-            effective_faults: effective.clone().map(|(_, class)| class.effective).sum(),
-            effective_classes: effective.map(|(name, _)| name.clone()).collect(),
+            effective_faults: effective.iter().map(|(_, class)| class.effective).sum(),
+            effective_classes: effective.into_iter().map(|(name, _)| name.clone()).collect(),
             moments: document.moments().map(|moments| [moments.seen, moments.struck]),
             is_bug_triggered: document.coverage.marks.values().any(|mark| mark.triggered > 0),
         }

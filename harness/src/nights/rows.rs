@@ -218,23 +218,31 @@ impl<'a> CauseRow<'a> {
             _ => "",
         };
         notes.extend(self.known.map(|reason| ("Listed", format!("{reason}{advice}"))));
-        let doubtful = self.cause.doubtful_runs() as u64;
-        if self.occurs() && self.status != CauseStatus::New && doubtful > 0 {
-            let runs = count(doubtful, "run");
-            notes.push((
-                "Warning",
-                format!("{runs} failed after another fault, and may have another cause"),
-            ));
-        }
-        let undecided_reasons =
-            Vec::from_iter(self.cause.runs.iter().filter_map(|run| run.undecided.as_ref()));
-        if self.status == CauseStatus::Known
-            && let Some(why) = undecided_reasons.first()
-        {
-            let runs = count(undecided_reasons.len() as u64, "run");
-            notes.push(("Warning", format!("{runs} may have missed another failure: {why}")));
-        }
+        notes.extend(self.other_cause_warning().map(|text| ("Warning", text)));
+        notes.extend(self.hidden_failure_warning().map(|text| ("Warning", text)));
         notes
+    }
+
+    /// Warns if runs are attributed to a cause of an earlier night, although they failed after another fault.
+    fn other_cause_warning(&self) -> Option<String> {
+        let doubtful = self.cause.doubtful_runs();
+        if !self.occurs() || self.status == CauseStatus::New || doubtful == 0 {
+            return None;
+        }
+        let runs = count(doubtful as u64, "run");
+        Some(format!("{runs} failed after another fault, and may have another cause"))
+    }
+
+    /// Warns if the plan accepts this cause, but another check of its runs came to no decision.
+    fn hidden_failure_warning(&self) -> Option<String> {
+        if self.status != CauseStatus::Known {
+            return None;
+        }
+        let reasons =
+            Vec::from_iter(self.cause.runs.iter().filter_map(|run| run.undecided.as_ref()));
+        let why = reasons.first()?;
+        let runs = count(reasons.len() as u64, "run");
+        Some(format!("{runs} may have missed another failure: {why}"))
     }
 
     fn frequency(&self) -> String {
@@ -265,30 +273,31 @@ fn has_changed_fault(id: &str, causes: &[Causes<'_>]) -> bool {
     direct.chance_of_passes(runs_since) <= GONE_CHANCE
 }
 
-/// Counts the runs of each night, among the commands that have had `cause` in any night.
+/// Counts the runs of each night, among the commands that have had `cause` in any night. `journals` and `causes` have
+/// one item for each night.
 fn count_runs<'a>(
     cause: &Cause<'_>,
     journals: &[&'a NightJournal],
     causes: &[Causes<'a>],
 ) -> Vec<NightCounts<'a>> {
-    let failed =
-        causes.iter().map(|causes| causes.get(&cause.id).map_or(&[][..], |same| &same.runs[..]));
-    let nights = journals.iter().copied().zip(failed);
     let mut commands = BTreeSet::new();
-    for (night, failed) in nights.clone() {
-        commands.extend(failed.iter().map(|run| night.command(run)));
+    for (night, night_causes) in journals.iter().zip(causes) {
+        if let Some(occurrence) = night_causes.get(&cause.id) {
+            commands.extend(occurrence.runs.iter().map(|run| night.command(run)));
+        }
     }
-    let counts = nights.map(|(night, failed)| {
+    let mut counts = Vec::new();
+    for (&night, night_causes) in journals.iter().zip(causes) {
         let runs = night.runs.iter().filter(|run| commands.contains(night.command(run)));
-        NightCounts {
+        counts.push(NightCounts {
             started: &night.header.started,
             commit: night.header.commit.as_deref(),
-            failed: failed.len(),
+            failed: night_causes.get(&cause.id).map_or(0, |occurrence| occurrence.runs.len()),
             passed: runs.clone().filter(|run| run.has_passed(&cause.symptom.check)).count(),
             runs: runs.count(),
-        }
-    });
-    counts.collect()
+        });
+    }
+    counts
 }
 
 /// Returns the nights to compare `journal` with. Like `earlier`, they are sorted newest first.

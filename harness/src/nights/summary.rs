@@ -2,6 +2,7 @@
 
 use super::commit;
 use super::journal::{FORMAT, NightJournal, RUNS};
+use super::plan::RunId;
 use super::record::RunRecord;
 use super::rows::{CauseRow, CauseStatus, rows};
 use crate::args::Shard;
@@ -106,32 +107,15 @@ impl<'a> NightSummary<'a> {
         let totals = NightTotals::new(journal);
         let planned = plan.runs(shard);
         let mut combinations = runs_by_combination(journal);
-        let mut gaps: Vec<String> = journal.gaps.iter().cloned().collect();
-        if !journal.has_ended {
-            gaps.push(format!(
-                "the night was interrupted; the same command with `--seed {}` resumes it",
-                journal.header.seed
-            ));
-        }
-        let first_runs = planned.iter().filter(|run| run.repetition == 0);
-        let untested =
-            first_runs.filter(|run| combinations[run.combination].runs.is_empty()).count();
-        if untested > 0 {
-            gaps.push(format!("{} of the plan had no run", count(untested as u64, "combination")));
-        }
+        let mut gaps = untested_parts(journal, &planned, &combinations);
         combinations.retain(|combination| !combination.runs.is_empty());
         let rows = rows(journal, earlier);
         let has_row =
             |id: &String| rows.iter().any(|row| row.known.is_some() && row.cause.id == *id);
         let unseen_known = plan.known.keys().filter(|id| !has_row(id)).collect();
         let (causes, others): (Vec<_>, Vec<_>) = rows.into_iter().partition(CauseRow::occurs);
-        let (gone, absent) = others.into_iter().partition(|row| {
-            let mut judged = journal.runs.iter().filter(|run| run.verdict != Verdict::Error);
-            let is_tested = gaps.is_empty() && judged.any(|run| run.system == row.cause.system);
-            let failed_last_night =
-                matches!(row.nights[..], [.., previous, _] if previous.failed > 0);
-            is_tested && failed_last_night
-        });
+        let (gone, absent) =
+            others.into_iter().partition(|row| gaps.is_empty() && is_retested(row, journal));
         // The worst cause comes first, so if that one is known, every violation is.
         let are_all_known = causes.first().is_some_and(|row| row.status == CauseStatus::Known);
         if are_all_known {
@@ -255,20 +239,22 @@ impl<'a> NightSummary<'a> {
     pub(super) fn trend(&self) -> Vec<[(String, f64); TREND_COLUMNS.len()]> {
         let number =
             |value: u64| (reader::output::terminal::status::thousands(value), value as f64);
+        let without_bar = |text: String| (text, 0.0);
+        let missing = || without_bar("–".to_owned());
         let time = |seconds: Option<f64>| match seconds {
             Some(seconds) => (records::values::text::duration((seconds * 1e9) as u64), seconds),
-            None => ("–".to_owned(), 0.0),
+            None => missing(),
         };
         let row = |night: &NightTotals<'_>| {
             [
-                (night.minute(), 0.0),
-                (night.commit.map_or("–".to_owned(), commit::short), 0.0),
+                without_bar(night.minute()),
+                night.commit.map(commit::short).map_or_else(missing, without_bar),
                 number(night.runs()),
                 number(night.invalid),
                 number(night.operations),
                 number(night.effective_faults),
                 number(night.effective_classes.len() as u64),
-                if night.leaders_unobserved { time(None) } else { number(night.leader_changes) },
+                if night.leaders_unobserved { missing() } else { number(night.leader_changes) },
                 time(night.recovery_median_seconds),
                 time(night.recovery_max_seconds),
             ]
@@ -293,6 +279,34 @@ fn runs_by_combination(journal: &NightJournal) -> Vec<CombinationRuns<'_>> {
     combinations
 }
 
+/// Returns a sentence for each reason why `planned` runs did not take place. `combinations` are all those of the plan.
+fn untested_parts(
+    journal: &NightJournal,
+    planned: &[RunId],
+    combinations: &[CombinationRuns<'_>],
+) -> Vec<String> {
+    let mut gaps: Vec<String> = journal.gaps.iter().cloned().collect();
+    if !journal.has_ended {
+        gaps.push(format!(
+            "the night was interrupted; the same command with `--seed {}` resumes it",
+            journal.header.seed
+        ));
+    }
+    let first_runs = planned.iter().filter(|run| run.repetition == 0);
+    let untested = first_runs.filter(|run| combinations[run.combination].runs.is_empty()).count();
+    if untested > 0 {
+        gaps.push(format!("{} of the plan had no run", count(untested as u64, "combination")));
+    }
+    gaps
+}
+
+/// Returns whether a cause occurred in the previous night, and this night has judged a run of the same system.
+fn is_retested(row: &CauseRow<'_>, journal: &NightJournal) -> bool {
+    let failed_last_night = matches!(row.nights[..], [.., previous, _] if previous.failed > 0);
+    let mut judged = journal.runs.iter().filter(|run| run.verdict != Verdict::Error);
+    failed_last_night && judged.any(|run| run.system == row.cause.system)
+}
+
 /// Returns the reasons why a night must not pass although all its failures are known: a known cause follows different
 /// faults than before, or the failed runs hide that another check reached no verdict.
 fn hidden_gaps(causes: &[CauseRow<'_>], combinations: &[CombinationRuns<'_>]) -> BTreeSet<String> {
@@ -303,7 +317,8 @@ fn hidden_gaps(causes: &[CauseRow<'_>], combinations: &[CombinationRuns<'_>]) ->
     }
     for CombinationRuns { command, runs } in combinations {
         let failed = runs.iter().filter(|run| run.verdict == Verdict::Invalid);
-        for (check, verdict) in BTreeSet::from_iter(failed.flat_map(|run| &run.undecided_checks)) {
+        let undecided_checks = BTreeSet::from_iter(failed.flat_map(|run| &run.undecided_checks));
+        for (check, verdict) in undecided_checks {
             let is_workload = workloads::all().iter().any(|workload| workload.check() == *check);
             let is_untested = runs.iter().all(|run| run.undecided_checks.contains_key(check));
             if *verdict == Verdict::Error {

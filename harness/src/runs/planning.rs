@@ -77,21 +77,10 @@ pub(super) fn replay_plan(
             entry.limit_wait(run_time);
         }
     }
-    let deployment = read_json::<DeploymentRecord>(&folder.deployment_json(), "deployment", 1);
-    if let Some(original) = deployment.present().and_then(|record| record.directory) {
-        let here = std::env::current_dir().unwrap_or_default();
-        match plan.in_checkout(&original, &here) {
-            // An exact repetition keeps the original paths, because other paths would change the run.
-            Some(moved) if !args.exact.is_repetition() => plan = moved,
-            None if needs_checkout => {
-                let text = format!("{} lacks the files of `{}`", here.display(), plan.system);
-                let hint = format!("change to your checkout of {}", original.display());
-                return Err(Failure::usage(text).hint(hint));
-            }
-            _ => plan.base_directory = judging::original_directory(&folder),
-        }
+    locate_files(&mut plan, &folder, args, needs_checkout)?;
+    if let Some(hosts) = &args.request.hosts {
+        plan.move_to(hosts)?;
     }
-    args.request.hosts.iter().try_for_each(|hosts| plan.move_to(hosts))?;
     if plan.containers.is_some() {
         terminal::announce(args.output.quiet, "Reading", &plan.system);
     }
@@ -101,6 +90,31 @@ pub(super) fn replay_plan(
     drop(progress);
     terminal::announce(args.output.quiet, "Testing", &masked(&tested_files(&plan)));
     Ok(plan)
+}
+
+/// Points `plan` to the system's files in the current checkout, or else to those of the original run in `folder`. With
+/// `needs_checkout`, fails if the checkout lacks them.
+fn locate_files(
+    plan: &mut Plan,
+    folder: &RunFolder,
+    args: &RunArgs,
+    needs_checkout: bool,
+) -> Result<(), Failure> {
+    let deployment = read_json::<DeploymentRecord>(&folder.deployment_json(), "deployment", 1);
+    if let Some(original) = deployment.present().and_then(|record| record.directory) {
+        let here = std::env::current_dir().unwrap_or_default();
+        match plan.in_checkout(&original, &here) {
+            // An exact repetition keeps the original paths, because other paths would change the run.
+            Some(moved) if !args.exact.is_repetition() => *plan = moved,
+            None if needs_checkout => {
+                let text = format!("{} lacks the files of `{}`", here.display(), plan.system);
+                let hint = format!("change to your checkout of {}", original.display());
+                return Err(Failure::usage(text).hint(hint));
+            }
+            _ => plan.base_directory = judging::original_directory(folder),
+        }
+    }
+    Ok(())
 }
 
 fn tested_files(plan: &Plan) -> String {

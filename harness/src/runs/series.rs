@@ -175,28 +175,14 @@ impl Series<'_> {
                 waiting = 0..0;
                 pool.stop();
                 if pool.running() > 0 {
-                    terminal::announce(
-                        quiet,
-                        "Stopping",
-                        &status::count(pool.running() as u64, "run"),
-                    );
+                    let runs = status::count(pool.running() as u64, "run");
+                    terminal::announce(quiet, "Stopping", &runs);
                 }
             }
             while pool.running() < throttle.limit()
                 && let Some(number) = waiting.next()
             {
-                let seed = self.seed(number);
-                terminal::announce(
-                    quiet,
-                    "Starting",
-                    &format!("run {} with seed {seed}", self.label(number)),
-                );
-                let run_command = if args.replay.is_some() {
-                    command.clone()
-                } else {
-                    command.clone().with("seed", seed)
-                };
-                pool.add(number, run_command, self.first.time);
+                self.start_child(&mut pool, number, command.clone());
             }
             if pool.running() == 0 {
                 break;
@@ -204,15 +190,11 @@ impl Series<'_> {
             let since_sample = last_sample.elapsed();
             if since_sample >= Throttle::INTERVAL && !waiting.is_empty() {
                 last_sample = Instant::now();
-                let lost = meter.sample(&[], &Stalls::default()).lost;
-                let has_limit_fallen = throttle.measure(lost, since_sample, pool.running());
+                let lost_by_waiting = meter.sample(&[], &Stalls::default()).lost;
+                let has_limit_fallen =
+                    throttle.measure(lost_by_waiting, since_sample, pool.running());
                 if has_limit_fallen {
-                    let runs = status::count(throttle.limit() as u64, "run");
-                    terminal::announce(
-                        quiet,
-                        "Slowing",
-                        &format!("to {runs} at a time, because nodes wait for the machine"),
-                    );
+                    announce_slowing(throttle.limit(), quiet);
                 }
             }
             let Some((number, end)) = pool.wait_for(SIGNAL_DELAY) else { continue };
@@ -234,6 +216,17 @@ impl Series<'_> {
         Ok(())
     }
 
+    /// Announces and starts run `number`. A replay takes its seed from the original run.
+    fn start_child(&self, pool: &mut RunPool<u64>, number: u64, mut command: RunCommand) {
+        let seed = self.seed(number);
+        let text = format!("run {} with seed {seed}", self.label(number));
+        terminal::announce(self.args.output.quiet, "Starting", &text);
+        if self.args.replay.is_none() {
+            command = command.with("seed", seed);
+        }
+        pool.add(number, command, self.first.time);
+    }
+
     /// Prints and counts the run of a child process. Returns whether it ends the series.
     fn add_child(&mut self, number: u64, end: &RunEnd) -> bool {
         let RunEnd { document, exit, errors } = end;
@@ -252,6 +245,12 @@ impl Series<'_> {
         }
         self.count(document.verdict, *exit)
     }
+}
+
+fn announce_slowing(limit: usize, quiet: bool) {
+    let runs = status::count(limit as u64, "run");
+    let text = format!("to {runs} at a time, because nodes wait for the machine");
+    terminal::announce(quiet, "Slowing", &text);
 }
 
 /// Returns the command of each child process, apart from its seed.

@@ -166,12 +166,24 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
         })?;
     }
     let names: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
-    let folder = shell_path(&args.folder.to_string_lossy());
-    let build = match client.build {
-        Some(build) if needs_client => format!("  {build}\n"),
-        _ => String::new(),
-    };
-    let step = if outline.is_some() && needs_client && is_program {
+    let build = if needs_client { client.build } else { None };
+    let must_adapt_client = outline.is_some() && needs_client && is_program;
+    print_next_steps(&args.folder, &names, build, must_adapt_client, help_page)?;
+    Ok(Exit::Valid)
+}
+
+/// Says which files were written, and how to run them. The first of `names` is the system file. `build` is the command
+/// that builds the client.
+fn print_next_steps(
+    folder: &Path,
+    names: &[&str],
+    build: Option<&str>,
+    must_adapt_client: bool,
+    help_page: &str,
+) -> Result<(), Failure> {
+    let folder = shell_path(&folder.to_string_lossy());
+    let build = build.map(|command| format!("  {command}\n")).unwrap_or_default();
+    let step = if must_adapt_client {
         "Make the client speak your system's protocol, and check system.toml. Then run them"
     } else if names.len() == 1 {
         "To run it"
@@ -184,8 +196,7 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
     terminal::to_stdout(&format!(
         "Wrote {written}. {step}:\n\n  cd {folder}\n{build}  harness run --system {system}{model} --rate 100\n\n\
          `harness help {help_page}` explains the files.\n"
-    ))?;
-    Ok(Exit::Valid)
+    ))
 }
 
 /// Writes a file, and makes it executable if it is a script.
@@ -199,11 +210,6 @@ fn write(path: &Path, text: &str) -> std::io::Result<()> {
 
 /// Returns the system file in `folder` for the compose file at `file`. `is_program` says that the client is a program
 /// rather than a built-in protocol.
-///
-/// The first character of a template line can make the line conditional:
-/// - `?`: the system needs a `client`.
-/// - `%`: it needs a `client`, which is a program.
-/// - `!`: the harness recognises the system, and has a client for it.
 fn compose_file(outline: &Outline, file: &str, folder: &Path, is_program: bool) -> String {
     let quoted = |text: &str| serde_json::json!(text).to_string();
     let list = |names: &[String]| Vec::from_iter(names.iter().map(|name| quoted(name))).join(", ");
@@ -220,16 +226,9 @@ fn compose_file(outline: &Outline, file: &str, folder: &Path, is_program: bool) 
         Some(port) => format!("{{ client = {port} }}"),
         None => "{ client = 7001 }  # a guess".to_owned(),
     };
-    let has_client = outline.built_in.is_none();
+    let needs_client = outline.built_in.is_none();
     let mut text = String::new();
-    for line in COMPOSE_TEMPLATE.lines() {
-        let line = match line.split_at_checked(1) {
-            Some(("?", rest)) if has_client => rest,
-            Some(("%", rest)) if has_client && is_program => rest,
-            Some(("!", rest)) if !has_client => rest,
-            Some(("?" | "%" | "!", _)) => continue,
-            _ => line,
-        };
+    for line in template_lines(needs_client, is_program) {
         let filled = match line.split_once(" = ") {
             Some((key, "NAME")) => format!("{key} = {}\n", quoted(&outline.name)),
             Some((key, "FILE")) => format!("{key} = {}\n", quoted(&path_from(folder, file))),
@@ -240,6 +239,28 @@ fn compose_file(outline: &Outline, file: &str, folder: &Path, is_program: bool) 
         text += &filled;
     }
     text
+}
+
+/// Returns the lines of [`COMPOSE_TEMPLATE`] that apply.
+///
+/// The first character of a template line can make the line conditional:
+/// - `?`: the system needs a `client`.
+/// - `%`: it needs a `client`, which is a program.
+/// - `!`: the harness recognises the system, and has a client for it.
+fn template_lines(needs_client: bool, is_program: bool) -> Vec<&'static str> {
+    let mut lines = Vec::new();
+    for line in COMPOSE_TEMPLATE.lines() {
+        let (applies, text) = match line.split_at_checked(1) {
+            Some(("?", rest)) => (needs_client, rest),
+            Some(("%", rest)) => (needs_client && is_program, rest),
+            Some(("!", rest)) => (!needs_client, rest),
+            _ => (true, line),
+        };
+        if applies {
+            lines.push(text);
+        }
+    }
+    lines
 }
 
 /// Returns the path that leads from `folder` to `file`. The file itself may be a link, and is not resolved.

@@ -24,10 +24,7 @@ pub(super) fn page(name: &Path, results: &Path, runs: &[RunFolder], nights: &[Pa
         let path = path.strip_prefix(results).unwrap_or(path).to_string_lossy();
         utf8_percent_encode(&path, ESCAPED).to_string()
     };
-    let of_nights =
-        nights.iter().flat_map(|night| list_runs(&night.join(RUNS)).unwrap_or_default());
-    let shrunk = of_nights.chain(runs.iter().cloned()).filter(|run| run.shrunk_steps().is_file());
-    let shrunk: Vec<RunFolder> = shrunk.collect();
+    let shrunk = shrunk_runs(runs, nights);
     let has_tables_above_runs = !nights.is_empty() || !shrunk.is_empty();
     let title = format!("Runs in {}", name.display());
     let night_rows = html! { @for night in nights.iter().rev() { (night_row(night, &link)) } };
@@ -52,6 +49,14 @@ pub(super) fn page(name: &Path, results: &Path, runs: &[RunFolder], nights: &[Pa
         }
     };
     markup::document(&title, body, None, include_str!("filter.js"))
+}
+
+/// Returns the runs that have been shrunk: first those within `nights`, then those among `runs`.
+fn shrunk_runs(runs: &[RunFolder], nights: &[PathBuf]) -> Vec<RunFolder> {
+    let runs_of_nights =
+        nights.iter().flat_map(|night| list_runs(&night.join(RUNS)).unwrap_or_default());
+    let all_runs = runs_of_nights.chain(runs.iter().cloned());
+    all_runs.filter(|run| run.shrunk_steps().is_file()).collect()
 }
 
 type Link<'a> = &'a dyn Fn(&Path) -> String;

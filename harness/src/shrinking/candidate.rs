@@ -51,43 +51,72 @@ pub(super) fn delayed(trigger: Trigger, shift: impl Fn(Duration) -> Duration) ->
     }
 }
 
+/// Returns a partition that isolates the leader, if `entry` is a partition of another shape.
+fn isolating_leader(entry: &Entry) -> Option<Entry> {
+    if entry.fault != "partition" || entry.shape == Some(PartitionShape::Isolate) {
+        return None;
+    }
+    let shape = Some(PartitionShape::Isolate);
+    let how = serde_json::Value::Null;
+    let mut plain = Entry { shape, how, target: Target::Leader, ..entry.clone() };
+    // Of the options in `how`, keep only the kind of node and the load change.
+    if let Some(kind) = entry.kind() {
+        plain.set_kind(kind);
+    }
+    plain.set_load_change(entry.load_change());
+    Some(plain)
+}
+
+/// Returns a work phase, in whole seconds, in which `faults` can be injected several times.
+fn time_to_repeat(faults: &[Entry]) -> Duration {
+    let round_time = faults.iter().map(Entry::latest_end).max().unwrap_or_default();
+    let usual_time = (round_time * USUAL_REPEATS).min(USUAL_TIME);
+    let time_for_faults = usual_time.max(round_time * LEAST_REPEATS);
+    Duration::from_secs((time_for_faults + QUIET_TIME).as_secs())
+}
+
+/// Returns a command with the settings of `plan` that are not shrunk.
+fn fixed_flags(plan: &Plan) -> RunCommand {
+    let selection = plan.selection();
+    let nodes = &plan.system().profile().nodes;
+    // With hosts, the default timing depends on a round trip that each run measures again.
+    let default_may_vary = nodes.takes_settings && !plan.hosts.is_empty();
+    let differs_from_default =
+        (nodes.timing.heartbeat, nodes.timing.election) != (plan.heartbeat, plan.election);
+    let pins_timing = default_may_vary || differs_from_default;
+    let programs = plan.anchored_programs();
+    let shown = |path: PathBuf| path.display().to_string();
+    let workload = programs.workload.map_or(plan.workload.clone(), shown);
+    let snapshot_every = if plan.varies_snapshots { None } else { plan.snapshot_every };
+    let flags = [
+        ("system", Some(selection.name)),
+        ("bin", selection.program.map(shown)),
+        ("upgrade-to", plan.upgrade_flag()),
+        ("workload", if programs.model.is_none() { Some(workload) } else { None }),
+        ("model", programs.model.map(shown)),
+        ("check", programs.check.map(shown)),
+        ("isolation", serde_json::json!(plan.isolation).as_str().map(str::to_owned)),
+        ("consistency", plan.consistency.clone()),
+        ("bug", plan.bug.clone()),
+        ("hosts", (!plan.hosts.is_empty()).then(|| plan.hosts.join(","))),
+        ("shards", plan.shards.map(|shards| shards.to_string())),
+        ("relays", plan.relays.map(|relays| relays.to_string())),
+        ("attempt", Some(duration::text(plan.attempt))),
+        ("heartbeat", pins_timing.then(|| duration::text(plan.heartbeat))),
+        ("election", pins_timing.then(|| duration::text(plan.election))),
+        ("snapshot-every", snapshot_every.map(|entries| entries.to_string())),
+        ("lease-drift", plan.lease_drift_ppm.map(|ppm| ppm.to_string())),
+        ("pre-vote", (plan.pre_vote == Some(false)).then(|| "false".to_owned())),
+        ("slow-node", plan.slow_node.map(|node| node.to_string())),
+    ];
+    let flags = flags.into_iter().filter(|(_, value)| value.is_some());
+    let flags = flags.map(|(flag, value)| (flag.to_owned(), value)).collect();
+    RunCommand { flags, arguments: selection.arguments }.with_switch("fail-fast", true)
+}
+
 impl Candidate {
     /// Returns the settings of a plan, without its faults.
     pub(super) fn from_plan(plan: &Plan) -> Self {
-        let selection = plan.selection();
-        let nodes = &plan.system().profile().nodes;
-        // With hosts, the default timing depends on a round trip that each run measures again.
-        let default_may_vary = nodes.takes_settings && !plan.hosts.is_empty();
-        let differs_from_default =
-            (nodes.timing.heartbeat, nodes.timing.election) != (plan.heartbeat, plan.election);
-        let pins_timing = default_may_vary || differs_from_default;
-        let programs = plan.anchored_programs();
-        let shown = |path: PathBuf| path.display().to_string();
-        let workload = programs.workload.map_or(plan.workload.clone(), shown);
-        let snapshot_every = if plan.varies_snapshots { None } else { plan.snapshot_every };
-        let flags = [
-            ("system", Some(selection.name)),
-            ("bin", selection.program.map(shown)),
-            ("upgrade-to", plan.upgrade_flag()),
-            ("workload", if programs.model.is_none() { Some(workload) } else { None }),
-            ("model", programs.model.map(shown)),
-            ("check", programs.check.map(shown)),
-            ("isolation", serde_json::json!(plan.isolation).as_str().map(str::to_owned)),
-            ("consistency", plan.consistency.clone()),
-            ("bug", plan.bug.clone()),
-            ("hosts", (!plan.hosts.is_empty()).then(|| plan.hosts.join(","))),
-            ("shards", plan.shards.map(|shards| shards.to_string())),
-            ("relays", plan.relays.map(|relays| relays.to_string())),
-            ("attempt", Some(duration::text(plan.attempt))),
-            ("heartbeat", pins_timing.then(|| duration::text(plan.heartbeat))),
-            ("election", pins_timing.then(|| duration::text(plan.election))),
-            ("snapshot-every", snapshot_every.map(|entries| entries.to_string())),
-            ("lease-drift", plan.lease_drift_ppm.map(|ppm| ppm.to_string())),
-            ("pre-vote", (plan.pre_vote == Some(false)).then(|| "false".to_owned())),
-            ("slow-node", plan.slow_node.map(|node| node.to_string())),
-        ];
-        let flags = flags.into_iter().filter(|(_, value)| value.is_some());
-        let flags = flags.map(|(flag, value)| (flag.to_owned(), value)).collect();
         Self {
             faults: Vec::new(),
             clients: plan.clients.total(),
@@ -97,8 +126,7 @@ impl Candidate {
             nodes: plan.nodes,
             time: LEAST_TIME,
             election: plan.election,
-            fixed: RunCommand { flags, arguments: selection.arguments }
-                .with_switch("fail-fast", true),
+            fixed: fixed_flags(plan),
         }
     }
 
@@ -118,11 +146,7 @@ impl Candidate {
             entry.same_as = referenced.map(|position| position as u64 + 1);
             entry.trigger = delayed(entry.trigger, |time| time - start + lead_in(self.election));
         }
-        let round_time = faults.iter().map(Entry::latest_end).max().unwrap_or_default();
-        let usual_time = (round_time * USUAL_REPEATS).min(USUAL_TIME);
-        let time_for_faults = usual_time.max(round_time * LEAST_REPEATS);
-        let whole_seconds = (time_for_faults + QUIET_TIME).as_secs();
-        let time = self.time.max(Duration::from_secs(whole_seconds));
+        let time = self.time.max(time_to_repeat(&faults));
         Self { faults, time, ..self.clone() }
     }
 
@@ -162,14 +186,17 @@ impl Candidate {
     /// Returns variants with half of the faults removed, then a quarter, and so on down to single faults.
     pub(super) fn fewer_faults(&self) -> Vec<Self> {
         let total = self.faults.len();
-        let sizes = std::iter::successors(Some(total / 2), |size| Some(size / 2))
-            .take_while(|size| *size > 0);
-        let parts = sizes.flat_map(|size| {
-            (0..total).step_by(size).map(move |from| (from, total.min(from + size)))
-        });
-        parts
-            .map(|(from, to)| self.with_faults([&self.faults[..from], &self.faults[to..]].concat()))
-            .collect()
+        let mut variants = Vec::new();
+        let mut removed = total / 2;
+        while removed > 0 {
+            for start in (0..total).step_by(removed) {
+                let end = total.min(start + removed);
+                let kept = [&self.faults[..start], &self.faults[end..]].concat();
+                variants.push(self.with_faults(kept));
+            }
+            removed /= 2;
+        }
+        variants
     }
 
     /// Returns a variant without changes of the load, and then variants in which all loads lack one part.
@@ -185,10 +212,12 @@ impl Candidate {
         for remove in removals {
             let mut variant = self.clone();
             for entry in &mut variant.faults {
-                let Some(mut load) = entry.load_change() else { continue };
+                let Some(original) = entry.load_change() else { continue };
+                let mut load = original;
                 remove(&mut load);
-                if entry.load_change() != Some(load) {
-                    entry.set_load_change((load != LoadChange::default()).then_some(load));
+                if load != original {
+                    let has_effect = load != LoadChange::default();
+                    entry.set_load_change(has_effect.then_some(load));
                 }
             }
             if variant != *self && !variants.contains(&variant) {
@@ -203,36 +232,29 @@ impl Candidate {
     pub(super) fn plainer_faults(&self) -> Vec<Self> {
         let mut variants = self.plainer_loads();
         for (position, entry) in self.faults.iter().enumerate() {
-            let mut offer = |changed| {
+            let simpler_entries = [self.triggered_by_election(position), isolating_leader(entry)];
+            for simpler in simpler_entries.into_iter().flatten() {
                 let mut faults = self.faults.clone();
-                faults[position] = changed;
+                faults[position] = simpler;
                 variants.push(self.with_faults(faults));
-            };
-            if let Trigger::At { time } = entry.trigger
-                && let Some(earlier) = self.faults[..position].last()
-                && matches!(earlier.target, Target::Leader | Target::LeaderMinority)
-                && time > earlier.trigger.earliest() + self.election
-            {
-                let trigger = Trigger::OnLeaderChange {
-                    armed: earlier.trigger.earliest(),
-                    after: Duration::ZERO,
-                    latest: time,
-                };
-                offer(Entry { trigger, ..entry.clone() });
-            }
-            if entry.fault == "partition" && entry.shape != Some(PartitionShape::Isolate) {
-                let shape = Some(PartitionShape::Isolate);
-                let how = serde_json::Value::Null;
-                let mut plain = Entry { shape, how, target: Target::Leader, ..entry.clone() };
-                // Of the options in `how`, keep only the kind of node and the load change.
-                if let Some(kind) = entry.kind() {
-                    plain.set_kind(kind);
-                }
-                plain.set_load_change(entry.load_change());
-                offer(plain);
             }
         }
         variants
+    }
+
+    /// Returns the fault at `position`, triggered by a change of leader instead of a time. Returns `None` unless the
+    /// previous fault hits the leader more than an election timeout earlier.
+    fn triggered_by_election(&self, position: usize) -> Option<Entry> {
+        let entry = &self.faults[position];
+        let Trigger::At { time } = entry.trigger else { return None };
+        let previous = self.faults[..position].last()?;
+        let armed = previous.trigger.earliest();
+        let hits_leader = matches!(previous.target, Target::Leader | Target::LeaderMinority);
+        if !hits_leader || time <= armed + self.election {
+            return None;
+        }
+        let trigger = Trigger::OnLeaderChange { armed, after: Duration::ZERO, latest: time };
+        Some(Entry { trigger, ..entry.clone() })
     }
 
     pub(super) fn fewer_clients(&self) -> Vec<Self> {

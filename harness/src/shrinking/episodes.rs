@@ -28,15 +28,9 @@ pub(super) fn schedules(
     let mut schedules = vec![Vec::new()];
     schedules.extend(ranges.iter().map(replay));
     for range in ranges.first().into_iter().chain(ranges.last()) {
-        let on_same_node = |(entry, receipt): (Entry, &Receipt)| match receipt.nodes[..] {
-            [_] if plan.pacing.explores && entry.same_as.is_some() => entry,
-            [node] => Entry { target: Target::Node(node), same_as: None, ..entry },
-            _ => entry,
-        };
-        let named: Vec<Entry> =
-            replay(range).into_iter().zip(&receipts[range.clone()]).map(on_same_node).collect();
-        if !schedules.contains(&named) {
-            schedules.push(named);
+        let pinned = pinned_entries(plan, &receipts[range.clone()], observations);
+        if !schedules.contains(&pinned) {
+            schedules.push(pinned);
         }
     }
     schedules
@@ -90,6 +84,21 @@ fn entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation]) -> V
     as_written(entries.collect(), plan)
 }
 
+/// Like [`entries`], but a fault that hit a single node targets that node instead of its role.
+fn pinned_entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation]) -> Vec<Entry> {
+    let mut entries = entries(plan, receipts, observations);
+    for (entry, receipt) in entries.iter_mut().zip(receipts) {
+        let keeps_same_as = plan.pacing.explores && entry.same_as.is_some();
+        if let [node] = receipt.nodes[..]
+            && !keeps_same_as
+        {
+            entry.target = Target::Node(node);
+            entry.same_as = None;
+        }
+    }
+    entries
+}
+
 /// Returns the entry of the plan that led to `receipt`. With rounds, it may be an equal entry of another round.
 fn planned_entry<'a>(plan: &'a Plan, receipt: &Receipt) -> Option<&'a Entry> {
     let has_rounds = !plan.rounds.is_empty();
@@ -115,39 +124,23 @@ fn replayed_entry(
 ) -> Entry {
     let receipt = &receipts[position];
     let planned = planned_entry(plan, receipt);
-    let target = match receipt.failover() {
-        // The others took over from this node, so it led, even if no probe said so.
-        Some(_) => Target::Leader,
-        // The observed leader is that of the shard map, but a schedule means the leader of a busy shard.
-        None if plan.shards.is_some() => receipt.target,
-        None => role(receipt.target, &receipt.nodes, leader_at(plan, observations, receipt)),
-    };
-    let is_active_on_same_nodes = |earlier: &Receipt| {
-        earlier.nodes == receipt.nodes && earlier.healed.is_none_or(|end| end > receipt.injected)
-    };
+    let earlier_faults = &receipts[..position];
+    let target = replayed_target(plan, receipt, observations);
     // The rounds that a run has chosen itself are not in its plan.
     let is_nested =
-        plan.pacing.explores && receipts[..position].iter().any(is_active_on_same_nodes);
+        plan.pacing.explores && earlier_faults.iter().any(|earlier| encloses(earlier, receipt));
     let reuses_nodes = is_nested
         || matches!(target, Target::Follower | Target::Followers)
         || receipt.aim().is_some()
         || planned.is_some_and(|entry| entry.same_as.is_some());
-    // A strike (a fault aimed at a moment) precedes this fault only if it had hit by the time this fault was due.
-    let predecessors = receipts[..position].iter().filter(|earlier| match earlier.aim() {
-        Some(_) => earlier.injected <= due(receipt),
-        None => !between(earlier.injected, due(receipt)).is_zero(),
-    });
-    let covers_nodes = |earlier: &&Receipt| {
-        let includes_nodes = receipt.nodes.iter().all(|node| earlier.nodes.contains(node));
-        earlier.nodes == receipt.nodes || (earlier.target == Target::Followers && includes_nodes)
+    let predecessors = || earlier_faults.iter().filter(|earlier| precedes(earlier, receipt));
+    let same_nodes_as = if reuses_nodes {
+        predecessors().rfind(|earlier| covers_nodes(earlier, receipt))
+    } else {
+        None
     };
-    let same_nodes_as = if reuses_nodes { predecessors.clone().rfind(covers_nodes) } else { None };
-    // An earlier strike may have to wait longer for its moment than it did.
-    let waits = predecessors.filter_map(|earlier| {
-        let aim = earlier.aim()?;
-        let class = faults::registry::by_name(&earlier.fault)?;
-        Some(aim.within + class.heal_time())
-    });
+    // In the replay, an earlier fault may have to wait longer for its moment than it did.
+    let waits = predecessors().filter_map(longest_wait);
     let trigger = replayed_trigger(plan, receipts, receipt, waits.sum());
     Entry {
         id: receipt.id,
@@ -161,6 +154,44 @@ fn replayed_entry(
         how: receipt.how.clone(),
         seed: 0,
     }
+}
+
+/// Returns the role that the nodes of `receipt` had when the fault hit them.
+fn replayed_target(plan: &Plan, receipt: &Receipt, observations: &[Observation]) -> Target {
+    match receipt.failover() {
+        // The others took over from this node, so it led, even if no probe said so.
+        Some(_) => Target::Leader,
+        // The observed leader is that of the shard map, but a schedule means the leader of a busy shard.
+        None if plan.shards.is_some() => receipt.target,
+        None => role(receipt.target, &receipt.nodes, leader_at(plan, observations, receipt)),
+    }
+}
+
+/// Returns whether `earlier` was still in effect on the same nodes when `later` was injected.
+fn encloses(earlier: &Receipt, later: &Receipt) -> bool {
+    earlier.nodes == later.nodes && earlier.healed.is_none_or(|end| end > later.injected)
+}
+
+/// Returns whether `earlier` had hit by the time `later` was due. Unless `earlier` was aimed at a moment, it must have
+/// hit at least a millisecond before.
+fn precedes(earlier: &Receipt, later: &Receipt) -> bool {
+    match earlier.aim() {
+        Some(_) => earlier.injected <= due(later),
+        None => !between(earlier.injected, due(later)).is_zero(),
+    }
+}
+
+/// Returns whether `earlier` hit the same nodes as `later`, or a group of followers that includes them.
+fn covers_nodes(earlier: &Receipt, later: &Receipt) -> bool {
+    let includes_nodes = later.nodes.iter().all(|node| earlier.nodes.contains(node));
+    earlier.nodes == later.nodes || (earlier.target == Target::Followers && includes_nodes)
+}
+
+/// Returns how long a fault that is aimed at a moment may take to hit and to heal. `None` for other faults.
+fn longest_wait(receipt: &Receipt) -> Option<Duration> {
+    let aim = receipt.aim()?;
+    let class = faults::registry::by_name(&receipt.fault)?;
+    Some(aim.within + class.heal_time())
 }
 
 /// Returns when to inject the fault of `receipt`, counted from the first of `receipts` and delayed by `waits`.
@@ -268,15 +299,17 @@ fn role(target: Target, hit: &[NodeId], leader: Option<NodeId>) -> Target {
 /// Returns the node that led when a fault began, among the kind of node that it hit.
 fn leader_at(plan: &Plan, observations: &[Observation], receipt: &Receipt) -> Option<NodeId> {
     let mut kinds = plan.kinds.iter().map(|planned| &planned.kind.nodes);
-    let kind = kinds.find(|nodes| receipt.nodes.iter().any(|node| nodes.contains(node)));
-    let leaders = observations.iter().filter_map(|observation| match observation.status()? {
-        (node, Role::Leader, term) if observation.time <= receipt.injected => {
-            Some((term, observation.time, node))
+    let nodes_of_kind = kinds.find(|nodes| receipt.nodes.iter().any(|node| nodes.contains(node)));
+    // The highest term wins, and within a term the latest observation.
+    let mut newest = None;
+    for observation in observations {
+        let Some((node, Role::Leader, term)) = observation.status() else { continue };
+        let is_of_kind = nodes_of_kind.is_none_or(|nodes| nodes.contains(&node));
+        if is_of_kind && observation.time <= receipt.injected {
+            newest = newest.max(Some((term, observation.time, node)));
         }
-        _ => None,
-    });
-    let leaders = leaders.filter(|(.., node)| kind.is_none_or(|nodes| nodes.contains(node)));
-    leaders.max().map(|(.., node)| node)
+    }
+    newest.map(|(_term, _time, node)| node)
 }
 
 /// Returns the time between two moments in whole milliseconds, the resolution of schedules.

@@ -130,9 +130,10 @@ fn publish(
     let schedule = schedule_text(&candidate.faults);
     write_text(&path, &format!("# {result}:\n# {command}\n{schedule}"))?;
     let steps = plan.system().own_classes().sync_scope(|| steps::steps(candidate, plan, example));
-    let numbered = || (1..).zip(&steps);
-    let list: String =
-        numbered().map(|(number, step)| format!("{number}. {}\n", escape(step))).collect();
+    let mut list = String::new();
+    for (number, step) in (1..).zip(&steps) {
+        list += &format!("{number}. {}\n", escape(step));
+    }
     let page = format!("# Steps to reproduce\n\n{list}\n{result}:\n\n    {command}\n");
     write_text(&folder.shrunk_steps(), &page)?;
     let text = if args.output.json {
@@ -142,23 +143,31 @@ fn publish(
         });
         format!("{document:#}\n")
     } else {
-        let style = Style::stdout();
-        let mut lines = vec![style.plain("────────────")];
-        for (number, step) in numbered() {
-            lines.push(style.labelled(&format!("{number}."), &printable(step)));
-        }
-        lines.push(String::new());
-        lines.push(
-            style.labelled(if shrunk.is_complete() { "Shrunk" } else { "Unfinished" }, &result),
-        );
-        lines.push(
-            style.labelled("Steps", &style.path(&shown.with_extension("md").to_string_lossy())),
-        );
-        lines.push(style.command("Repeat", &command));
-        if !shrunk.is_complete() {
-            lines.push(style.labelled("hint:", "a larger `--budget` allows more trials"));
-        }
-        lines.join("\n") + "\n"
+        terminal_text(shrunk, &steps, &result, &shown.with_extension("md"), &command)
     };
     Ok(terminal::print(&text, if shrunk.is_complete() { Exit::Valid } else { Exit::Unknown }))
+}
+
+/// Formats the numbered steps for the terminal, followed by the result and the command that repeats the failure.
+fn terminal_text(
+    shrunk: &Shrunk,
+    steps: &[String],
+    result: &str,
+    steps_file: &Path,
+    command: &str,
+) -> String {
+    let style = Style::stdout();
+    let mut lines = vec![style.plain("────────────")];
+    for (number, step) in (1..).zip(steps) {
+        lines.push(style.labelled(&format!("{number}."), &printable(step)));
+    }
+    lines.push(String::new());
+    let label = if shrunk.is_complete() { "Shrunk" } else { "Unfinished" };
+    lines.push(style.labelled(label, result));
+    lines.push(style.labelled("Steps", &style.path(&steps_file.to_string_lossy())));
+    lines.push(style.command("Repeat", command));
+    if !shrunk.is_complete() {
+        lines.push(style.labelled("hint:", "a larger `--budget` allows more trials"));
+    }
+    lines.join("\n") + "\n"
 }

@@ -33,26 +33,42 @@ pub(super) fn steps(candidate: &Candidate, plan: &Plan, example: &VerdictDocumen
             false => "Wait until clients get answers and all nodes have caught up.".to_owned(),
         });
         let kinds = Vec::from_iter(plan.kinds.iter().map(|planned| planned.kind.clone()));
-        steps.extend(candidate.faults.iter().map(|entry| {
+        for entry in &candidate.faults {
             let kind = faults::NodeKind::of(entry, &kinds);
-            fault(entry, kind.map_or(candidate.nodes.into(), |kind| kind.nodes.len()))
-        }));
+            let eligible_nodes = kind.map_or(candidate.nodes.into(), |kind| kind.nodes.len());
+            steps.push(fault(entry, eligible_nodes));
+        }
         steps.push(format!(
             "When all faults have ended, repeat from step {WAIT_STEP}, for up to {time}."
         ));
     }
+    steps.push(expectation(plan, example));
+    steps
+}
+
+/// Returns the last step: what the system promises, and how `example` broke the promise.
+fn expectation(plan: &Plan, example: &VerdictDocument) -> String {
     let broken = example.checks.iter().find(|check| check.verdict == Verdict::Invalid);
     let promise =
         broken.map(|check| explanation::promise(check, plan.workload())).unwrap_or_default();
-    steps.push(format!(
-        "Expected: {promise} Observed, for example: {}.",
-        explanation::headline(example)
-    ));
-    steps
+    format!("Expected: {promise} Observed, for example: {}.", explanation::headline(example))
 }
 
 /// Returns the step that starts the nodes, with their settings.
 fn cluster(candidate: &Candidate, plan: &Plan) -> String {
+    let settings = settings(candidate, plan);
+    let with = if settings.is_empty() { "" } else { ", with " };
+    format!(
+        "Start {} of {}{with}{}.",
+        count(candidate.nodes.into(), "node"),
+        plan.system().name(),
+        settings.join(", ")
+    )
+}
+
+/// Returns a phrase for each setting of the nodes, such as `3 shards`.
+fn settings(candidate: &Candidate, plan: &Plan) -> Vec<String> {
+    // A flag that is not set has no phrase. Otherwise its value takes the place of `{}`.
     let flag = |name, words: &str| Some(words.replace("{}", candidate.fixed.value(name)?));
     let mut settings: Vec<String> = Vec::new();
     if let Some(version) = &plan.version
@@ -82,13 +98,7 @@ fn cluster(candidate: &Candidate, plan: &Plan) -> String {
     settings.extend(flag("lease-drift", "lease reads for a clock drift of {} ppm"));
     settings.extend(flag("pre-vote", "no pre-vote"));
     settings.extend(flag("slow-node", "{} slowed down"));
-    let with = if settings.is_empty() { "" } else { ", with " };
-    format!(
-        "Start {} of {}{with}{}.",
-        count(candidate.nodes.into(), "node"),
-        plan.system().name(),
-        settings.join(", ")
-    )
+    settings
 }
 
 /// Returns the step that describes the work of the clients.

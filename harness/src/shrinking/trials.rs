@@ -49,6 +49,31 @@ fn rounds(jobs: u16) -> u32 {
     (CONFIRMATIONS as u32).div_ceil(jobs.into())
 }
 
+/// The outcomes of the runs of one candidate.
+#[derive(Default)]
+struct TrialCounts {
+    /// The runs that reproduced the failure.
+    hits: usize,
+    misses: usize,
+    /// The misses that failed in another way.
+    others: usize,
+}
+
+impl TrialCounts {
+    fn ended(&self) -> usize {
+        self.hits + self.misses
+    }
+
+    /// Returns whether all `runs` have ended, or `needed` hits are reached or out of reach.
+    fn is_decided(&self, runs: usize, needed: Option<usize>) -> bool {
+        if self.ended() >= runs {
+            return true;
+        }
+        let possible_hits = runs - self.misses;
+        needed.is_some_and(|needed| self.hits >= needed || possible_hits < needed)
+    }
+}
+
 pub(super) struct RealTrials<'a> {
     /// The verdict of the last run that reproduced the failure. Only the folder of this run is kept.
     pub(super) example: Option<VerdictDocument>,
@@ -101,34 +126,27 @@ impl<'a> RealTrials<'a> {
         self.args.budget.saturating_sub(self.start.elapsed() + reserve)
     }
 
-    /// Returns three counts: runs that reproduced the failure, runs that did not, and those of the latter that failed
-    /// differently. Runs that outlast the budget are killed, and not counted.
+    /// Runs `candidate` up to `runs` times, and counts the outcomes. Runs that outlast the budget are killed, and not
+    /// counted. During the search, the trial ends as soon as `needed` hits are reached or out of reach.
     fn count(
         &mut self,
         candidate: &Candidate,
         runs: usize,
         needed: Option<usize>,
-    ) -> Result<[usize; 3], Failure> {
+    ) -> Result<TrialCounts, Failure> {
         let command = candidate.command(&self.schedule());
         let mut pool = RunPool::new(&self.folder, self.args.jobs, &self.signals)?;
         let mut started = 0;
-        let mut hits = 0;
-        let mut misses = 0;
-        let mut others = 0;
-        // With `needed`, the trial ends as soon as that count is reached or out of reach.
-        while hits + misses < runs
-            && needed.is_none_or(|needed| hits < needed && runs - misses >= needed)
-        {
+        let mut counts = TrialCounts::default();
+        let is_search = needed.is_some();
+        while !counts.is_decided(runs, needed) {
             while started < runs && pool.has_room() {
                 started += 1;
                 self.last_seed += 1;
-                pool.add(
-                    Instant::now(),
-                    command.clone().with("seed", self.last_seed),
-                    candidate.time,
-                );
+                let seeded = command.clone().with("seed", self.last_seed);
+                pool.add(Instant::now(), seeded, candidate.time);
             }
-            let left = self.time_left(needed.is_some());
+            let left = self.time_left(is_search);
             let Some((began, document)) = pool.wait_within(left) else {
                 if !self.signals.any() {
                     break;
@@ -137,32 +155,38 @@ impl<'a> RealTrials<'a> {
                     .hint(format!("the last candidate was `{command}`"));
                 return Err(Failure { exit: Exit::Interrupted, ..failure });
             };
-            self.errors = if document.verdict == Verdict::Error { self.errors + 1 } else { 0 };
-            if self.errors == MAX_ERRORS {
-                let failure =
-                    Failure::environment(format!("{MAX_ERRORS} runs in a row could not be judged"));
-                return Err(failure.details([explanation::headline(&document)]));
-            }
+            self.track_errors(&document)?;
             let found = symptoms(&document, command.value("workload").unwrap_or_default());
-            if found.iter().any(|symptom| self.wanted.iter().any(|wanted| wanted.is_same(symptom)))
-            {
-                if hits == 0 || began.elapsed() > self.measured.length {
+            if found.iter().any(|symptom| self.is_wanted(symptom)) {
+                if counts.hits == 0 || began.elapsed() > self.measured.length {
                     self.measured = MeasuredRun { length: began.elapsed(), time: candidate.time };
                 }
-                hits += 1;
+                counts.hits += 1;
                 self.example = Some(document);
             } else {
-                misses += 1;
-                others += usize::from(document.verdict == Verdict::Invalid);
+                counts.misses += 1;
+                counts.others += usize::from(document.verdict == Verdict::Invalid);
             }
-            let progress = format!("{}/{runs}", hits + misses);
-            announce(
-                self.args.output.quiet || needed.is_some(),
-                &progress,
-                &format!("{hits} failed so far"),
-            );
+            let progress = format!("{}/{runs}", counts.ended());
+            let text = format!("{} failed so far", counts.hits);
+            announce(self.args.output.quiet || is_search, &progress, &text);
         }
-        Ok([hits, misses, others])
+        Ok(counts)
+    }
+
+    fn is_wanted(&self, symptom: &Symptom) -> bool {
+        self.wanted.iter().any(|wanted| wanted.is_same(symptom))
+    }
+
+    /// Counts the consecutive runs that could not be judged, and fails at [`MAX_ERRORS`].
+    fn track_errors(&mut self, document: &VerdictDocument) -> Result<(), Failure> {
+        self.errors = if document.verdict == Verdict::Error { self.errors + 1 } else { 0 };
+        if self.errors == MAX_ERRORS {
+            let failure =
+                Failure::environment(format!("{MAX_ERRORS} runs in a row could not be judged"));
+            return Err(failure.details([explanation::headline(document)]));
+        }
+        Ok(())
     }
 
     /// Removes the folders of all runs but the example. A folder that is still in use is removed next time.
@@ -217,7 +241,7 @@ impl Trials for RealTrials<'_> {
         announce(quiet, if is_confirmation { "Confirming" } else { "Trying" }, &text);
         let counts = self.count(candidate, runs, needed);
         self.tidy();
-        let [hits, misses, others] = counts?;
+        let TrialCounts { hits, misses, others } = counts?;
         self.ended = hits + misses;
         let other =
             if others > 0 { format!(", and in another way in {others}") } else { String::new() };

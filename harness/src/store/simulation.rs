@@ -111,13 +111,20 @@ impl Totals {
         if self.has_shards {
             return Ok(());
         }
-        let mut judged = judge(history.clone(), &self.options)?;
+        let judged = judge(history.clone(), &self.options)?;
+        self.add_verdict(judged, *number);
+        Ok(())
+    }
+
+    /// Adds the verdict on the history of an episode: keeps the worst check, and sums the keys and the operations.
+    fn add_verdict(&mut self, mut judged: VerdictDocument, episode: u64) {
+        // The first check is that of linearizability.
         let check = judged.checks.remove(0);
         self.judged_keys +=
             check.facts.get("keys").and_then(serde_json::Value::as_u64).unwrap_or(0);
         let worst_so_far = self.worst.as_ref().map_or(Verdict::Valid, |worst| worst.verdict);
         if check.verdict > worst_so_far {
-            self.worst = Some(check.fact("episode", *number));
+            self.worst = Some(check.fact("episode", episode));
         }
         match &mut self.document {
             None => self.document = Some(judged),
@@ -130,7 +137,6 @@ impl Totals {
                 }
             }
         }
-        Ok(())
     }
 
     /// Counts the share of the `planned` episodes, because `--seconds` leaves out the recovery at the end of each.
@@ -148,30 +154,10 @@ impl Totals {
 
     /// Returns the verdict over all episodes, and the shrunk episode if there is one.
     fn document(self, simulation: &Simulation) -> (VerdictDocument, Option<ShrunkEpisode>) {
+        let linearizable = self.linearizable_check();
+        let promises = self.promises_check();
         let coverage = self.coverage();
-        let Totals {
-            document,
-            judged_histories: histories,
-            judged_keys: keys,
-            worst,
-            promises,
-            event_counts,
-            marks,
-            ..
-        } = self;
-        let valid = |name, text: String| Check::of(name, Verdict::Valid, text);
-        let linearizable = worst.unwrap_or_else(|| {
-            let text = format!("{keys} keys in {histories} histories");
-            valid(CheckName::Linearizable, text).fact("keys", keys).fact("histories", histories)
-        });
-        let kept = match self.has_shards {
-            true => "every answer agrees with one order of the transactions, and no lock is left",
-            false => "kept at every step, on every disk",
-        };
-        let mut promises = promises.unwrap_or_else(|| valid(CheckName::Promises, kept.to_owned()));
-        if let Some(ShrunkEpisode { actions, .. }) = &self.smallest {
-            promises = promises.fact("actions", actions.clone());
-        }
+        let Totals { document, event_counts, marks, .. } = self;
         let mut document = document.unwrap_or_else(|| VerdictDocument::provisional("simulate"));
         if self.has_shards {
             document.checks = vec![promises, coverage];
@@ -196,6 +182,35 @@ impl Totals {
         }
         document.seconds = Seconds { run: self.simulated.as_secs_f64(), ..Seconds::default() };
         (document, self.smallest)
+    }
+
+    /// Returns the worst check of a history, or a valid check that covers all histories.
+    fn linearizable_check(&self) -> Check {
+        if let Some(worst) = &self.worst {
+            return worst.clone();
+        }
+        let keys = self.judged_keys;
+        let histories = self.judged_histories;
+        let text = format!("{keys} keys in {histories} histories");
+        Check::of(CheckName::Linearizable, Verdict::Valid, text)
+            .fact("keys", keys)
+            .fact("histories", histories)
+    }
+
+    /// Returns what the oracle found, with the actions of the shrunk episode if an episode failed.
+    fn promises_check(&self) -> Check {
+        let kept = match self.has_shards {
+            true => "every answer agrees with one order of the transactions, and no lock is left",
+            false => "kept at every step, on every disk",
+        };
+        let check = match &self.promises {
+            Some(broken) => broken.clone(),
+            None => Check::of(CheckName::Promises, Verdict::Valid, kept.to_owned()),
+        };
+        match &self.smallest {
+            Some(shrunk) => check.fact("actions", shrunk.actions.clone()),
+            None => check,
+        }
     }
 
     /// Checks that all required events occurred.

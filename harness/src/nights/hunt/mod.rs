@@ -39,22 +39,7 @@ struct HuntRow<'a> {
 
 /// Prints a row for each bug and for the correct cluster. Returns the worst of their exit codes.
 pub(crate) fn publish(journal: &NightJournal, output: OutputArgs, signals: &Signals) -> Exit {
-    let bugs: Vec<Option<&str>> = journal
-        .header
-        .plan
-        .combinations
-        .iter()
-        .map(|combination| combination.command.value("bug"))
-        .collect();
-    let row = |bug| {
-        HuntRow::new(
-            bug,
-            journal.runs.iter().filter(|run| bugs[run.id.combination] == bug).collect(),
-        )
-    };
-    // All commands without a bug share the last row.
-    let rows: Vec<HuntRow<'_>> =
-        bugs.iter().copied().filter(Option::is_some).chain([None]).map(row).collect();
+    let rows = rows(journal);
     let text = if output.json {
         format!("{:#}\n", serde_json::json!({ "format": 1, "rows": rows }))
     } else {
@@ -73,8 +58,24 @@ pub(crate) fn publish(journal: &NightJournal, output: OutputArgs, signals: &Sign
     if !missed.is_empty() {
         terminal::announce(output.quiet, "Missed", &missed.join(", "));
     }
-    let first = if signals.any() { Exit::Interrupted } else { Exit::Valid };
-    terminal::print(&text, rows.iter().map(HuntRow::exit).fold(first, Exit::worse))
+    let signal_exit = if signals.any() { Exit::Interrupted } else { Exit::Valid };
+    let worst = rows.iter().map(HuntRow::exit).fold(signal_exit, Exit::worse);
+    terminal::print(&text, worst)
+}
+
+/// Returns a row for each bug of the plan. All commands without a bug share the last row.
+fn rows(journal: &NightJournal) -> Vec<HuntRow<'_>> {
+    let runs_with = |bug: Option<&str>| {
+        Vec::from_iter(journal.runs.iter().filter(|run| journal.command(run).value("bug") == bug))
+    };
+    let mut rows = Vec::new();
+    for combination in &journal.header.plan.combinations {
+        if let Some(bug) = combination.command.value("bug") {
+            rows.push(HuntRow::new(Some(bug), runs_with(Some(bug))));
+        }
+    }
+    rows.push(HuntRow::new(None, runs_with(None)));
+    rows
 }
 
 /// Returns a night with a command for each chosen bug. The same commands without a bug come first, as controls.
@@ -97,13 +98,7 @@ pub(crate) fn plan(args: &HuntArgs) -> Result<NightPlan, Failure> {
         if let Some(ppm) = bug.lease_drift_ppm {
             command = command.with("lease-drift", ppm);
         }
-        let scaling = systems::all().iter().find_map(|system| system.profile().scaling);
-        let layers = scaling.map(|scaling| (scaling.layers_of_bug)(bug.name)).unwrap_or_default();
-        for (flag, count) in [("shards", layers.shards), ("relays", layers.relays)] {
-            if let Some(count) = count {
-                command = command.with(flag, count);
-            }
-        }
+        command = with_layers(command, bug.name);
         correct.insert(command.clone());
         buggy.push(command.with("bug", bug.name));
     }
@@ -115,6 +110,18 @@ pub(crate) fn plan(args: &HuntArgs) -> Result<NightPlan, Failure> {
         known: [].into(),
         combinations: combinations.collect::<Result<_, _>>()?,
     })
+}
+
+/// Adds the shards and relays that a cluster needs for `bug` to have an effect.
+fn with_layers(mut command: RunCommand, bug: &str) -> RunCommand {
+    let scaling = systems::all().iter().find_map(|system| system.profile().scaling);
+    let layers = scaling.map(|scaling| (scaling.layers_of_bug)(bug)).unwrap_or_default();
+    for (flag, count) in [("shards", layers.shards), ("relays", layers.relays)] {
+        if let Some(count) = count {
+            command = command.with(flag, count);
+        }
+    }
+    command
 }
 
 impl<'a> HuntRow<'a> {

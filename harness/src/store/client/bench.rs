@@ -20,6 +20,8 @@ use tokio::time::Instant;
 use workloads::{Guard, KvClient, KvOperation, StoreStep};
 
 const ROUNDS: usize = 3;
+/// The position of the median among the sorted rounds.
+const MEDIAN: usize = ROUNDS / 2;
 const KEYS: u64 = 10_000;
 /// The stride between a client's keys. It is prime, so every client visits every key.
 const KEY_STEP: u64 = 7919;
@@ -147,37 +149,49 @@ pub(super) async fn compare(
         to_stdout("operation    system     per second    p50 ms    p99 ms  errors\n")?;
     }
     for (name, operation) in OPERATIONS {
-        let mut results: Vec<Vec<BenchRound>> = targets.iter().map(|_| Vec::new()).collect();
+        let mut rounds_by_target: Vec<Vec<BenchRound>> =
+            targets.iter().map(|_| Vec::new()).collect();
         for _ in 0..ROUNDS {
-            for (target, rounds) in targets.iter_mut().zip(&mut results) {
+            for (target, rounds) in targets.iter_mut().zip(&mut rounds_by_target) {
                 rounds.push(target.round(operation, time).await?);
             }
         }
-        for (target, rounds) in targets.iter().zip(&mut results) {
+        for (target, rounds) in targets.iter().zip(&mut rounds_by_target) {
             rounds.sort_by(|a, b| a.per_second.total_cmp(&b.per_second));
-            let BenchRound { latencies, per_second, .. } = &rounds[ROUNDS / 2];
-            let [p50, p99] = [0.5, 0.99].map(|q| latencies.quantile(q).as_secs_f64() * 1e3);
-            let errors: u64 = rounds.iter().map(|round| round.errors).sum();
-            let system = target.leader.system.name();
-            let text = format!(
-                "{name:<13}{system:<11}{per_second:>10.0}{p50:>10.2}{p99:>10.2}{errors:>8}\n"
-            );
-            let json = json!({
-                "operation": name,
-                "system": system,
-                "per_second": per_second,
-                "p50_ms": p50,
-                "p99_ms": p99,
-                "errors": errors,
-            });
-            printer.print(&text, &json)?;
+            print_row(printer, name, target, rounds)?;
         }
-        if let [ours, theirs] = &results[..]
+        if let [ours, etcd] = &rounds_by_target[..]
             && !printer.is_json
         {
-            let ratio = ours[ROUNDS / 2].per_second / theirs[ROUNDS / 2].per_second;
+            let ratio = ours[MEDIAN].per_second / etcd[MEDIAN].per_second;
             to_stdout(&format!("{name:<13}{:<11}{ratio:>10.2}\n", "ratio"))?;
         }
     }
     Ok(Exit::Valid)
+}
+
+/// Prints the median round of the operation `name`, with the errors of all `rounds`, which are sorted by throughput.
+fn print_row(
+    printer: Printer,
+    name: &str,
+    target: &BenchTarget,
+    rounds: &[BenchRound],
+) -> Result<(), Failure> {
+    let BenchRound { latencies, per_second, .. } = &rounds[MEDIAN];
+    let latency_ms = |quantile| latencies.quantile(quantile).as_secs_f64() * 1e3;
+    let p50 = latency_ms(0.5);
+    let p99 = latency_ms(0.99);
+    let errors: u64 = rounds.iter().map(|round| round.errors).sum();
+    let system = target.leader.system.name();
+    let text =
+        format!("{name:<13}{system:<11}{per_second:>10.0}{p50:>10.2}{p99:>10.2}{errors:>8}\n");
+    let json = json!({
+        "operation": name,
+        "system": system,
+        "per_second": per_second,
+        "p50_ms": p50,
+        "p99_ms": p99,
+        "errors": errors,
+    });
+    printer.print(&text, &json)
 }

@@ -52,13 +52,13 @@ pub(super) async fn answer(endpoints: &Endpoints) -> Result<Exit, Failure> {
     let name = init.workload.as_deref().unwrap_or("kv");
     let workload = workloads::by_name(name)
         .ok_or_else(|| Failure::usage(format!("there is no workload `{name}`")))?;
-    let process = std::process::id() as usize;
     let settings = ClientSettings {
         route: init.node.map_or(Route::Leader, Route::Node),
         addresses: init.nodes,
         attempt: Duration::from_millis(init.attempt_ms.into()),
         lease_reads: false,
-        first: process,
+        // The process id spreads the clients over the nodes.
+        first: std::process::id() as usize,
         workload: workload.name(),
     };
     let connect = || endpoints.system.client(&settings, &ClientObservers::discarding());
@@ -71,14 +71,7 @@ pub(super) async fn answer(endpoints: &Endpoints) -> Result<Exit, Failure> {
         let invocation = Invocation { f, key, value };
         let deadline = settings.attempt * ATTEMPTS;
         let completion = workloads::perform(workload, client.as_mut(), &invocation, deadline).await;
-        let mut line = match &completion {
-            Completion::Ok(value) => json!({"type": "ok", "value": value}),
-            Completion::Fail { error } => json!({"type": "fail", "error": error}),
-            Completion::Info { error } => json!({"type": "info", "error": error}),
-        };
-        line["id"] = id.into();
-        line["node"] = json!(client.node());
-        line["reuse"] = true.into();
+        let line = answer_line(id, &completion, client.node());
         to_stdout(&format!("{line}\n"))?;
         if matches!(completion, Completion::Info { .. }) {
             // A new session keeps the open request apart from the next one.
@@ -86,6 +79,19 @@ pub(super) async fn answer(endpoints: &Endpoints) -> Result<Exit, Failure> {
         }
     }
     Ok(Exit::Valid)
+}
+
+/// Returns the answer to request `id`. `reuse` says that this process can go on even after an unknown outcome.
+fn answer_line(id: u64, completion: &Completion, node: Option<NodeId>) -> Value {
+    let mut line = match completion {
+        Completion::Ok(value) => json!({"type": "ok", "value": value}),
+        Completion::Fail { error } => json!({"type": "fail", "error": error}),
+        Completion::Info { error } => json!({"type": "info", "error": error}),
+    };
+    line["id"] = id.into();
+    line["node"] = json!(node);
+    line["reuse"] = true.into();
+    line
 }
 
 /// Reads the next line of standard input. Returns `None` at its end.

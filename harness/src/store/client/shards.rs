@@ -95,18 +95,22 @@ pub(super) async fn execute(
         match Listings::read(endpoints).await {
             Ok(listings) if listings.has_completed(group) => break listings,
             _ if Instant::now() < deadline => sleep(POLL).await,
-            _ => {
-                let wait = duration::text(args.wait);
-                let message = format!(
-                    "the handover to group {group} has not ended after {wait}, and goes on"
-                );
-                return Err(
-                    Failure { exit: Exit::Unknown, ..Failure::environment(message) }.hint(SEE_LIST)
-                );
-            }
+            _ => return Err(unfinished_handover(group, args.wait)),
         }
     };
     drop(progress);
+    print_new_group(&listings, group, printer)?;
+    Ok(Exit::Valid)
+}
+
+fn unfinished_handover(group: u64, wait: Duration) -> Failure {
+    let wait = duration::text(wait);
+    let message = format!("the handover to group {group} has not ended after {wait}, and goes on");
+    Failure { exit: Exit::Unknown, ..Failure::environment(message) }.hint(SEE_LIST)
+}
+
+/// Prints which keys `group` serves after the handover to it.
+fn print_new_group(listings: &Listings, group: u64, printer: Printer) -> Result<(), Failure> {
     let shard = listings.newest().shards.iter().find(|shard| shard.group == group);
     let row = shard.map(|shard| listings.row(shard));
     let text = match &row {
@@ -116,7 +120,7 @@ pub(super) async fn execute(
         }
         None => format!("group {group} has handed its keys on again\n"),
     };
-    printer.print(&text, &json!({"group": group, "shard": row})).map(|()| Exit::Valid)
+    printer.print(&text, &json!({"group": group, "shard": row}))
 }
 
 /// Asks the leader to start a split or a move, and returns the group that receives the keys.
@@ -241,12 +245,15 @@ impl Listings {
 
     /// Describes a shard, with the figures of the replica that leads it in the highest term.
     fn row(&self, shard: &ShardPlacement) -> ShardRow {
-        let replicas = self
-            .answers
-            .iter()
-            .flat_map(|listing| listing.replicas.iter().map(|replica| (listing.node, replica)));
-        let leaders = replicas.filter(|(_, replica)| replica.group == shard.group && replica.leads);
-        let (leader, replica) = leaders.max_by_key(|(_, replica)| replica.term).unzip();
+        let mut leaders = Vec::new();
+        for listing in &self.answers {
+            for replica in &listing.replicas {
+                if replica.group == shard.group && replica.leads {
+                    leaders.push((listing.node, replica));
+                }
+            }
+        }
+        let (leader, replica) = leaders.into_iter().max_by_key(|(_, replica)| replica.term).unzip();
         let text = |key: &[u8]| String::from_utf8_lossy(key).into_owned();
         ShardRow {
             group: shard.group,

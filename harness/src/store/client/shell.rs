@@ -75,12 +75,15 @@ async fn diagnose(endpoints: &Endpoints) -> Option<Failure> {
     let survey = Survey::take(endpoints).await;
     let views = || survey.views.iter().map(|(_, view)| view);
     let full: Vec<u64> = views().filter(|view| view.is_disk_full).map(|view| view.id).collect();
-    let disk = format!("the disk is full on {}", nodes(&full));
-    let free = "free some space there, but delete nothing in the data directory";
+    let disk_message = format!("the disk is full on {}", nodes(&full));
+    let disk_failure = || {
+        let hint = "free some space there, but delete nothing in the data directory";
+        Failure::environment(disk_message.clone()).hint(hint)
+    };
     let Ok((address, leader)) = survey.leader(endpoints) else {
         let has_majority = views().any(|view| 2 * survey.views.len() > view.members.len());
         if has_majority && !full.is_empty() {
-            return Some(Failure::environment(disk).hint(free));
+            return Some(disk_failure());
         }
         return None;
     };
@@ -92,10 +95,10 @@ async fn diagnose(endpoints: &Endpoints) -> Option<Failure> {
     }
     if !full.is_empty() && leader.shards.is_some() {
         let leaderless = shards::leaderless(endpoints, &survey).await;
-        return Some(Failure::environment(disk).details(leaderless).hint(free));
+        return Some(disk_failure().details(leaderless));
     }
     if leader.is_disk_full {
-        let failure = Failure::environment(disk).hint(free);
+        let failure = disk_failure();
         let transfer = "`harness client transfer` lets a node with space accept writes";
         let some_node_has_space = full.len() < survey.views.len();
         return Some(if some_node_has_space { failure.hint(transfer) } else { failure });
@@ -103,7 +106,7 @@ async fn diagnose(endpoints: &Endpoints) -> Option<Failure> {
     let leaderless = shards::leaderless(endpoints, &survey).await;
     Some(if leaderless.is_empty() {
         Failure::environment(format!("node {} leads now, but the request failed", leader.id))
-            .details((!full.is_empty()).then_some(disk))
+            .details((!full.is_empty()).then_some(disk_message))
             .hint("`harness client members` shows the nodes; a longer `--timeout` outlasts an election")
     } else {
         Failure::environment("some shards have no leader")

@@ -36,6 +36,24 @@ struct MemberRow {
 /// Prints the members. The exit code is 1 if there is no leader.
 pub(super) async fn execute(endpoints: &Endpoints, printer: Printer) -> Result<Exit, Failure> {
     let survey = Survey::take(endpoints).await;
+    let view = best_view(&survey, endpoints)?;
+    print_members(view, &survey, printer)?;
+    for id in &survey.forgetful {
+        to_stderr(&format!(
+            "node {id} has lost entries that it had stored. If it runs on an old copy of its data \
+             directory, start it on the current one. Otherwise run \
+             `harness client members replace {id} NEW_ID`\n"
+        ));
+    }
+    if !view.is_leader() {
+        to_stderr("if a majority is lost for good, see `harness help operations`\n");
+        return Ok(Exit::Invalid);
+    }
+    Ok(Exit::Valid)
+}
+
+/// Returns the view of the leader, or else of the node with the newest log.
+fn best_view<'a>(survey: &'a Survey, endpoints: &Endpoints) -> Result<&'a NodeView, Failure> {
     let (_, view) = match survey.leader(endpoints) {
         Ok(leader) => leader,
         Err(failure) if failure.exit == Exit::Usage => return Err(failure),
@@ -45,8 +63,13 @@ pub(super) async fn execute(endpoints: &Endpoints, printer: Printer) -> Result<E
             newest.ok_or_else(silent)?
         }
     };
+    Ok(view)
+}
+
+/// Prints the table of the members in `view`, and how many more voters may fail.
+fn print_members(view: &NodeView, survey: &Survey, printer: Printer) -> Result<(), Failure> {
     let rows: Vec<MemberRow> =
-        view.members.iter().map(|member| row(member, view, &survey)).collect();
+        view.members.iter().map(|member| row(member, view, survey)).collect();
     let leader = LeaderView { impaired: &survey.impaired(view), ..LeaderView::new(view) };
     let voters = leader.voters().count();
     let needed = voters / 2 + 1;
@@ -73,35 +96,43 @@ pub(super) async fn execute(endpoints: &Endpoints, printer: Printer) -> Result<E
         "changing": is_changing,
         "members": rows,
     });
-    printer.print(&text, &json)?;
-    for id in &survey.forgetful {
-        to_stderr(&format!(
-            "node {id} has lost entries that it had stored. If it runs on an old copy of its data \
-             directory, start it on the current one. Otherwise run \
-             `harness client members replace {id} NEW_ID`\n"
-        ));
-    }
-    if !view.is_leader() {
-        to_stderr("if a majority is lost for good, see `harness help operations`\n");
-        return Ok(Exit::Invalid);
-    }
-    Ok(Exit::Valid)
+    printer.print(&text, &json)
 }
 
 /// Describes a member by `view`, and by its own answer in the survey if it gave one.
 fn row(member: &MemberView, view: &NodeView, survey: &Survey) -> MemberRow {
     let mut views = survey.views.iter().map(|(_, own)| own);
     let own = views.find(|own| own.id == member.id && view.knows(own));
-    let leader = LeaderView::new(view);
     // If the member has lost entries, its own last index replaces the one that the leader remembers.
     let has_lost_entries = own.is_some() && survey.forgetful.contains(&member.id);
     let stored = match own {
         Some(own) if has_lost_entries => own.last,
         _ => member.stored,
     };
-    let state = if !view.is_leader() {
-        if own.is_some() { "running" } else { "silent" }
-    } else if member.id == view.id {
+    let state = match own {
+        _ if view.is_leader() => replication_state(member, view, has_lost_entries),
+        Some(_) => "running",
+        None => "silent",
+    };
+    let is_lag_known = view.is_leader() && member.stored > 0;
+    MemberRow {
+        id: member.id,
+        kind: member.kind,
+        state,
+        peer_address: member.peer,
+        client_address: member.client,
+        lag: is_lag_known.then(|| view.last.saturating_sub(stored)),
+        last_index: own.map(|own| own.last),
+        last_term: own.map(|own| own.last_term),
+        version: own.map(|own| own.version.clone()),
+        disk_full: own.map(|own| own.is_disk_full),
+    }
+}
+
+/// Says how well a member keeps up with the leader, which has this `view`.
+fn replication_state(member: &MemberView, view: &NodeView, has_lost_entries: bool) -> &'static str {
+    let leader = LeaderView::new(view);
+    if member.id == view.id {
         "leader"
     } else if leader.follows(member) && !has_lost_entries {
         "following"
@@ -109,18 +140,6 @@ fn row(member: &MemberView, view: &NodeView, survey: &Survey) -> MemberRow {
         "lagging"
     } else {
         "silent"
-    };
-    MemberRow {
-        id: member.id,
-        kind: member.kind,
-        state,
-        peer_address: member.peer,
-        client_address: member.client,
-        lag: (view.is_leader() && member.stored > 0).then(|| view.last.saturating_sub(stored)),
-        last_index: own.map(|own| own.last),
-        last_term: own.map(|own| own.last_term),
-        version: own.map(|own| own.version.clone()),
-        disk_full: own.map(|own| own.is_disk_full),
     }
 }
 

@@ -42,13 +42,13 @@ pub(super) async fn execute(
         MembersCommand::List => return list::execute(endpoints, printer).await,
         MembersCommand::Add { id, address, node } => {
             let (view, _) = procedure.complete(Goal::Add { id, address }, Duration::ZERO).await?;
-            if view.member(id).is_some_and(|member| member.kind == MemberKind::Voter) {
-                (format!("node {id} is a voter"), json!({"id": id, "kind": "voter"}))
-            } else {
+            let is_voter = view.member(id).is_some_and(|member| member.kind == MemberKind::Voter);
+            if !is_voter {
                 print_learner(printer, &view, (id, address), &node, procedure.has_changed)?;
                 to_stderr(&format!("`harness client members promote {id}` makes it a voter\n"));
                 return Ok(Exit::Valid);
             }
+            (format!("node {id} is a voter"), json!({"id": id, "kind": "voter"}))
         }
         MembersCommand::Promote { id, wait } => {
             procedure.complete(Goal::Promote(id), wait.wait).await?;
@@ -70,15 +70,11 @@ pub(super) async fn execute(
             let goal = Goal::Replace { old, new, address };
             let view = match procedure.advance(goal).await? {
                 Milestone::Done(view, _) => view,
+                // The new node is a learner, and cannot catch up until the operator starts it.
                 Milestone::CatchUp(view, _) => {
                     if let Some(address) = view.member(new).and_then(|learner| learner.peer) {
-                        print_learner(
-                            printer,
-                            &view,
-                            (new, address),
-                            &node,
-                            procedure.has_changed,
-                        )?;
+                        let has_changed = procedure.has_changed;
+                        print_learner(printer, &view, (new, address), &node, has_changed)?;
                     }
                     let (view, _) = procedure.complete(goal, wait.wait).await?;
                     view

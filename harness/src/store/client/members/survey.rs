@@ -25,13 +25,9 @@ impl Survey {
     pub(in crate::store::client) async fn take(endpoints: &Endpoints) -> Self {
         let given: BTreeSet<SocketAddr> = endpoints.addresses.iter().copied().collect();
         let mut survey = Self::ask(&given, endpoints.attempt()).await;
-        let members = survey.views.iter().flat_map(|(_, view)| &view.members);
-        let missing = members.filter(|member| {
-            survey.views.iter().all(|(_, view)| Some(view.identity) != member.identity)
-        });
-        let reported: BTreeSet<SocketAddr> = missing.filter_map(|member| member.client).collect();
-        let mut others = Self::ask(&(&reported - &given), endpoints.attempt()).await.views;
-        others.retain(|(_, other)| survey.views.iter().any(|(_, view)| view.knows(other)));
+        let unasked = &survey.addresses_of_missing_members() - &given;
+        let mut others = Self::ask(&unasked, endpoints.attempt()).await.views;
+        others.retain(|(_, other)| survey.knows(other));
         survey.views.append(&mut others);
         if let Ok((_, leader)) = survey.leader(endpoints) {
             let lacks_entries = |(_, own): &&(SocketAddr, NodeView)| has_lost_entries(own, leader);
@@ -41,6 +37,24 @@ impl Survey {
             survey.forgetful = again.iter().filter(lacks_entries).map(|(_, own)| own.id).collect();
         }
         survey
+    }
+
+    /// Returns the client addresses of the members that some view names, but that have not answered.
+    fn addresses_of_missing_members(&self) -> BTreeSet<SocketAddr> {
+        let mut addresses = BTreeSet::new();
+        for member in self.views.iter().flat_map(|(_, view)| &view.members) {
+            let has_answered =
+                self.views.iter().any(|(_, view)| Some(view.identity) == member.identity);
+            if !has_answered {
+                addresses.extend(member.client);
+            }
+        }
+        addresses
+    }
+
+    /// Returns whether any node that has answered knows `other`.
+    fn knows(&self, other: &NodeView) -> bool {
+        self.views.iter().any(|(_, view)| view.knows(other))
     }
 
     /// Asks these addresses at the same time. The answers are ordered by address.
