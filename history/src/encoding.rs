@@ -13,6 +13,7 @@
 use crate::HistoryError;
 use std::borrow::Cow;
 use std::cell::Cell;
+use std::ops::Range;
 
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 const FENCE: &[u8] = b"```";
@@ -123,7 +124,8 @@ impl Preamble {
     /// Finds the preamble of `text`. Fails only if the caller wants to stop.
     fn until(text: &[u8], stop: &StopCheck<'_>) -> Result<Self, HistoryError> {
         let mut found = Self::default();
-        let mut at = text.len() - without_mark(text).len();
+        let byte_order_mark_length = text.len() - without_mark(text).len();
+        let mut at = byte_order_mark_length;
         for line in text[at..].split_inclusive(|byte| matches!(byte, b'\n' | b'\r')) {
             stop.proceed(at)?;
             at += line.len();
@@ -164,23 +166,35 @@ fn closes_fence(line: &[u8]) -> bool {
 
 /// Blanks out the closing code fence, searching from the offset `at`. The fence may be missing, for
 /// example at the end of a page.
-fn close_fence(text: &mut [u8], mut at: usize, stop: &StopCheck<'_>) -> Result<(), HistoryError> {
-    let mut lines = text[at..].split_inclusive(|byte| *byte == b'\n');
-    let fence = lines.find(|line| {
-        at += line.len();
-        closes_fence(line.trim_ascii()) || stop.proceed(at).is_err()
-    });
-    let Some(length) = fence.map(<[u8]>::len) else { return Ok(()) };
-    stop.proceed(at)?;
-    if let Some(next) = text[at..].iter().position(|byte| !byte.is_ascii_whitespace()) {
+fn close_fence(text: &mut [u8], at: usize, stop: &StopCheck<'_>) -> Result<(), HistoryError> {
+    let Some(fence) = closing_fence(text, at, stop)? else { return Ok(()) };
+    if let Some(blanks) = text[fence.end..].iter().position(|byte| !byte.is_ascii_whitespace()) {
+        let before_extra_text = &text[..fence.end + blanks];
         return Err(HistoryError::Event {
-            line: 1 + text[..at + next].iter().filter(|byte| **byte == b'\n').count() as u64,
+            line: 1 + before_extra_text.iter().filter(|byte| **byte == b'\n').count() as u64,
             column: 1,
             problem: "text follows the code block; keep only the lines between its fences".into(),
         });
     }
-    blank(&mut text[at - length..at]);
+    blank(&mut text[fence]);
     Ok(())
+}
+
+/// Returns the offsets of the first line from `start` on that closes a code fence.
+fn closing_fence(
+    text: &[u8],
+    mut start: usize,
+    stop: &StopCheck<'_>,
+) -> Result<Option<Range<usize>>, HistoryError> {
+    for line in text[start..].split_inclusive(|byte| *byte == b'\n') {
+        let end = start + line.len();
+        stop.proceed(end)?;
+        if closes_fence(line.trim_ascii()) {
+            return Ok(Some(start..end));
+        }
+        start = end;
+    }
+    Ok(None)
 }
 
 fn blank(lines: &mut [u8]) {

@@ -199,9 +199,10 @@ impl Decimal {
 /// that serde rejects it.
 pub(crate) fn wrap_inexact_numbers(json: &str) -> Option<String> {
     let bytes = json.as_bytes();
-    let mut found = String::new();
+    let mut wrapped = String::new();
     let mut at = 0;
-    let mut copied = 0;
+    // The input is copied only when a number has to be wrapped.
+    let mut copied_until = 0;
     while at < bytes.len() {
         match bytes[at] {
             b'"' => at = end_of_string(bytes, at),
@@ -210,17 +211,14 @@ pub(crate) fn wrap_inexact_numbers(json: &str) -> Option<String> {
                 at += bytes[at..].iter().take_while(|byte| is_of_number(**byte)).count();
                 let token = &json[start..at];
                 if may_be_rounded(token) && is_number(token) {
-                    found += &json[copied..start];
-                    found += OPENING;
-                    found += token;
-                    found += CLOSING;
-                    copied = at;
+                    wrapped.extend([&json[copied_until..start], OPENING, token, CLOSING]);
+                    copied_until = at;
                 }
             }
             _ => at += 1,
         }
     }
-    (copied > 0).then(|| found + &json[copied..])
+    if wrapped.is_empty() { None } else { Some(wrapped + &json[copied_until..]) }
 }
 
 /// Returns whether serde may round or refuse this number.

@@ -32,14 +32,7 @@ pub fn to_lists(value: &mut Value) {
 #[must_use]
 pub fn matches(answer: &Value, result: &Value) -> bool {
     if let (Some(elements), Value::Array(listed)) = (elements(answer), result) {
-        let mut unmatched = Vec::from_iter(listed);
-        for element in elements {
-            match unmatched.iter().position(|item| matches(element, item)) {
-                Some(position) => unmatched.remove(position),
-                None => return false,
-            };
-        }
-        return unmatched.is_empty();
+        return matches_in_any_order(elements, listed);
     }
     match (answer, result) {
         (Value::Array(items), Value::Array(others)) => {
@@ -52,4 +45,16 @@ pub fn matches(answer: &Value, result: &Value) -> bool {
         }
         _ => answer == result,
     }
+}
+
+/// Returns whether each element of a set matches a different item of `listed`, with no item left over.
+fn matches_in_any_order(elements: &[Value], listed: &[Value]) -> bool {
+    let mut unmatched = Vec::from_iter(listed);
+    for element in elements {
+        match unmatched.iter().position(|item| matches(element, item)) {
+            Some(position) => unmatched.remove(position),
+            None => return false,
+        };
+    }
+    unmatched.is_empty()
 }

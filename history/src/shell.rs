@@ -11,27 +11,32 @@ use std::fmt::Write;
 /// single quote, a backtick or a `#`.
 #[must_use]
 pub fn shell_word(text: &str) -> String {
-    // In zsh, a leading `=` expands to the path of a command.
-    let is_plain = |(at, c): &(usize, char)| {
-        c.is_alphanumeric() || "/.-_+:,@%".contains(*c) || (*c == '=' && *at > 0)
-    };
     let is_displayable = text.chars().all(|c| c.is_alphanumeric() || matches!(c, ' '..='~'));
     if !is_displayable {
         return printed(text);
     }
-    let special = text.char_indices().filter(|character| !is_plain(character)).count();
+    let special = text.char_indices().filter(|&(at, character)| !is_plain(character, at)).count();
     let prefers_quotes = special > 1 && !text.contains([' ', '\'', '`', '#']);
     if text.is_empty() || prefers_quotes {
         return format!("'{text}'");
     }
     let mut word = String::new();
     for (at, character) in text.char_indices() {
-        if !is_plain(&(at, character)) {
+        if !is_plain(character, at) {
             word.push('\\');
         }
         word.push(character);
     }
     word
+}
+
+/// Returns whether a character needs no quoting at the offset `at` of a word.
+fn is_plain(character: char, at: usize) -> bool {
+    match character {
+        // In zsh, a leading `=` expands to the path of a command.
+        '=' => at > 0,
+        _ => character.is_alphanumeric() || "/.-_+:,@%".contains(character),
+    }
 }
 
 /// Returns a word that `printf` expands to the text. Unlike `$'…'`, that also works in older

@@ -41,14 +41,7 @@ pub(super) fn assemble(
     is_eventual: bool,
 ) -> Result<History, HistoryError> {
     let RecordedEvents { events: mut raw, left_out } = recorded;
-    if let Some(problem) = options.workload.as_deref().and_then(unsupported::by_name) {
-        return Err(HistoryError::Workload { line: 1, problem });
-    }
-    if completions::lacks_invocations(&raw) && !completions::can_be_judged(&raw) {
-        let problem = "the file lists only completions; without the invocations, it does not say \
-                       which operations were concurrent, and only transactions, transfers and ids can be judged";
-        return Err(HistoryError::Event { line: raw[0].line, column: 1, problem: problem.into() });
-    }
+    refuse_unsupported(&raw, options)?;
     let mut warnings = Vec::new();
     let order = sort(&mut raw, options.format, &mut warnings);
     let lines: Vec<u64> = raw.iter().map(|event| event.line).collect();
@@ -67,12 +60,7 @@ pub(super) fn assemble(
     spell_micro_operations(&mut events);
     let name = match &options.workload {
         Some(name) => name.clone(),
-        None => workload::deduce(&events, !final_reads.is_empty()).map_err(|unclear| {
-            HistoryError::Workload {
-                line: unclear.position.and_then(|at| lines.get(at)).copied().unwrap_or(1),
-                problem: unclear.problem,
-            }
-        })?,
+        None => deduced_workload(&events, !final_reads.is_empty(), &lines)?,
     };
     if name == "lock" && has_reused_process {
         return Err(HistoryError::Workload {
@@ -96,6 +84,31 @@ pub(super) fn assemble(
     history.initial_assumed = options.initial.is_none() && options.format != Format::Porcupine;
     doubt_null_reads(&mut history, options);
     Ok(history)
+}
+
+/// Fails if the named workload is not supported, or the events lack the invocations that judging them needs.
+fn refuse_unsupported(raw: &[RawEvent], options: &ForeignOptions) -> Result<(), HistoryError> {
+    if let Some(problem) = options.workload.as_deref().and_then(unsupported::by_name) {
+        return Err(HistoryError::Workload { line: 1, problem });
+    }
+    if completions::lacks_invocations(raw) && !completions::can_be_judged(raw) {
+        let problem = "the file lists only completions; without the invocations, it does not say \
+                       which operations were concurrent, and only transactions, transfers and ids can be judged";
+        return Err(HistoryError::Event { line: raw[0].line, column: 1, problem: problem.into() });
+    }
+    Ok(())
+}
+
+/// Infers the name of the workload. `lines` has the line of each event, for the error.
+fn deduced_workload(
+    events: &[Event],
+    has_final_reads: bool,
+    lines: &[u64],
+) -> Result<String, HistoryError> {
+    workload::deduce(events, has_final_reads).map_err(|unclear| {
+        let line = unclear.position.and_then(|at| lines.get(at)).copied().unwrap_or(1);
+        HistoryError::Workload { line, problem: unclear.problem }
+    })
 }
 
 /// Sorts the events chronologically. Returns whether they are ordered by time or by position.
@@ -132,9 +145,10 @@ fn spell_micro_operations(events: &mut [Event]) {
     }
     for event in events.iter_mut().filter(|event| raw::is_transaction(&event.value)) {
         for step in event.value.as_array_mut().into_iter().flatten() {
-            match step[0].as_str() {
-                Some("read") => step[0] = "r".into(),
-                Some("write") => step[0] = "w".into(),
+            let function = &mut step[0];
+            match function.as_str() {
+                Some("read") => *function = "r".into(),
+                Some("write") => *function = "w".into(),
                 _ => {}
             }
         }
@@ -143,19 +157,23 @@ fn spell_micro_operations(events: &mut [Event]) {
 
 /// Renames functions that the workload knows under another name.
 fn adopt_functions(events: &mut [Event], workload: &str) {
-    let (others, own): (&[&str], _) = match workload {
+    let (aliases, own_name): (&[&str], _) = match workload {
         "append" => (&["read", "write", "append"], "txn"),
         "set" => (&["write"], "add"),
         _ => return,
     };
-    let is_other = |event: &Event| event.process != Process::Nemesis && others.contains(&&*event.f);
+    let has_alias =
+        |event: &Event| event.process != Process::Nemesis && aliases.contains(&&*event.f);
     // Without micro-operations, these are not transactions, and the workload must refuse them under their own names.
-    let is_plain = |event: &Event| event.kind == Kind::Invoke && !raw::is_transaction(&event.value);
-    if own == "txn" && events.iter().any(|event| is_other(event) && is_plain(event)) {
+    let lacks_micro_operations =
+        |event: &Event| event.kind == Kind::Invoke && !raw::is_transaction(&event.value);
+    if own_name == "txn"
+        && events.iter().any(|event| has_alias(event) && lacks_micro_operations(event))
+    {
         return;
     }
-    for event in events.iter_mut().filter(|event| is_other(event)) {
-        own.clone_into(&mut event.f);
+    for event in events.iter_mut().filter(|event| has_alias(event)) {
+        own_name.clone_into(&mut event.f);
     }
 }
 
@@ -245,15 +263,16 @@ fn can_keep_indexes(events: &[RawEvent], warnings: &mut Vec<String>) -> bool {
     if events.iter().all(|event| event.index.is_none()) {
         return false;
     }
-    let increases = |pair: &[RawEvent]| pair[0].index.is_some() && pair[0].index < pair[1].index;
-    let Some(at) = events.windows(2).position(|pair| !increases(pair)) else {
-        return true;
-    };
-    warnings.push(format!(
-        "line {}: :index is missing or does not increase, so the order of the lines decides",
-        events[at + 1].line
-    ));
-    false
+    for (previous, event) in events.iter().zip(&events[1..]) {
+        let increases = previous.index.is_some() && previous.index < event.index;
+        if !increases {
+            let problem =
+                ":index is missing or does not increase, so the order of the lines decides";
+            warnings.push(format!("line {}: {problem}", event.line));
+            return false;
+        }
+    }
+    true
 }
 
 /// One client process.
@@ -357,19 +376,25 @@ impl<'a> ClientProcesses<'a> {
             Kind::Info => client.retired = true,
             Kind::Ok | Kind::Fail => {}
         }
+        let process = Process::Client(client.number);
+        let f = self.function(f, kind, &value)?;
+        let error = error.map(|error| error_code(error, self.options.format));
+        Ok(Event { index, time, process, kind, f, key, value, node: None, error })
+    }
+
+    /// Returns the usual name of the recorded function `f`. Fails if it is missing, or if the value seems to hold a key.
+    fn function(&self, f: Option<String>, kind: Kind, value: &Value) -> Result<String, String> {
         let f = match f {
             Some(f) => normalized_function(f),
-            None if self.has_no_functions && is_transaction(kind, &value) => "txn".to_owned(),
+            None if self.has_no_functions && is_transaction(kind, value) => "txn".to_owned(),
             None => return Err("an operation needs :f".to_owned()),
         };
-        if kind == Kind::Invoke && asks_for_key(&value) && WITHOUT_ARGUMENT.contains(&&*f) {
+        if kind == Kind::Invoke && asks_for_key(value) && WITHOUT_ARGUMENT.contains(&&*f) {
             return Err(format!(
                 "this {f} is invoked with a pair: if that is [key value], pass --independent"
             ));
         }
-        let error = error.map(|error| error_code(error, self.options.format));
-        let process = Process::Client(client.number);
-        Ok(Event { index, time, process, kind, f, key, value, node: None, error })
+        Ok(f)
     }
 }
 

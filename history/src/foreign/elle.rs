@@ -21,31 +21,44 @@ fn operations(text: &Text<'_>) -> Result<Vec<RawEvent>, HistoryError> {
     let input = text.as_str();
     let mut events = Vec::new();
     let mut at = skip_blanks(input, 0);
-    let is_array = input[at..].starts_with('[');
-    if is_array {
-        at = skip_blanks(input, at + 1);
-        if input[at..].starts_with(']') {
-            return expect_end(text, at + 1).map(|()| events);
-        }
+    if input[at..].starts_with('[') {
+        return array_items(text, at + 1);
     }
     while at < input.len() {
-        text.proceed(at)?;
-        let (map, next) = object(text, at)?;
-        let event = RawEvent::from_map(map, text.line(at));
-        events.push(event.map_err(|problem| text.refuse(SyntaxError::new(at, problem)))?);
-        at = skip_blanks(input, next);
-        if is_array {
-            match input.as_bytes().get(at) {
-                Some(b',') => at = skip_blanks(input, at + 1),
-                Some(b']') => return expect_end(text, at + 1).map(|()| events),
-                _ => return Err(text.refuse(SyntaxError::new(at, "expected `,` or `]`"))),
-            }
+        let (event, next) = operation(text, at)?;
+        events.push(event);
+        at = next;
+    }
+    Ok(events)
+}
+
+/// Reads the operations of an array, which must end the input. `start` is the offset after its `[`.
+fn array_items(text: &Text<'_>, start: usize) -> Result<Vec<RawEvent>, HistoryError> {
+    let input = text.as_str();
+    let mut events = Vec::new();
+    let mut at = skip_blanks(input, start);
+    if input[at..].starts_with(']') {
+        return expect_end(text, at + 1).map(|()| events);
+    }
+    while at < input.len() {
+        let (event, next) = operation(text, at)?;
+        events.push(event);
+        match input.as_bytes().get(next) {
+            Some(b',') => at = skip_blanks(input, next + 1),
+            Some(b']') => return expect_end(text, next + 1).map(|()| events),
+            _ => return Err(text.refuse(SyntaxError::new(next, "expected `,` or `]`"))),
         }
     }
-    match is_array {
-        true => Err(text.refuse(SyntaxError::new(at, "the input ends within its array"))),
-        false => Ok(events),
-    }
+    Err(text.refuse(SyntaxError::new(at, "the input ends within its array")))
+}
+
+/// Returns the operation that starts at `at`, and the offset of the first text after it.
+fn operation(text: &Text<'_>, at: usize) -> Result<(RawEvent, usize), HistoryError> {
+    text.proceed(at)?;
+    let (map, end) = object(text, at)?;
+    let event = RawEvent::from_map(map, text.line(at))
+        .map_err(|problem| text.refuse(SyntaxError::new(at, problem)))?;
+    Ok((event, skip_blanks(text.as_str(), end)))
 }
 
 /// Returns the offset of the first non-whitespace byte at or after `at`.
@@ -66,12 +79,27 @@ fn expect_end(text: &Text<'_>, at: usize) -> Result<(), HistoryError> {
 
 /// Returns the object that starts at `at`, and the offset after its end.
 fn object(text: &Text<'_>, at: usize) -> Result<(Map<String, Value>, usize), HistoryError> {
+    // Find the end of the object first, so that only the numbers of this object are examined.
+    let object = object_text(text, at)?;
+    let wrapped = exact::wrap_inexact_numbers(object);
+    let StrictValue(mut value) = serde_json::from_str(wrapped.as_deref().unwrap_or(object))
+        .map_err(|error| text.refuse(json_error(at, object, &error)))?;
+    if wrapped.is_some() {
+        exact::unwrap_numbers(&mut value);
+    }
+    match value {
+        Value::Object(map) => Ok((map, at + object.len())),
+        _ => Err(text.refuse(SyntaxError::new(at, "expected an operation, an object"))),
+    }
+}
+
+/// Returns the text of the object that starts at `at`. Fails if it is malformed or too long.
+fn object_text<'a>(text: &'a Text<'_>, at: usize) -> Result<&'a str, HistoryError> {
     let rest = &text.as_str()[at..];
     let refuse = |at, problem: &str| text.refuse(SyntaxError::new(at, problem));
     if !rest.starts_with('{') {
         return Err(refuse(at, "expected an operation, an object such as {\"process\":0,…}"));
     }
-    // Find the end of the object first, so that only the numbers of this object are examined.
     let mut skipper = serde_json::Deserializer::from_str(rest).into_iter::<IgnoredAny>();
     match skipper.next() {
         Some(Ok(_)) => {}
@@ -85,17 +113,7 @@ fn object(text: &Text<'_>, at: usize) -> Result<(Map<String, Value>, usize), His
             &format!("the operation is longer than {} MiB", LONGEST_LINE_BYTES >> 20),
         ));
     }
-    let object = &rest[..length];
-    let wrapped = exact::wrap_inexact_numbers(object);
-    let StrictValue(mut value) = serde_json::from_str(wrapped.as_deref().unwrap_or(object))
-        .map_err(|error| text.refuse(json_error(at, object, &error)))?;
-    if wrapped.is_some() {
-        exact::unwrap_numbers(&mut value);
-    }
-    match value {
-        Value::Object(map) => Ok((map, at + length)),
-        _ => Err(refuse(at, "expected an operation, an object")),
-    }
+    Ok(&rest[..length])
 }
 
 /// Converts a serde error to a syntax error. `text` is the parsed text, and `at` is its offset in

@@ -24,51 +24,54 @@ pub(super) fn for_each_map(
     let mut reader = Reader::new(text.as_str(), 0);
     reader.marks_sets = text.marks_sets;
     let refuse = |syntax_error| text.refuse(syntax_error);
-    let mut has_read_list = false;
-    let mut has_bare_operation = false;
+    let first = reader.skip_to_next().map_err(refuse)?;
+    let closing_bracket = match first {
+        Some(b'[') => Some(b']'),
+        Some(b'(') => Some(b')'),
+        _ => None,
+    };
+    if let Some(close) = closing_bracket {
+        list(&mut reader, close, text, &mut handle)?;
+    }
     while let Some(byte) = reader.skip_to_next().map_err(refuse)? {
-        let close = match byte {
-            b'[' => b']',
-            b'(' => b')',
-            _ if has_read_list => {
-                let problem = "unexpected text after the vector or list of operations";
-                return Err(refuse(SyntaxError::new(reader.at(), problem)));
-            }
-            _ => {
-                operation(&mut reader, text, &mut handle)?;
-                has_bare_operation = true;
-                continue;
-            }
-        };
-        if has_read_list || has_bare_operation {
+        if matches!(byte, b'[' | b'(') {
             let problem = "expected one operation after another, or one vector or list of them";
             return Err(refuse(SyntaxError::new(reader.at(), problem)));
         }
-        has_read_list = true;
-        let open = reader.at();
-        reader.advance();
-        loop {
-            match reader.skip_to_next().map_err(refuse)? {
-                Some(byte) if byte == close => {
-                    reader.advance();
-                    break;
-                }
-                Some(_) => operation(&mut reader, text, &mut handle)?,
-                None => {
-                    let problem = format!("this is never closed: expected `{}`", close as char);
-                    return Err(refuse(SyntaxError::new(open, problem)));
-                }
-            }
+        if closing_bracket.is_some() {
+            let problem = "unexpected text after the vector or list of operations";
+            return Err(refuse(SyntaxError::new(reader.at(), problem)));
         }
+        operation(&mut reader, text, &mut handle)?;
     }
     Ok(())
+}
+
+/// Reads a vector or list from its opening bracket through `close`, and passes each operation to `handle`.
+fn list(
+    reader: &mut Reader<'_>,
+    close: u8,
+    text: &Text<'_>,
+    handle: &mut dyn FnMut(Map<String, Value>, u64) -> Result<(), String>,
+) -> Result<(), HistoryError> {
+    let open = reader.at();
+    reader.advance();
+    while let Some(byte) = reader.skip_to_next().map_err(|error| text.refuse(error))? {
+        if byte == close {
+            reader.advance();
+            return Ok(());
+        }
+        operation(reader, text, handle)?;
+    }
+    let problem = format!("this is never closed: expected `{}`", close as char);
+    Err(text.refuse(SyntaxError::new(open, problem)))
 }
 
 /// Reads the next operation, and passes it to `handle`.
 fn operation(
     reader: &mut Reader<'_>,
     text: &Text<'_>,
-    handle: &mut impl FnMut(Map<String, Value>, u64) -> Result<(), String>,
+    handle: &mut dyn FnMut(Map<String, Value>, u64) -> Result<(), String>,
 ) -> Result<(), HistoryError> {
     let at = reader.at();
     text.proceed(at)?;

@@ -60,15 +60,16 @@ pub(super) fn looks_like(line: &str) -> bool {
 /// Returns the part of this line that describes an operation, or `None` if there is none. That part
 /// starts with a process, followed by a keyword or the end of the line.
 fn operation(line: &str) -> Option<&str> {
-    let all = std::iter::once(FIRST_LOGGER).chain(LOGGERS);
-    let (_, operation_text) = all.filter_map(|logger| line.split_once(logger)).next()?;
+    let mut loggers = std::iter::once(FIRST_LOGGER).chain(LOGGERS);
+    let (_, operation_text) = loggers.find_map(|logger| line.split_once(logger))?;
     let operation_text = operation_text.trim_start();
     let mut words = operation_text.split_whitespace();
     let process = words.next()?;
-    let numbered = process.bytes().all(|byte| byte.is_ascii_digit());
-    let named = process.strip_prefix(':').is_some_and(|name| !name.is_empty());
-    let goes_on = words.next().is_none_or(|word| word.starts_with(':'));
-    ((numbered || named) && goes_on).then_some(operation_text)
+    let is_client = process.bytes().all(|byte| byte.is_ascii_digit());
+    let is_nemesis = process.strip_prefix(':').is_some_and(|name| !name.is_empty());
+    let has_keyword_or_ends = words.next().is_none_or(|word| word.starts_with(':'));
+    let is_operation = (is_client || is_nemesis) && has_keyword_or_ends;
+    is_operation.then_some(operation_text)
 }
 
 /// Parses an operation. Early versions of Jepsen logged no error, so it is derived from the value.

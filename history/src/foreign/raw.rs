@@ -57,34 +57,12 @@ impl RawEvent {
             None | Some(Value::Null) => return Err("an operation needs :process".to_owned()),
             Some(process) => parse_process(process)?,
         };
-        let kind = match map.remove("type") {
-            Some(Value::String(name)) => kind(&name)?,
-            Some(other) => {
-                return Err(format!(":type is {}, {KINDS}", shortened(&other.to_string())));
-            }
-            None => return Err(format!("an operation needs :type, {KINDS}")),
-        };
+        let kind = take_kind(&mut map)?;
         if let Some(Value::String(name)) = &recorded {
             refuse_named_client(name, kind)?;
         }
-        let f = match map.remove("f") {
-            None | Some(Value::Null) => None,
-            Some(Value::String(f)) => Some(f),
-            Some(other) => {
-                return Err(format!(":f is {}, expected a name", shortened(&other.to_string())));
-            }
-        };
-        let mut value = map.remove("value");
-        // In Jepsen's kafka test, this field says where the next poll starts.
-        if f.as_deref() == Some("assign") && map.get("seek-to-beginning?") == Some(&json!(true)) {
-            value = Some(json!({"from-beginning": value}));
-        }
-        if let (Some(Value::Array(steps)), Some(Value::Array(log))) =
-            (&mut value, map.get("rebalance-log"))
-            && kind == Kind::Ok
-        {
-            mark_rebalances(steps, log);
-        }
+        let f = take_function(&mut map)?;
+        let value = take_value(&mut map, f.as_deref(), kind);
         let is_read = matches!(f.as_deref(), Some("read" | "r" | "get"));
         if value.is_none() && kind == Kind::Ok && is_read && process != RecordedProcess::Nemesis {
             return Err(
@@ -108,6 +86,38 @@ impl RawEvent {
             is_final: map.get("final?") == Some(&Value::Bool(true)),
         })
     }
+}
+
+fn take_kind(map: &mut Map<String, Value>) -> Result<Kind, String> {
+    match map.remove("type") {
+        Some(Value::String(name)) => kind(&name),
+        Some(other) => Err(format!(":type is {}, {KINDS}", shortened(&other.to_string()))),
+        None => Err(format!("an operation needs :type, {KINDS}")),
+    }
+}
+
+fn take_function(map: &mut Map<String, Value>) -> Result<Option<String>, String> {
+    match map.remove("f") {
+        None | Some(Value::Null) => Ok(None),
+        Some(Value::String(f)) => Ok(Some(f)),
+        Some(other) => Err(format!(":f is {}, expected a name", shortened(&other.to_string()))),
+    }
+}
+
+/// Takes the value out of the map, and adds what Jepsen's kafka test records in other fields.
+fn take_value(map: &mut Map<String, Value>, f: Option<&str>, kind: Kind) -> Option<Value> {
+    let mut value = map.remove("value");
+    // In Jepsen's kafka test, this field says where the next poll starts.
+    if f == Some("assign") && map.get("seek-to-beginning?") == Some(&json!(true)) {
+        value = Some(json!({"from-beginning": value}));
+    }
+    if let (Some(Value::Array(steps)), Some(Value::Array(log))) =
+        (&mut value, map.get("rebalance-log"))
+        && kind == Kind::Ok
+    {
+        mark_rebalances(steps, log);
+    }
+    value
 }
 
 /// Adds the keys of a `:rebalance-log` to each completed poll: `["poll", messages, {"rebalanced": keys}]`.

@@ -60,17 +60,14 @@ fn number(token: &str) -> Option<Value> {
 
 /// Parses a number with a fraction or an exponent. `rest` is the part after the leading digits.
 fn fraction(token: &str, rest: &str) -> Option<Value> {
-    let unmarked = rest.strip_suffix('M').unwrap_or(rest);
-    let token = &token[..token.len() - (rest.len() - unmarked.len())];
-    let (digits, exponent) = match unmarked.split_once(['e', 'E']) {
-        Some((digits, exponent)) => (digits, Some(exponent)),
-        None => (unmarked, None),
-    };
-    let digits_fit = digits.is_empty()
-        || digits.strip_prefix('.').is_some_and(|after| after.is_empty() || is_digits(after));
-    let exponent_fits = exponent
-        .is_none_or(|exponent| is_digits(exponent.strip_prefix(['+', '-']).unwrap_or(exponent)));
-    (digits_fit && exponent_fits).then(|| exact::number(token))
+    // The suffix `M` marks a big decimal.
+    let token = token.strip_suffix('M').unwrap_or(token);
+    let rest = rest.strip_suffix('M').unwrap_or(rest);
+    let (fraction, exponent) = rest.split_once(['e', 'E']).unwrap_or((rest, "0"));
+    let is_fraction_valid =
+        matches!(fraction, "" | ".") || fraction.strip_prefix('.').is_some_and(is_digits);
+    let is_exponent_valid = is_digits(exponent.strip_prefix(['+', '-']).unwrap_or(exponent));
+    (is_fraction_valid && is_exponent_valid).then(|| exact::number(token))
 }
 
 /// Returns the character with this name. The name is given without the backslash.
@@ -104,22 +101,26 @@ pub(super) fn escape(text: &str) -> Option<(char, usize)> {
         b'f' => plain('\u{c}'),
         b'"' => plain('"'),
         b'\\' => plain('\\'),
-        b'u' => {
-            let first = code(text.get(2..6)?, 16)?;
-            if !(0xd800..0xdc00).contains(&first) {
-                return Some((char::from_u32(first)?, 6));
-            }
-            // The first half of a surrogate pair, as Java stores such characters.
-            let second = code(text.get(6..12)?.strip_prefix("\\u")?, 16)?;
-            let second = second.checked_sub(0xdc00).filter(|low| *low < 0x400)?;
-            Some((char::from_u32(0x1_0000 + ((first - 0xd800) << 10) + second)?, 12))
-        }
+        b'u' => unicode_escape(text),
         b'0'..=b'7' => {
+            // An octal escape has up to three digits, as in `\101`.
             let digits = text[1..].bytes().take(3).take_while(|b| matches!(b, b'0'..=b'7')).count();
             Some((char::from_u32(code(&text[1..=digits], 8)?)?, 1 + digits))
         }
         _ => None,
     }
+}
+
+/// Like [`escape`], for `\uXXXX`. Java writes a character beyond 16 bits as two such escapes, a surrogate pair.
+fn unicode_escape(text: &str) -> Option<(char, usize)> {
+    const LENGTH: usize = r"\uXXXX".len();
+    let first = code(text.get(2..LENGTH)?, 16)?;
+    if let Some(character) = char::from_u32(first) {
+        return Some((character, LENGTH));
+    }
+    let second = code(text.get(LENGTH..2 * LENGTH)?.strip_prefix("\\u")?, 16)?;
+    let character = char::decode_utf16([first as u16, second as u16]).next()?.ok()?;
+    Some((character, 2 * LENGTH))
 }
 
 /// Parses digits. Unlike the standard parser, this accepts no sign.

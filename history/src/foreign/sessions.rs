@@ -103,6 +103,16 @@ fn setup(operations: &[Operation]) -> Option<(usize, Value)> {
     let value = &accesses(first).next()?[VALUE];
     let is_uniform =
         accesses(first).all(|access| access[FUNCTION] == "w" && access[VALUE] == *value);
+    if !is_uniform || first.process != Process::Client(0) {
+        return None;
+    }
+    let is_setup = *value == 0 || (*value != 1 && initializes_all_keys(first, rest));
+    is_setup.then(|| (place, value.clone()))
+}
+
+/// Returns whether `first` writes several keys, and the `rest` are in other sessions, access no other key, and never
+/// have the value 0.
+fn initializes_all_keys(first: &Operation, rest: &[Operation]) -> bool {
     let keys: HashSet<Option<i64>> = accesses(first).map(|access| access[KEY].as_i64()).collect();
     let follows_setup = |operation: &Operation| {
         accesses(operation).all(|access| {
@@ -111,14 +121,7 @@ fn setup(operations: &[Operation]) -> Option<(usize, Value)> {
                 && access[VALUE] != 0
         })
     };
-    if !is_uniform || first.process != Process::Client(0) {
-        return None;
-    }
-    if *value == 0 {
-        return Some((place, value.clone()));
-    }
-    let is_setup = *value != 1 && keys.len() > 1 && rest.iter().all(follows_setup);
-    is_setup.then(|| (place, value.clone()))
+    keys.len() > 1 && rest.iter().all(follows_setup)
 }
 
 /// Returns the accesses of a transaction if it committed.

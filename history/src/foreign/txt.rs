@@ -72,9 +72,10 @@ pub(super) fn begins_as_operation(line: &str) -> bool {
     if has_type_and_function {
         return true;
     }
-    let is_numbered = first.starts_with(|first: char| first.is_ascii_digit());
-    let has_cells = line.contains("\t:") || is_numbered && line.contains('\t');
-    !is_indented && (has_cells || is_type(second) || is_numbered && second.starts_with(':'))
+    let is_numbered = first.starts_with(|c: char| c.is_ascii_digit());
+    let has_cells = line.contains("\t:") || (is_numbered && line.contains('\t'));
+    let has_process_and_keyword = is_type(second) || (is_numbered && second.starts_with(':'));
+    !is_indented && (has_cells || has_process_and_keyword)
 }
 
 fn is_type(word: &str) -> bool {
@@ -104,24 +105,40 @@ fn has_whole_number(event: &RawEvent, earlier: &[RawEvent]) -> bool {
     if event.kind != Kind::Ok || !matches!(event.f.as_deref(), Some("read" | "dequeue")) {
         return false;
     }
-    let values = earlier.iter().flat_map(|other| match &other.value {
-        Value::Array(items) => items,
-        value => std::slice::from_ref(value),
-    });
-    let magnitude =
-        |value: &Value| value.as_i64().map_or(0, |size| u128::from(size.unsigned_abs()));
-    let is_add =
-        |other: &&RawEvent| other.kind == Kind::Invoke && other.f.as_deref() == Some("add");
-    let added: u128 = earlier.iter().filter(is_add).map(|add| magnitude(&add.value)).sum();
     // In a counter, the number is whole if one more digit would exceed what the counter can have reached.
-    if added > 0 {
-        let counter_limit = added + values.map(magnitude).max().unwrap_or(0);
+    if let Some(counter_limit) = counter_limit(earlier) {
         return number == 0 || 10 * magnitude(&event.value) > counter_limit;
     }
     // Otherwise the number must have occurred before, and no longer value may begin with its digits.
     let digits = number.to_string();
-    let mut alike = values.map(value_text).filter(|text| text.starts_with(&digits)).peekable();
-    alike.peek().is_some() && alike.all(|text| text == digits)
+    let texts = earlier.iter().flat_map(items).map(value_text);
+    let mut with_same_start = texts.filter(|text| text.starts_with(&digits)).peekable();
+    with_same_start.peek().is_some() && with_same_start.all(|text| text == digits)
+}
+
+/// Returns the largest magnitude that a counter can have reached, or `None` if nothing was added.
+fn counter_limit(earlier: &[RawEvent]) -> Option<u128> {
+    let is_add =
+        |other: &&RawEvent| other.kind == Kind::Invoke && other.f.as_deref() == Some("add");
+    let added: u128 = earlier.iter().filter(is_add).map(|add| magnitude(&add.value)).sum();
+    if added == 0 {
+        return None;
+    }
+    let largest_seen = earlier.iter().flat_map(items).map(magnitude).max().unwrap_or(0);
+    Some(added + largest_seen)
+}
+
+/// Returns the items of an event's value if it is a list, and otherwise the value alone.
+fn items(event: &RawEvent) -> &[Value] {
+    match &event.value {
+        Value::Array(items) => items,
+        value => std::slice::from_ref(value),
+    }
+}
+
+/// Returns the absolute value of an integer, and 0 for other values.
+fn magnitude(value: &Value) -> u128 {
+    value.as_i64().map_or(0, |size| u128::from(size.unsigned_abs()))
 }
 
 /// Parses the operation in `operation_text`, which is a part of the line.
@@ -133,11 +150,8 @@ pub(super) fn operation(line: &Line<'_>, operation_text: &str) -> Result<RawEven
         return Err(SyntaxError::new(place(operation_text), CELLS));
     };
     let process = parse_process(name).map_err(|problem| SyntaxError::new(place(name), problem))?;
-    let kind = type_cell
-        .strip_prefix(':')
-        .ok_or_else(|| format!("`{}` is not a type; {CELLS}", scalar::shortened(type_cell)))
-        .and_then(kind)
-        .map_err(|problem| SyntaxError::new(place(type_cell), problem))?;
+    let kind =
+        parse_type(type_cell).map_err(|problem| SyntaxError::new(place(type_cell), problem))?;
     let Some(f) = f.strip_prefix(':').filter(|f| !f.is_empty()) else {
         let problem = format!("`{}` is not a function; {CELLS}", scalar::shortened(f));
         return Err(SyntaxError::new(place(f), problem));
@@ -150,13 +164,7 @@ pub(super) fn operation(line: &Line<'_>, operation_text: &str) -> Result<RawEven
         RecordedProcess::Nemesis => {
             raw::refuse_named_client(name, kind)
                 .map_err(|problem| SyntaxError::new(place(name), problem))?;
-            let (report, error) = rest.split_once('\t').unwrap_or((rest, ""));
-            // Some nemeses record a sentence as their value. It is printed without quotes.
-            let marks_sets = false;
-            match value(report, Kind::Ok, marks_sets) {
-                Ok((parsed, _)) => (parsed, error),
-                Err(_) => (Value::String(report.to_owned()), error),
-            }
+            nemesis_value(rest)
         }
     };
     Ok(RawEvent {
@@ -202,6 +210,24 @@ fn parse_process(cell: &str) -> Result<RecordedProcess, String> {
         return Err(format!("`{}` is not a process; {CELLS}", scalar::shortened(cell)));
     }
     scalar::atom(cell).and_then(|process| raw::parse_process(&process))
+}
+
+fn parse_type(cell: &str) -> Result<Kind, String> {
+    match cell.strip_prefix(':') {
+        Some(name) => kind(name),
+        None => Err(format!("`{}` is not a type; {CELLS}", scalar::shortened(cell))),
+    }
+}
+
+/// Returns the value of a nemesis at the start of `rest`, and the error text after it.
+fn nemesis_value(rest: &str) -> (Value, &str) {
+    let (report, error) = rest.split_once('\t').unwrap_or((rest, ""));
+    // Some nemeses record a sentence as their value. It is printed without quotes.
+    let marks_sets = false;
+    match value(report, Kind::Ok, marks_sets) {
+        Ok((parsed, _)) => (parsed, error),
+        Err(_) => (Value::String(report.to_owned()), error),
+    }
 }
 
 /// Parses the value at the start of `rest`. Returns it, and the error text after it.

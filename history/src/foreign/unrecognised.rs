@@ -141,16 +141,19 @@ fn json(text: &Text<'_>, at: usize) -> Option<Unrecognised> {
     let first = serde_json::Deserializer::from_str(object).into_iter::<Map<String, Value>>().next();
     match first? {
         Ok(fields) if fields.contains_key("history") => Some(reformatted(is_in_array)),
-        Ok(fields) => Some(run_file(&fields).unwrap_or_else(|| {
-            let problem = match RawEvent::from_map(fields, 0) {
-                Err(problem) => problem,
-                Ok(_) => "this is not an operation".to_owned(),
-            };
-            let advice = format!("the native format begins with a header such as {EXAMPLE}");
-            Unrecognised { advice, ..Unrecognised::damaged(text, SyntaxError::new(at, problem)) }
-        })),
+        Ok(fields) => run_file(&fields).or_else(|| Some(unknown_object(text, at, fields))),
         Err(error) => Some(Unrecognised::damaged(text, json_error(at, object, &error))),
     }
+}
+
+/// Explains a first object, at the offset `at`, that is neither a header nor an operation.
+fn unknown_object(text: &Text<'_>, at: usize, fields: Map<String, Value>) -> Unrecognised {
+    let problem = match RawEvent::from_map(fields, 0) {
+        Err(problem) => problem,
+        Ok(_) => "this is not an operation".to_owned(),
+    };
+    let advice = format!("the native format begins with a header such as {EXAMPLE}");
+    Unrecognised { advice, ..Unrecognised::damaged(text, SyntaxError::new(at, problem)) }
 }
 
 /// Explains a native history that was put into one array, or else was pretty-printed.

@@ -20,6 +20,10 @@ pub(super) struct UnclearWorkload {
 pub(super) const EVENTUAL: [&str; 5] =
     ["broadcast", "ordered-broadcast", "g-set", "g-counter", "pn-counter"];
 
+/// The positions in a step of a transaction, such as `["w", key, value]`.
+const FUNCTION: usize = 0;
+const KEY: usize = 1;
+
 /// The workloads that can be deduced, with their functions.
 const WORKLOADS: [(&str, &[&str]); 19] = [
     ("register", &["read", "write", "cas"]),
@@ -46,9 +50,7 @@ const WORKLOADS: [(&str, &[&str]); 19] = [
 /// Infers the workload from the functions and the answers. `has_final_reads` says whether any reads
 /// are marked as final. If so, the workload allows the other reads to be stale.
 pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, UnclearWorkload> {
-    let clients = || events.iter().filter(|event| event.process != Process::Nemesis);
-    let invoked: BTreeSet<&str> =
-        clients().filter(|event| event.kind == Kind::Invoke).map(|event| &*event.f).collect();
+    let invoked: BTreeSet<&str> = invocations(events).map(|event| &*event.f).collect();
     if let Some(workload) = of_named_transactions(events, &invoked) {
         return Ok(workload.to_owned());
     }
@@ -56,7 +58,36 @@ pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, 
         let position = events.iter().position(|event| event.process != Process::Nemesis);
         return Err(UnclearWorkload { position, problem });
     }
-    let reads = || clients().filter(|event| event.f == "read");
+    let mut possible = Vec::new();
+    for (workload, functions) in WORKLOADS {
+        if invoked.iter().all(|f| functions.contains(f)) {
+            possible.push(workload);
+        }
+    }
+    if !invoked.is_empty()
+        && let Some(workload) = first_fitting(&possible, events, &invoked, has_final_reads)
+    {
+        return Ok(workload.to_owned());
+    }
+    Err(unclear(events, &invoked, possible))
+}
+
+fn client_events(events: &[Event]) -> impl Iterator<Item = &Event> {
+    events.iter().filter(|event| event.process != Process::Nemesis)
+}
+
+fn invocations(events: &[Event]) -> impl Iterator<Item = &Event> {
+    client_events(events).filter(|event| event.kind == Kind::Invoke)
+}
+
+/// Returns the first of the `possible` workloads that fits the `invoked` functions, their arguments and their answers.
+fn first_fitting(
+    possible: &[&'static str],
+    events: &[Event],
+    invoked: &BTreeSet<&str>,
+    has_final_reads: bool,
+) -> Option<&'static str> {
+    let reads = || client_events(events).filter(|event| event.f == "read");
     let answers = || reads().filter(|event| event.kind == Kind::Ok).map(|event| &event.value);
     // Go by the most common answer type. An answer of another type is a violation, and must reach
     // the checker.
@@ -66,13 +97,11 @@ pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, 
     let every_read_failed = reads().next().is_some() && answers().next().is_none();
     let is_set = lists > numbers || every_read_failed;
     let has_step = |f: &str| {
-        let transactions = clients().filter(|event| event.kind == Kind::Invoke);
-        transactions.filter_map(|event| event.value.as_array()).flatten().any(|micro| micro[0] == f)
+        let transactions = invocations(events).filter_map(|event| event.value.as_array());
+        transactions.flatten().any(|step| step[FUNCTION] == f)
     };
     let all_arguments = |f: &str, fits: fn(&Value) -> bool| {
-        clients()
-            .filter(|event| event.kind == Kind::Invoke && event.f == f)
-            .all(|event| fits(&event.value))
+        invocations(events).filter(|event| event.f == f).all(|event| fits(&event.value))
     };
     let has = |f| invoked.contains(f);
     let fits = |workload: &str| match workload {
@@ -94,16 +123,7 @@ pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, 
         "watch" => has("watch") && all_arguments("watch", |value| value["from"].is_u64()),
         _ => true,
     };
-    let mut possible = WORKLOADS
-        .iter()
-        .filter(|(_, functions)| invoked.iter().all(|f| functions.contains(f)))
-        .map(|(workload, _)| *workload);
-    if !invoked.is_empty()
-        && let Some(workload) = possible.clone().find(|workload| fits(workload))
-    {
-        return Ok(workload.to_owned());
-    }
-    Err(unclear(events, &invoked, &mut possible))
+    possible.iter().copied().find(|workload| fits(workload))
 }
 
 /// Returns the workload of transactions that are named after what they do, as in Jepsen's long-fork test. Returns
@@ -117,9 +137,9 @@ fn of_named_transactions(events: &[Event], invoked: &BTreeSet<&str>) -> Option<&
         return None;
     }
     let steps = || arguments().filter_map(Value::as_array).flatten();
-    let writes = || steps().filter(|step| step[0] == "w");
+    let writes = || steps().filter(|step| step[FUNCTION] == "w");
     let has_writes = writes().next().is_some();
-    if steps().any(|step| step[0] == "append") {
+    if steps().any(|step| step[FUNCTION] == "append") {
         return if has_writes { None } else { Some("append") };
     }
     if !has_writes {
@@ -129,28 +149,24 @@ fn of_named_transactions(events: &[Event], invoked: &BTreeSet<&str>) -> Option<&
     // The long-fork test writes each key once, in a transaction of one step, and does not promise
     // real-time order.
     let mut multi_step = arguments().filter_map(Value::as_array).filter(|steps| steps.len() > 1);
-    let writes_alone = multi_step.all(|steps| steps.iter().all(|step| step[0] != "w"));
+    let writes_alone = multi_step.all(|steps| steps.iter().all(|step| step[FUNCTION] != "w"));
     let mut written_keys = HashSet::new();
     let is_long_fork =
-        writes_alone && writes().all(|write| written_keys.insert(value_text(&write[1])));
+        writes_alone && writes().all(|write| written_keys.insert(value_text(&write[KEY])));
     Some(if is_long_fork { "long-fork" } else { "rw-register" })
 }
 
 fn has_only_reads(transaction: &Value) -> bool {
-    transaction.as_array().is_some_and(|micros| micros.iter().all(|micro| micro[0] == "r"))
+    transaction.as_array().is_some_and(|micros| micros.iter().all(|micro| micro[FUNCTION] == "r"))
 }
 
 fn is_number(value: &Value) -> bool {
     value.is_number() || value.as_object().is_some_and(is_exact_number)
 }
 
-/// Explains why the invoked functions do not determine the workload. `possible` yields the
+/// Explains why the invoked functions do not determine the workload. `possible` are the
 /// workloads that support all of them.
-fn unclear(
-    events: &[Event],
-    invoked: &BTreeSet<&str>,
-    possible: &mut dyn Iterator<Item = &'static str>,
-) -> UnclearWorkload {
+fn unclear(events: &[Event], invoked: &BTreeSet<&str>, mut possible: Vec<&str>) -> UnclearWorkload {
     let position = events.iter().position(|event| event.process != Process::Nemesis);
     if invoked.is_empty() {
         return UnclearWorkload { position, problem: "no client invokes anything".to_owned() };
@@ -160,15 +176,21 @@ fn unclear(
         let problem = format!("no workload has the function `{strange}`");
         return UnclearWorkload { position, problem };
     }
-    let mut names: Vec<String> = invoked.iter().take(8).map(|f| format!("`{f}`")).collect();
+    possible.dedup();
+    let candidates =
+        if possible.is_empty() { String::new() } else { format!(" ({})", possible.join(", ")) };
+    let names = listed(invoked);
+    let problem =
+        format!("the functions are {names}, which fit several workloads or none{candidates}");
+    UnclearWorkload { position, problem }
+}
+
+/// Lists the first few functions, each in backticks.
+fn listed(invoked: &BTreeSet<&str>) -> String {
+    const SHOWN: usize = 8;
+    let mut names: Vec<String> = invoked.iter().take(SHOWN).map(|f| format!("`{f}`")).collect();
     if invoked.len() > names.len() {
         names.push("…".to_owned());
     }
-    let mut possible: Vec<&str> = possible.collect();
-    possible.dedup();
-    let those =
-        if possible.is_empty() { String::new() } else { format!(" ({})", possible.join(", ")) };
-    let names = names.join(", ");
-    let problem = format!("the functions are {names}, which fit several workloads or none{those}");
-    UnclearWorkload { position, problem }
+    names.join(", ")
 }

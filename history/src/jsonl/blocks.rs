@@ -92,11 +92,16 @@ impl<R: Read> LineBlocks<R> {
         if self.ended {
             return None;
         }
-        let longest = LONGEST_LINE_BYTES as usize;
-        let mut length = self.incomplete_line.len();
+        let length = self.incomplete_line.len();
         grow(&mut bytes, length);
         bytes[..length].copy_from_slice(&self.incomplete_line);
         self.incomplete_line.clear();
+        Some(self.read_block(bytes, length))
+    }
+
+    /// Reads on after the first `length` of `bytes`, until they hold a whole line or the input ends.
+    fn read_block(&mut self, mut bytes: Vec<u8>, mut length: usize) -> Block {
+        let longest = LONGEST_LINE_BYTES as usize;
         loop {
             // Read at least a block's size. Within a long line, double the length, up to the limit for a line.
             let read_size = self.size.max(length);
@@ -114,11 +119,12 @@ impl<R: Read> LineBlocks<R> {
                 None if is_input_over => Some(InputEnd::Input(rest.to_vec())),
                 None if last_newline.is_some() => None,
                 None if length >= longest => Some(InputEnd::LongLine),
+                // The first line is not complete yet.
                 None => continue,
             };
             self.ended = end.is_some();
             self.incomplete_line.extend_from_slice(rest);
-            return Some(Block { bytes, start: 0, whole, end });
+            return Block { bytes, start: 0, whole, end };
         }
     }
 }

@@ -96,6 +96,24 @@ fn read_header<R: Read>(
     let mut blocks = LineBlocks::new(input, block_size);
     let (mut first, blank_lines) = first_text(&mut blocks)?;
     let mut warnings = Vec::new();
+    let header = take_header(&mut first, blank_lines, &mut warnings)?;
+    blocks.put_back(first);
+    let pairing = Pairing::new(Order::Time);
+    let lines = blank_lines + 1;
+    let state =
+        PairingState { pairing, lines, events: 0, warnings, left_out: false, failure: None };
+    let (sender, previous) = sync_channel(1);
+    // This cannot fail: the channel has room, and its receiver exists.
+    let _ = sender.send(Box::new(state));
+    Ok((Mutex::new(SharedInput { blocks, previous }), header))
+}
+
+/// Parses the header, and removes its line from the `first` block. `blank_lines` is the number of lines before it.
+fn take_header(
+    first: &mut Block,
+    blank_lines: u64,
+    warnings: &mut Vec<String>,
+) -> Result<HeaderAndFlag, HistoryError> {
     let header = match first.lines().iter().position(|byte| *byte == b'\n') {
         Some(newline) => {
             let line = first.start..first.start + newline + 1;
@@ -114,16 +132,7 @@ fn read_header<R: Read>(
             parse::header(line)
         }
     };
-    let header = header.map_err(|error| after_blank_lines(error, blank_lines))?;
-    blocks.put_back(first);
-    let pairing = Pairing::new(Order::Time);
-    let lines = blank_lines + 1;
-    let state =
-        PairingState { pairing, lines, events: 0, warnings, left_out: false, failure: None };
-    let (sender, previous) = sync_channel(1);
-    // This cannot fail: the channel has room, and its receiver exists.
-    let _ = sender.send(Box::new(state));
-    Ok((Mutex::new(SharedInput { blocks, previous }), header))
+    header.map_err(|error| after_blank_lines(error, blank_lines))
 }
 
 /// Returns the first block that contains text, and the number of blank lines before the text.
@@ -274,14 +283,17 @@ fn parse_lines(bytes: &[u8]) -> ParsedLines<'_> {
     let text = utf8(bytes);
     let mut rest = bytes;
     while !rest.is_empty() {
-        let unread = text.get(bytes.len() - rest.len()..).unwrap_or_default();
+        let offset = bytes.len() - rest.len();
+        // `text` ends at the first invalid UTF-8, so `scan` declines all lines from there on.
+        let unread = text.get(offset..).unwrap_or_default();
         if let Some((line, length)) = scan::line(unread) {
             lines.push(Parsed::Borrowed(line));
             rest = &rest[length..];
             continue;
         }
-        if let (count @ 1.., length) = leading_blank_lines(rest) {
-            lines.push(Parsed::Blank(count));
+        let (blank_lines, length) = leading_blank_lines(rest);
+        if blank_lines > 0 {
+            lines.push(Parsed::Blank(blank_lines));
             rest = &rest[length..];
             continue;
         }

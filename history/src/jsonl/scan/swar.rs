@@ -41,14 +41,21 @@ pub(super) fn digits(bytes: &[u8]) -> (usize, u64) {
     if digits == 0 {
         return (0, 0);
     }
-    // Right-align the digits with leading zeros. Then combine them into groups of two, four and
-    // eight.
-    let ones = word << (8 * (BYTES - digits));
-    let twos = (ones.wrapping_mul(10)).wrapping_add(ones >> 8);
+    let with_leading_zeros = word << (8 * (BYTES - digits));
+    (digits, value_of_eight_digits(with_leading_zeros))
+}
+
+/// Returns the number that has a decimal digit in each byte of `digits`, the most significant in byte 0.
+///
+/// The digits 1 to 8 become the pairs 12, 34, 56 and 78 in the even bytes. Each multiplication then sums two pairs in the
+/// upper half of a word: 12 × 1,000,000 + 56 × 100, and 34 × 10,000 + 78.
+#[inline]
+fn value_of_eight_digits(digits: u64) -> u64 {
     const BYTES_0_AND_4: u64 = 0x0000_00ff_0000_00ff;
-    let early = (twos & BYTES_0_AND_4).wrapping_mul(100 + (1_000_000 << 32));
-    let late = (twos >> 16 & BYTES_0_AND_4).wrapping_mul(1 + (10_000 << 32));
-    (digits, early.wrapping_add(late) >> 32)
+    let pairs = digits.wrapping_mul(10).wrapping_add(digits >> 8);
+    let first_and_third = (pairs & BYTES_0_AND_4).wrapping_mul(100 + (1_000_000 << 32));
+    let second_and_fourth = ((pairs >> 16) & BYTES_0_AND_4).wrapping_mul(1 + (10_000 << 32));
+    first_and_third.wrapping_add(second_and_fourth) >> 32
 }
 
 /// Returns the index of the first matching byte in a mask, or the number of bytes if there is none.
