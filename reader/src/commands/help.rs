@@ -154,18 +154,7 @@ pub fn execute(cli: Command, args: &HelpArgs) -> Result<Exit, Failure> {
 /// # Errors
 /// When there is neither a page nor a command of that name.
 pub fn help(mut cli: Command, topic: Option<&str>) -> Result<String, Failure> {
-    let Some(topic) = topic else {
-        let mut text =
-            format!("{}\nPages of the manual, for `harness help PAGE`:\n", cli.render_help());
-        for folder in FOLDERS {
-            text += &format!("\n{}:\n", folder.title);
-            for page in folder.pages {
-                let name = page.free_names(&cli).next().unwrap_or(page.path);
-                text += &format!("  {name:<17}{}\n", page.about);
-            }
-        }
-        return Ok(text);
-    };
+    let Some(topic) = topic else { return Ok(overview(&mut cli)) };
     // The name of a page that was merged into another leads to that page.
     let merged = MERGED.iter().find(|(names, _)| names.contains(&topic));
     let topic = merged.map_or(topic, |(_, path)| *path);
@@ -182,6 +171,20 @@ pub fn help(mut cli: Command, topic: Option<&str>) -> Result<String, Failure> {
     let mut known: Vec<&str> = pages().flat_map(|page| page.free_names(&cli)).collect();
     known.extend(commands(&cli));
     Err(Failure::unknown_name("topic", topic, "harness help", &known))
+}
+
+/// Returns the general help, followed by the list of the manual's pages.
+fn overview(cli: &mut Command) -> String {
+    let mut text =
+        format!("{}\nPages of the manual, for `harness help PAGE`:\n", cli.render_help());
+    for folder in FOLDERS {
+        text += &format!("\n{}:\n", folder.title);
+        for page in folder.pages {
+            let name = page.free_names(cli).next().unwrap_or(page.path);
+            text += &format!("  {name:<17}{}\n", page.about);
+        }
+    }
+    text
 }
 
 #[cfg(test)]

@@ -85,11 +85,7 @@ impl Filter {
             let failure = Failure::usage(format!("the run has no node or log `{name}`"));
             return Err(failure.hint(format!("it has: {}", names.join(", "))));
         }
-        let nanos = |time: Duration| Nanos(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX));
-        let mut times = args.from.map_or(Nanos(0), nanos)..=args.to.map_or(Nanos(u64::MAX), nanos);
-        if times.is_empty() {
-            return Err(Failure::usage("`--from` is later than `--to`"));
-        }
+        let mut times = requested_times(args)?;
         let mut key = None;
         if args.around.is_some() {
             let scene = inputs.scene().ok_or_else(|| {
@@ -146,9 +142,7 @@ pub fn execute(args: &Args) -> Result<Exit, Failure> {
     let inputs = Inputs::load(&folder);
     let page = report::build(&inputs);
     let logs: Vec<LogFile> = folder.logs().into_iter().filter(|log| log.path.is_file()).collect();
-    let mut names: Vec<String> = logs.iter().map(|log| log.name.clone()).collect();
-    let nodes = page.nodes.iter().map(|lane| lane.node.to_string());
-    names.extend(nodes.filter(|node| logs.iter().all(|log| log.name != *node)));
+    let names = source_names(&logs, &page);
     let filter = Filter::new(args, &inputs, &names)?;
 
     let logs = logs.iter().filter(|log| filter.has_source(&log.name));
@@ -164,6 +158,24 @@ pub fn execute(args: &Args) -> Result<Exit, Failure> {
     Ok(Exit::Valid)
 }
 
+/// Returns the names that `--node` accepts: those of the logs, and of the nodes without a log.
+fn source_names(logs: &[LogFile], page: &Page) -> Vec<String> {
+    let mut names: Vec<String> = logs.iter().map(|log| log.name.clone()).collect();
+    let nodes = page.nodes.iter().map(|lane| lane.node.to_string());
+    names.extend(nodes.filter(|node| logs.iter().all(|log| log.name != *node)));
+    names
+}
+
+/// Returns the times from `--from` to `--to`. A missing flag sets no limit.
+fn requested_times(args: &Args) -> Result<RangeInclusive<Nanos>, Failure> {
+    let nanos = |time: Duration| Nanos(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX));
+    let times = args.from.map_or(Nanos(0), nanos)..=args.to.map_or(Nanos(u64::MAX), nanos);
+    if times.is_empty() {
+        return Err(Failure::usage("`--from` is later than `--to`"));
+    }
+    Ok(times)
+}
+
 fn warn(text: &str) {
     let label = Style::stderr().uncertain("warning:");
     terminal::to_stderr(&format!("{label} {}\n", printable(text)));
@@ -176,25 +188,28 @@ fn log_lines<'a>(log: &'a LogFile, filter: &'a Filter) -> Result<Stream<'a>, Fai
     let bytes_per_line =
         if filter.pattern.is_some() { SEARCHED_BYTES } else { PRINTED_BYTES as u64 };
     let mut reader = LogReader::open(log, bytes_per_line).map_err(unreadable)?;
-    Ok(Box::new(std::iter::from_fn(move || {
-        loop {
-            let line = match reader.next_line() {
-                Ok(Some(line)) => line,
-                Ok(None) => return None,
-                Err(error) => return Some(Err(unreadable(error))),
-            };
-            if line.time.is_some_and(|time| time > *filter.times.end()) {
-                return None;
-            }
-            if line.time.is_none_or(|time| filter.times.contains(&time))
-                && filter.matches(&line.bytes)
-            {
-                let source = printable(&log.name);
-                let text = log_text::shown(line, PRINTED_BYTES);
-                return Some(Ok(OutputLine { time: line.time, source, kind: None, text }));
-            }
+    let next = move || next_match(&mut reader, log, filter).map_err(unreadable).transpose();
+    Ok(Box::new(std::iter::from_fn(next)))
+}
+
+/// Reads up to the next line that passes the filter. Returns `None` at the end of the log or of the filter's times.
+fn next_match(
+    reader: &mut LogReader,
+    log: &LogFile,
+    filter: &Filter,
+) -> std::io::Result<Option<OutputLine>> {
+    while let Some(line) = reader.next_line()? {
+        if line.time.is_some_and(|time| time > *filter.times.end()) {
+            break;
         }
-    })))
+        let is_in_time = line.time.is_none_or(|time| filter.times.contains(&time));
+        if is_in_time && filter.matches(&line.bytes) {
+            let source = printable(&log.name);
+            let text = log_text::shown(line, PRINTED_BYTES);
+            return Ok(Some(OutputLine { time: line.time, source, kind: None, text }));
+        }
+    }
+    Ok(None)
 }
 
 fn event_lines<'a>(events: impl Iterator<Item = RunEvent> + 'a, filter: &'a Filter) -> Stream<'a> {
@@ -219,9 +234,10 @@ fn operations<'a>(
     inputs.history.iter().flat_map(move |history| {
         let mut chosen: Vec<_> = history.operations.iter().collect();
         chosen.retain(|operation| {
-            filter.times.contains(&events::last_time(operation))
-                && (filter.key.is_none() || operation.key.as_deref() == filter.key.as_deref())
-                && !proof.contains(&operation.index)
+            let is_in_time = filter.times.contains(&events::last_time(operation));
+            let is_on_key =
+                filter.key.is_none() || operation.key.as_deref() == filter.key.as_deref();
+            is_in_time && is_on_key && !proof.contains(&operation.index)
         });
         chosen.sort_by_key(|operation| events::last_time(operation));
         chosen.into_iter().map(|operation| events::of_operation(history, operation))

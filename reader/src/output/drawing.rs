@@ -79,7 +79,8 @@ impl Drawing {
     /// Lays out the violation at index `number` of a check.
     pub(crate) fn new(check: &Check, number: usize, explanation: &Explanation) -> Self {
         let rows = drawn_rows(check, number, explanation);
-        let origin = rows.iter().map(|row| span(row).0).min().unwrap_or_default();
+        let origin =
+            rows.iter().map(|row| span(row)).map(|(start, _)| start).min().unwrap_or_default();
         let bars: Vec<Bar> = rows.iter().map(|row| bar(row, origin, explanation)).collect();
         let mut spans: Vec<(u64, u64)> =
             bars.iter().map(|bar| (bar.start, bar.end.unwrap_or(bar.start))).collect();
@@ -92,18 +93,8 @@ impl Drawing {
         } else {
             Unit::Time
         };
-        let faults = if unit == Unit::Time { fault_bars(check, number) } else { Vec::new() };
-        let position = |time: history::Nanos| time.0.saturating_sub(origin).min(length);
-        let mut bands = Vec::new();
-        for (mut text, start, end) in faults {
-            // Larger times do not count from the start of a run, and are not shown.
-            let is_time_in_run = start.0 < LONGEST_RUN_NANOS;
-            let began_before_axis = start.0 < origin;
-            if began_before_axis && is_time_in_run {
-                text += &format!(", since {}", duration(start.0));
-            }
-            bands.push(Band { text, start: position(start), end: end.map_or(length, position) });
-        }
+        let bands =
+            if unit == Unit::Time { bands(check, number, origin, length) } else { Vec::new() };
         Self {
             unit,
             origin: if origin > LONGEST_RUN_NANOS { 0 } else { origin },
@@ -148,6 +139,22 @@ fn span(row: &OperationRow) -> (u64, Option<u64>) {
         return (start, None);
     }
     (start, end.map(|end| end.max(start)))
+}
+
+/// Returns the faults of violation `number`, clipped to an axis that begins at the time `origin`.
+fn bands(check: &Check, number: usize, origin: u64, length: u64) -> Vec<Band> {
+    let position = |time: history::Nanos| time.0.saturating_sub(origin).min(length);
+    let mut bands = Vec::new();
+    for (mut text, start, end) in fault_bars(check, number) {
+        // Larger times do not count from the start of a run, and are not shown.
+        let is_time_in_run = start.0 < LONGEST_RUN_NANOS;
+        let began_before_axis = start.0 < origin;
+        if began_before_axis && is_time_in_run {
+            text += &format!(", since {}", duration(start.0));
+        }
+        bands.push(Band { text, start: position(start), end: end.map_or(length, position) });
+    }
+    bands
 }
 
 fn bar(row: &OperationRow, origin: u64, explanation: &Explanation) -> Bar {

@@ -60,8 +60,15 @@ fn operations<'a>(check: &Check, history: &'a History) -> Vec<&'a Operation> {
     };
     let mut indexes = Vec::from_iter(violation.operations.iter().map(|row| row.operation));
     if let Some(explanation) = &violation.explanation {
-        indexes.sort_by_key(|index| Some(*index) != explanation.contradicted);
-        indexes.sort_by_key(|index| Some(*index) != explanation.culprit);
+        indexes.sort_by_key(|&index| {
+            if explanation.culprit == Some(index) {
+                0
+            } else if explanation.contradicted == Some(index) {
+                1
+            } else {
+                2
+            }
+        });
     }
     let place = |index| all.binary_search_by_key(&index, |operation| operation.index).ok();
     indexes.into_iter().filter_map(place).map(|place| &all[place]).collect()

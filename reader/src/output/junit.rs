@@ -42,19 +42,24 @@ pub fn suite(kind: &str, name: &str, cases: &[TestCase]) -> String {
     );
     let mut taken = BTreeSet::new();
     for case in cases {
-        let plain = escape_whole(&case.name);
-        let mut unique = plain.clone();
-        let mut number = 1;
-        while !taken.insert(unique.clone()) {
-            number += 1;
-            unique = format!("{plain} ({number})");
-        }
+        let unique = unique_name(&escape_whole(&case.name), &mut taken);
         let result = result(case);
         xml += &format!(
             "<testcase classname=\"harness.{kind}.{name}\" name=\"{unique}\">{result}</testcase>\n"
         );
     }
     xml + "</testsuite>\n</testsuites>\n"
+}
+
+/// Returns the first of `name`, `name (2)`, `name (3)` … that is not `taken`, and takes it.
+fn unique_name(name: &str, taken: &mut BTreeSet<String>) -> String {
+    let mut unique = name.to_owned();
+    let mut number = 1;
+    while !taken.insert(unique.clone()) {
+        number += 1;
+        unique = format!("{name} ({number})");
+    }
+    unique
 }
 
 fn result(case: &TestCase) -> String {

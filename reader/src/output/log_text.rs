@@ -47,31 +47,34 @@ pub(crate) fn without_timestamp(text: &str) -> String {
 pub(crate) fn shape(line: &[u8]) -> u64 {
     // This is FNV-1a. Every line of every log passes here, so the loop calls nothing for a byte.
     const PRIME: u64 = 0x100_0000_01b3;
-    let mut shape: u64 = 0xcbf2_9ce4_8422_2325;
+    const OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+    const ESCAPE: u8 = 0x1b;
+    let mut shape = OFFSET_BASIS;
     let mut words: usize = 0;
-    let mut word = 0_u64;
+    let mut word_hash = 0_u64;
     let mut has_digit = false;
     let mut in_colour_code = false;
     let mut at = 0;
     let length = line.len();
     while at <= length && words < SHAPE_WORDS {
         // An imagined space after the line ends its last word.
-        match if at < length { line[at] } else { b' ' } {
+        let byte = if at < length { line[at] } else { b' ' };
+        match byte {
             // These are control characters that text does not use, and bytes that UTF-8 never has.
             0..=8 | 14..=26 | 0xf8.. => return BINARY,
             // A colour code runs from ESC through its final letter.
-            0x1b => in_colour_code = true,
-            byte if in_colour_code => in_colour_code = matches!(byte, b'[' | b';' | b'0'..=b'9'),
+            ESCAPE => in_colour_code = true,
+            _ if in_colour_code => in_colour_code = matches!(byte, b'[' | b';' | b'0'..=b'9'),
             b'0'..=b'9' => has_digit = true,
-            byte @ (b'a'..=b'z' | b'A'..=b'Z' | 0x80..) => {
-                word = (word ^ byte as u64).wrapping_mul(PRIME);
+            b'a'..=b'z' | b'A'..=b'Z' | 0x80.. => {
+                word_hash = (word_hash ^ byte as u64).wrapping_mul(PRIME);
             }
             _ => {
-                if word != 0 && !has_digit {
-                    shape = (shape ^ word).wrapping_mul(PRIME);
+                if word_hash != 0 && !has_digit {
+                    shape = (shape ^ word_hash).wrapping_mul(PRIME);
                     words += 1;
                 }
-                word = 0;
+                word_hash = 0;
                 has_digit = false;
             }
         }

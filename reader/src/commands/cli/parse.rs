@@ -33,23 +33,17 @@ fn to_failure(error: &clap::Error, command: &Command) -> Failure {
     let failure = match error.kind() {
         ErrorKind::UnknownArgument => {
             let failure = Failure::unknown(&format!("argument {what}"));
-            if what.starts_with("`-") { failure } else { failure.hint(STRAY_WORD) }
+            let is_flag = what.starts_with("`-");
+            if is_flag { failure } else { failure.hint(STRAY_WORD) }
         }
-        ErrorKind::InvalidSubcommand => {
-            let verb = context(error, ContextKind::InvalidSubcommand).unwrap_or_default();
-            let verbs = verbs(command);
-            let failure = Failure::unknown(&format!("command `{verb}`"));
-            return match nearest(&verb, &verbs.iter().map(String::as_str).collect::<Vec<_>>()) {
-                Some(near) => failure.hint(format!("did you mean `{near}`?")),
-                None => failure.hint(format!("commands: {}", verbs.join(", "))),
-            };
-        }
+        ErrorKind::InvalidSubcommand => return unknown_command(error, command),
         ErrorKind::MissingSubcommand | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
             Failure::usage("a command is missing").hint("add `--help` to list the commands")
         }
         ErrorKind::ValueValidation => {
             let why = error.source().map(ToString::to_string).unwrap_or_default();
-            let why = if why.contains('`') { why } else { format!("`{value}`: {why}") };
+            let quotes_value = why.contains('`');
+            let why = if quotes_value { why } else { format!("`{value}`: {why}") };
             Failure::usage(format!("bad value for {what}: {why}"))
         }
         ErrorKind::InvalidValue if value.is_empty() => {
@@ -73,6 +67,17 @@ fn to_failure(error: &clap::Error, command: &Command) -> Failure {
         _ => Failure::usage(first_line(error)),
     };
     with_suggestion(failure, error)
+}
+
+/// Suggests the nearest command, or else lists all commands.
+fn unknown_command(error: &clap::Error, command: &Command) -> Failure {
+    let verb = context(error, ContextKind::InvalidSubcommand).unwrap_or_default();
+    let verbs = verbs(command);
+    let failure = Failure::unknown(&format!("command `{verb}`"));
+    match nearest(&verb, &verbs.iter().map(String::as_str).collect::<Vec<_>>()) {
+        Some(near) => failure.hint(format!("did you mean `{near}`?")),
+        None => failure.hint(format!("commands: {}", verbs.join(", "))),
+    }
 }
 
 fn with_suggestion(failure: Failure, error: &clap::Error) -> Failure {

@@ -13,43 +13,26 @@ use records::{ExitCause, Observation, Observed, SURVIVED_PANIC, fatal_error};
 /// How many lines are kept at each end of a long trace. Runtimes differ in which end has the error.
 const TRACE_END_LINES: usize = 7;
 
+/// An exit of a node that no fault explains, or a start that did not complete.
+struct NodeCrash<'a> {
+    time: Nanos,
+    node: NodeId,
+    status: &'a str,
+    cause: &'a ExitCause,
+    /// The node's error if it logged any, and otherwise its last lines.
+    log: &'a [String],
+}
+
 /// Returns the exhibits of the first crash, and gives the check a headline without the error.
 pub(super) fn exhibits(
     check: &mut Check,
     sources: &Sources<'_>,
     injections: &[Injection],
 ) -> Vec<Exhibit> {
-    let failed = check.failed_nodes();
-    let exit = sources.observations.iter().find_map(|observation| {
-        let Observed::Exit { node, status, cause, log } = &observation.what else { return None };
-        let is_crash = matches!(cause, ExitCause::Unexplained | ExitCause::NotReady);
-        if !is_crash || failed.first() != Some(node) {
-            return None;
-        }
-        Some((observation.time, *node, status, cause, log))
-    });
-    let Some((time, node, status, cause, log)) = exit else { return Vec::new() };
-    let upgrade = check.get_str(fact::UPGRADE_STEP);
-    let upgrade = upgrade.map(|step| format!(" after its {step}"));
-    let outage = match last_outage(injections, node, time) {
-        Some(fault) if fault.end.is_none_or(|end| end >= time) => fault.noun(),
-        _ => "a restart".to_owned(),
-    };
-    // If the node was being upgraded, the headline names the upgrade rather than the fault.
-    let after_outage = upgrade.clone().unwrap_or(format!(" after {outage}"));
-    let after_upgrade = upgrade.unwrap_or_default();
-    let headline = if is_sanitizer_report(log) {
-        format!("a sanitizer found a defect in {node}{after_upgrade}")
-    } else if status == SURVIVED_PANIC {
-        format!("{node} panicked{after_upgrade}")
-    } else if *cause == ExitCause::NotReady {
-        format!("{node} did not become ready{after_outage}")
-    } else if was_restarting(sources.observations, node, time) {
-        format!("{node} did not start{after_outage} ({status})")
-    } else {
-        format!("{node} ended by itself{after_upgrade} ({status})")
-    };
+    let Some(crash) = first_crash(check, sources.observations) else { return Vec::new() };
+    let headline = headline(&crash, check, sources, injections);
     check.set_headline(headline);
+    let NodeCrash { time, node, log, .. } = crash;
 
     let crashes = check.get(fact::UNEXPLAINED).map_or(1, |exits| exits.len());
     let others =
@@ -67,6 +50,50 @@ pub(super) fn exhibits(
         Exhibit::of_lines(format!("The error of {node} {when}"), trace(log)),
         Exhibit::of_lines(format!("What {node} had logged before"), earlier),
     ]
+}
+
+/// Returns the first crash of the first node that failed the check.
+fn first_crash<'a>(check: &Check, observations: &'a [Observation]) -> Option<NodeCrash<'a>> {
+    let failed = *check.failed_nodes().first()?;
+    for observation in observations {
+        if let Observed::Exit { node, status, cause, log } = &observation.what
+            && *node == failed
+            && matches!(cause, ExitCause::Unexplained | ExitCause::NotReady)
+        {
+            return Some(NodeCrash { time: observation.time, node: failed, status, cause, log });
+        }
+    }
+    None
+}
+
+/// Says how the node failed, and after which fault or step of an upgrade.
+fn headline(
+    crash: &NodeCrash<'_>,
+    check: &Check,
+    sources: &Sources<'_>,
+    injections: &[Injection],
+) -> String {
+    let NodeCrash { time, node, status, cause, log } = *crash;
+    let upgrade = check.get_str(fact::UPGRADE_STEP);
+    let upgrade = upgrade.map(|step| format!(" after its {step}"));
+    let outage = match last_outage(injections, node, time) {
+        Some(fault) if fault.end.is_none_or(|end| end >= time) => fault.noun(),
+        _ => "a restart".to_owned(),
+    };
+    // If the node was being upgraded, the headline names the upgrade rather than the fault.
+    let after_outage = upgrade.clone().unwrap_or(format!(" after {outage}"));
+    let after_upgrade = upgrade.unwrap_or_default();
+    if is_sanitizer_report(log) {
+        format!("a sanitizer found a defect in {node}{after_upgrade}")
+    } else if status == SURVIVED_PANIC {
+        format!("{node} panicked{after_upgrade}")
+    } else if *cause == ExitCause::NotReady {
+        format!("{node} did not become ready{after_outage}")
+    } else if was_restarting(sources.observations, node, time) {
+        format!("{node} did not start{after_outage} ({status})")
+    } else {
+        format!("{node} ended by itself{after_upgrade} ({status})")
+    }
 }
 
 /// Returns whether an earlier process of the node had ended by `time`, and no later one had become ready.

@@ -31,14 +31,24 @@ pub(super) fn exhibits(check: &mut Check, sources: &Sources<'_>, scene: &Scene) 
         let others = listed(others.iter().map(NodeId::to_string));
         check.set_headline(format!("the state of {node} differs from that of {others}"));
     }
+    exhibits.push(rarest_lines(sources, suspects, scene, &position));
+    exhibits
+}
+
+/// Quotes the rarest lines since the nodes last agreed. `position` is the system's word for an index of its log.
+fn rarest_lines(
+    sources: &Sources<'_>,
+    suspects: &[NodeId],
+    scene: &Scene,
+    position: &str,
+) -> Exhibit {
     let from = scene.agreement.map_or(scene.from, |(time, _)| time);
     let mut title = format!("The rarest lines from {} s to {} s", seconds(from), seconds(scene.to));
     if let Some((_, index)) = scene.agreement {
         title += &format!("; all nodes had agreed at {position} {index}");
     }
     let lines = LogDigest::read(sources.folder, &(from..=scene.to)).rarest(suspects, SHOWN_LINES);
-    exhibits.push(Exhibit::of_lines(title, lines));
-    exhibits
+    Exhibit::of_lines(title, lines)
 }
 
 /// Returns the table of what differs, and the messages about its keys.
@@ -71,40 +81,74 @@ fn states(
     replicas.dedup_by_key(|replica| replica.node);
     // Nodes that agree share a column.
     let groups = Vec::from_iter(replicas.chunk_by(|left, right| left.digests == right.digests));
-    let mut table = vec![vec!["part".to_owned()]];
-    table[0].extend(
-        groups.iter().map(|group| listed(group.iter().map(|replica| replica.node.to_string()))),
-    );
     let keys = Vec::from_iter(suspect_state.differing.keys().take(SHOWN_KEYS).map(String::as_str));
-    let mut values = Vec::new();
-    for &key in &keys {
-        let mut row = vec![format!("key {}", label(key, CELL_LIMIT))];
-        for group in &groups {
-            row.push(match group[0].differing.get(key) {
-                Some(Some(value)) => {
-                    values.push(value);
-                    value_cell(sources, key, value, scene.to)
-                }
-                Some(None) => "missing".to_owned(),
-                None => "unknown".to_owned(),
-            });
-        }
-        table.push(row);
-    }
-    for (part, digest) in suspect_state.digests {
-        let digests =
-            groups.iter().map(|group| group[0].digests.get(part).map_or("unknown", String::as_str));
-        if digests.clone().any(|other| other != digest) {
-            let cells = digests.map(|digest| label(digest, CELL_LIMIT));
-            table.push([format!("digest of {part}")].into_iter().chain(cells).collect());
-        }
-    }
+    let mut table = vec![heading_row(&groups)];
+    table.extend(keys.iter().map(|key| key_row(key, &groups, sources, scene.to)));
+    table.extend(digest_rows(&suspect_state, &groups));
+    let values = held_values(&keys, &groups);
     let more = if suspect_state.differing.len() > SHOWN_KEYS { "; more keys differ" } else { "" };
     let messages = quotes::about_keys(sources.folder, &keys, &values, suspects, scene.to);
     Some(vec![
         Exhibit::of_table(format!("What the nodes held at {position} {index}{more}"), table),
         Exhibit::of_lines("Recent messages about these keys".to_owned(), messages),
     ])
+}
+
+/// The replicas that share a column of the table, because their digests are equal. Never empty.
+type EqualReplicas<'a> = &'a [Replica<'a>];
+
+fn heading_row(groups: &[EqualReplicas<'_>]) -> Vec<String> {
+    let mut row = vec!["part".to_owned()];
+    for group in groups {
+        row.push(listed(group.iter().map(|replica| replica.node.to_string())));
+    }
+    row
+}
+
+/// Returns the row that shows what each group held for `key` at the time `compared`.
+fn key_row(
+    key: &str,
+    groups: &[EqualReplicas<'_>],
+    sources: &Sources<'_>,
+    compared: Nanos,
+) -> Vec<String> {
+    let mut row = vec![format!("key {}", label(key, CELL_LIMIT))];
+    for group in groups {
+        row.push(match group[0].differing.get(key) {
+            Some(Some(value)) => value_cell(sources, key, value, compared),
+            Some(None) => "missing".to_owned(),
+            None => "unknown".to_owned(),
+        });
+    }
+    row
+}
+
+/// Returns a row for each part of the state in which some group has another digest than the suspect.
+fn digest_rows(suspect: &Replica<'_>, groups: &[EqualReplicas<'_>]) -> Vec<Vec<String>> {
+    let mut rows = Vec::new();
+    for (part, digest) in suspect.digests {
+        let digests =
+            groups.iter().map(|group| group[0].digests.get(part).map_or("unknown", String::as_str));
+        if digests.clone().any(|other| other != digest) {
+            let mut row = vec![format!("digest of {part}")];
+            row.extend(digests.map(|digest| label(digest, CELL_LIMIT)));
+            rows.push(row);
+        }
+    }
+    rows
+}
+
+/// Returns every value that a group holds for any of the `keys`.
+fn held_values<'a>(keys: &[&str], groups: &[EqualReplicas<'a>]) -> Vec<&'a String> {
+    let mut values = Vec::new();
+    for &key in keys {
+        for group in groups {
+            if let Some(Some(value)) = group[0].differing.get(key) {
+                values.push(value);
+            }
+        }
+    }
+    values
 }
 
 /// Returns a value, with the time at which a client last sent it for this key.

@@ -51,56 +51,74 @@ fn statuses(observations: &[Observation], times: &[Nanos]) -> Exhibit {
     let mut table = vec![vec!["node".to_owned()]];
     table[0].extend(times.iter().map(time_label).chain(["in the end".to_owned()]));
     for node in BTreeSet::from_iter(reporting) {
-        let (cells, mut roles): (Vec<_>, Vec<_>) =
-            times.iter().map(|time| status(observations, node, *time).unwrap_or_default()).unzip();
-        let last_role = roles.pop();
+        let statuses = Vec::from_iter(
+            times.iter().map(|time| status(observations, node, *time).unwrap_or_default()),
+        );
         let mut row = vec![node.to_string()];
-        row.extend(cells);
-        row.extend(last_role);
+        row.extend(statuses.iter().map(|status| status.progress.clone()));
+        row.extend(statuses.last().map(|status| status.details.clone()));
         table.push(row);
     }
     Exhibit::of_table("The index or role that each node reported".to_owned(), table)
 }
 
-/// Returns a node's last index by `time`, or its role if it has no index, and then the rest of its status.
-fn status(observations: &[Observation], wanted: NodeId, time: Nanos) -> Option<(String, String)> {
+/// The status of a node, as the table shows it.
+#[derive(Default)]
+struct StatusCells {
+    /// The commit index, or the role if the node reports no index.
+    progress: String,
+    /// The role, the term and the end of the log.
+    details: String,
+}
+
+/// Returns the last status that was observed of a node by `time`.
+fn status(observations: &[Observation], wanted: NodeId, time: Nanos) -> Option<StatusCells> {
     let mut earlier = observations.iter().rev().filter(|observation| observation.time <= time);
     earlier.find_map(|observation| match &observation.what {
-        Observed::Silent { node } if *node == wanted => Some(("silent".into(), "no answer".into())),
+        Observed::Silent { node } if *node == wanted => {
+            Some(StatusCells { progress: "silent".into(), details: "no answer".into() })
+        }
         Observed::Status { node, role, term, commit, last, .. } if *node == wanted => {
-            let mut rest = role.clone();
+            let mut details = role.clone();
             if *term > 0 {
-                rest += &format!(", term {term}");
+                details += &format!(", term {term}");
             }
             if last > commit {
-                rest += &format!(", log to {last}");
+                details += &format!(", log to {last}");
             }
-            Some((if *commit > 0 { commit.to_string() } else { role.clone() }, rest))
+            let progress = if *commit > 0 { commit.to_string() } else { role.clone() };
+            Some(StatusCells { progress, details })
         }
         _ => None,
     })
 }
 
+/// How many operations were invoked in an interval, and how many of them succeeded.
+#[derive(Default)]
+struct SuccessCount {
+    ok: u64,
+    all: u64,
+}
+
 /// Tabulates how many operations succeeded, with a row for each node and function and a column for each interval
 /// between `times`. Rows without any success come first.
 fn operations(sources: &Sources<'_>, times: &[Nanos]) -> Exhibit {
-    let mut counts: BTreeMap<_, [(u64, u64); INTERVALS as usize]> = BTreeMap::new();
+    let mut counts: BTreeMap<_, [SuccessCount; INTERVALS as usize]> = BTreeMap::new();
     for operation in &sources.history.operations {
         let has_operation = |ends: &[Nanos]| (ends[0]..ends[1]).contains(&operation.invoked);
         let Some(interval) = times.windows(2).position(has_operation) else { continue };
-        let (ok, all) =
-            &mut counts.entry((operation.node, operation.f.as_str())).or_default()[interval];
-        *ok += u64::from(matches!(operation.outcome, Outcome::Ok { .. }));
-        *all += 1;
+        let intervals = counts.entry((operation.node, operation.f.as_str())).or_default();
+        intervals[interval].ok += u64::from(matches!(operation.outcome, Outcome::Ok { .. }));
+        intervals[interval].all += 1;
     }
     let mut table = vec![vec!["node".to_owned()]];
     table[0].extend(times.windows(2).map(|ends| format!("from {}", time_label(&ends[0]))));
     let mut rows = Vec::from_iter(counts);
-    rows.sort_by_key(|(_, intervals)| intervals.iter().any(|(ok, _)| *ok > 0));
+    rows.sort_by_key(|(_, intervals)| intervals.iter().any(|count| count.ok > 0));
     for ((node, function), intervals) in rows.into_iter().take(OPERATION_ROWS) {
         let node = node.map_or("unknown".to_owned(), |node| node.to_string());
         let mut row = vec![format!("{node}: {function}")];
-        row.extend(intervals.map(|(ok, all)| format!("{ok} of {all}")));
+        row.extend(intervals.map(|SuccessCount { ok, all }| format!("{ok} of {all}")));
         table.push(row);
     }
     Exhibit::of_table("How many operations succeeded, the worst first".to_owned(), table)

@@ -18,14 +18,18 @@ impl Clock {
     pub(super) fn of_file(history: &History) -> Self {
         let operations = &history.operations;
         let first = operations.iter().map(|operation| operation.invoked.0).min().unwrap_or(0);
-        let ends = operations
-            .iter()
-            .map(|operation| completion(operation).map_or(operation.invoked, |(time, _)| time));
-        let length = ends.max().unwrap_or_default().0.saturating_sub(first);
-        if length < operations.len() as u64 * LEAST_NANOS_PER_OPERATION {
+        let end = |operation: &Operation| match completion(operation) {
+            Some((time, _index)) => time.0,
+            None => operation.invoked.0,
+        };
+        let last = operations.iter().map(end).max().unwrap_or(0);
+        let least_real_length = operations.len() as u64 * LEAST_NANOS_PER_OPERATION;
+        let are_times_logical = last.saturating_sub(first) < least_real_length;
+        if are_times_logical {
             return Self { unit: Unit::Events, origin: 0 };
         }
-        Self { unit: Unit::Time, origin: if first > LONGEST_RUN_NANOS { first } else { 0 } }
+        let counts_from_epoch = first > LONGEST_RUN_NANOS;
+        Self { unit: Unit::Time, origin: if counts_from_epoch { first } else { 0 } }
     }
 
     pub(crate) fn position(self, time: Nanos, index: u64) -> u64 {

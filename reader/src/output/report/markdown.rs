@@ -9,20 +9,7 @@ use crate::verdicts::explanation::{Origin, ShownChecks};
 use records::values::text::printable;
 
 pub(crate) fn markdown(inputs: &Inputs, page: &Page) -> String {
-    let mut blocks = vec![format!("### {}", escape(&page.title))];
-    blocks.extend(
-        page.promise.iter().map(|promise| format!("**Broken promise:** {}", escape(promise))),
-    );
-    let origin = Origin::lines(&page.checks);
-    blocks.extend(origin.iter().map(|(name, text)| format!("**{name}:** {}", escape(text))));
-    for exhibit in exhibits::stored(&page.checks) {
-        blocks.push(format!("**{}**", escape(&exhibit.title)));
-        blocks.push(fenced("text", &exhibit.text().join("\n")));
-    }
-    match page.violations.first() {
-        Some(violation) => blocks.extend(proof(violation)),
-        None => blocks.extend(page.paragraph.iter().map(|sentence| escape(sentence))),
-    }
+    let mut blocks = first_screen(page);
     let checks = ShownChecks::new(&page.checks);
     let rows = checks
         .rows
@@ -35,9 +22,30 @@ pub(crate) fn markdown(inputs: &Inputs, page: &Page) -> String {
         page.facts.iter().map(|fact| format!(" · {}: {}", fact.name, fact.value)).collect();
     blocks.push(escape(&format!("{}{settings}", page.run)));
     let commands = Vec::from_iter(inputs.commands().into_iter().map(|(_, command)| command));
-    blocks.extend((!commands.is_empty()).then(|| fenced("sh", &commands.join("\n"))));
+    if !commands.is_empty() {
+        blocks.push(fenced("sh", &commands.join("\n")));
+    }
     blocks.retain(|block| !block.is_empty());
     blocks.join("\n\n") + "\n"
+}
+
+/// Returns the title and the evidence for the verdict, as blocks of Markdown.
+fn first_screen(page: &Page) -> Vec<String> {
+    let mut blocks = vec![format!("### {}", escape(&page.title))];
+    if let Some(promise) = &page.promise {
+        blocks.push(format!("**Broken promise:** {}", escape(promise)));
+    }
+    let origin = Origin::lines(&page.checks);
+    blocks.extend(origin.iter().map(|(name, text)| format!("**{name}:** {}", escape(text))));
+    for exhibit in exhibits::stored(&page.checks) {
+        blocks.push(format!("**{}**", escape(&exhibit.title)));
+        blocks.push(fenced("text", &exhibit.text().join("\n")));
+    }
+    match page.violations.first() {
+        Some(violation) => blocks.extend(proof(violation)),
+        None => blocks.extend(page.paragraph.iter().map(|sentence| escape(sentence))),
+    }
+    blocks
 }
 
 fn proof(violation: &ViolationPanel) -> [String; 2] {

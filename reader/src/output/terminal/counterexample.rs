@@ -6,7 +6,7 @@ use super::{log, timeline};
 use crate::output::drawing::{Drawing, Unit};
 use crate::output::{exchanges, exhibits};
 use crate::verdicts::explanation::{self, Origin};
-use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument, fact};
+use crate::verdicts::{Check, CheckName, Explanation, Verdict, VerdictDocument, fact};
 use records::values::text::{label, printable};
 use std::collections::BTreeSet;
 
@@ -28,22 +28,7 @@ pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style)
     lines.extend(exhibit_lines(document, style));
     let mut promise = explanation::promise(check, None);
     if let Some((_, explanation)) = &first {
-        let violation = &check.violations[0];
-        let drawing = Drawing::new(check, 0, explanation);
-        if !violation.operations.is_empty() {
-            lines.push(paragraph(&style.dim(&caption(check, &drawing, document))));
-            lines.extend(timeline::draw(&drawing, explanation, style));
-            lines.push(String::new());
-        }
-        // A reason that only repeats the objection in the drawing is usually left out.
-        let shows_all_reasons = log::is_verbose() || drawing.omitted > 0;
-        let is_shown = |sentence: &&String| {
-            shows_all_reasons || !explanation::repeats_objection(sentence, violation, explanation)
-        };
-        let sentences =
-            explanation.reasons.iter().filter(is_shown).chain(&explanation.circumstances);
-        lines.extend(sentences.map(|sentence| paragraph(sentence)));
-        lines.extend(others(check).map(|others| paragraph(&style.dim(&others))));
+        lines.extend(proof_lines(check, explanation, document, style));
         promise.clone_from(&explanation.promise);
     }
     lines.extend(exchange_lines(document, style));
@@ -56,6 +41,33 @@ pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style)
     lines.extend(others.map(|other| row(other, other.headline(), style)));
     lines.push(String::new());
     lines.dedup_by(|a, b| a.is_empty() && b.is_empty());
+    lines
+}
+
+/// Renders the first violation of a check: its drawing, why it is wrong, and how many more the check has found.
+fn proof_lines(
+    check: &Check,
+    explanation: &Explanation,
+    document: &VerdictDocument,
+    style: &Style,
+) -> Vec<String> {
+    let paragraph = |text: &str| style.hanging("  ", text);
+    let mut lines = Vec::new();
+    let violation = &check.violations[0];
+    let drawing = Drawing::new(check, 0, explanation);
+    if !violation.operations.is_empty() {
+        lines.push(paragraph(&style.dim(&caption(check, &drawing, document))));
+        lines.extend(timeline::draw(&drawing, explanation, style));
+        lines.push(String::new());
+    }
+    // A reason that only repeats the objection in the drawing is usually left out.
+    let shows_all_reasons = log::is_verbose() || drawing.omitted > 0;
+    let is_shown = |sentence: &&String| {
+        shows_all_reasons || !explanation::repeats_objection(sentence, violation, explanation)
+    };
+    let sentences = explanation.reasons.iter().filter(is_shown).chain(&explanation.circumstances);
+    lines.extend(sentences.map(|sentence| paragraph(sentence)));
+    lines.extend(others(check).map(|others| paragraph(&style.dim(&others))));
     lines
 }
 

@@ -166,24 +166,8 @@ impl<'a> Layout<'a> {
             Process::Client(number) => (number.to_string(), true),
             Process::Nemesis => (":nemesis".to_owned(), false),
         };
-        let is_final = event.f == "read" && event.kind != Kind::Ok && event.value == "final";
-        let has_steps = self.has_transactions || self.history.header.workload == "kafka";
         let marks = self.marks(event);
-        let (f, mut text) = match (event.f.as_str(), &event.value) {
-            ("delete", _) if is_client => ("write", "nil".to_owned()),
-            (f, _) if is_final => (f, "nil".to_owned()),
-            (f, Value::Array(items)) if marks.is_some() => {
-                // A marked read is written as a plain one. Its mark goes into `:marks` below.
-                let without_mark = |step: &Value| match is_marked(step) {
-                    true => serde_json::json!(["r", step[1], null]),
-                    false => step.clone(),
-                };
-                (f, steps(&items.iter().map(without_mark).collect::<Vec<_>>()))
-            }
-            (f, Value::Array(items)) if has_steps => (f, steps(items)),
-            (f @ "transfer", Value::Object(fields)) => (f, map(fields, keyword)),
-            (f, other) => (f, value(other)),
-        };
+        let (f, mut text) = self.function_and_value(event, marks.is_some());
         match event.key.as_deref().map(|key| value(&key.into())) {
             Some(key) if self.has_pairs && is_client => text = format!("[{key} {text}]"),
             Some(key) => text += &format!(", :key {key}"),
@@ -192,7 +176,7 @@ impl<'a> Layout<'a> {
         if let Some(marks) = marks {
             text += &format!(", :marks {}", value(&marks.into()));
         }
-        if is_final {
+        if is_final_read(event) {
             text += ", :final? true";
         }
         if let Some(node) = event.node {
@@ -205,10 +189,41 @@ impl<'a> Layout<'a> {
         let f = keyword(f);
         format!(":time {time}, :type :{kind}, :process {process}, :f {f}, :value {text}")
     }
+
+    /// Returns the function of an event as Jepsen names it, and its value in EDN. `has_marks` says that the event has
+    /// [marked reads](Self::marks).
+    fn function_and_value<'e>(&self, event: &'e Event, has_marks: bool) -> (&'e str, String) {
+        let is_client = event.process != Process::Nemesis;
+        let has_steps = self.has_transactions || self.history.header.workload == "kafka";
+        match (event.f.as_str(), &event.value) {
+            ("delete", _) if is_client => ("write", "nil".to_owned()),
+            (f, _) if is_final_read(event) => (f, "nil".to_owned()),
+            (f, Value::Array(items)) if has_marks => {
+                (f, steps(&items.iter().map(without_mark).collect::<Vec<_>>()))
+            }
+            (f, Value::Array(items)) if has_steps => (f, steps(items)),
+            (f @ "transfer", Value::Object(fields)) => (f, map(fields, keyword)),
+            (f, other) => (f, value(other)),
+        }
+    }
 }
 
 fn is_marked(step: &Value) -> bool {
     step[0] == "r" && step[2].is_string()
+}
+
+/// Turns a marked read into a plain read. The mark is written in the field `:marks`.
+fn without_mark(step: &Value) -> Value {
+    if !is_marked(step) {
+        return step.clone();
+    }
+    let key = &step[1];
+    serde_json::json!(["r", key, null])
+}
+
+/// Returns whether the value of an event is the argument that marks a read at the end of the run.
+fn is_final_read(event: &Event) -> bool {
+    event.f == "read" && event.kind != Kind::Ok && event.value == "final"
 }
 
 /// Reorders simultaneous events so that invocations come first, preserving the order within each process.
@@ -244,19 +259,22 @@ fn orders_processes(events: &[Event]) -> bool {
 fn repeat_arguments(events: &mut [Event], is_register: bool) {
     let mut arguments = HashMap::new();
     for event in events {
-        let is_acknowledgement = event.value.is_null()
-            || event.value == true
-            || event.value.as_str().is_some_and(|text| text.eq_ignore_ascii_case("ok"));
-        match event.kind {
-            Kind::Invoke => _ = arguments.insert(event.process, event.value.clone()),
-            Kind::Ok if !is_register || event.f == "read" || !is_acknowledgement => {}
-            _ => {
-                if let Some(argument) = arguments.remove(&event.process) {
-                    event.value = argument;
-                }
-            }
+        if event.kind == Kind::Invoke {
+            arguments.insert(event.process, event.value.clone());
+            continue;
+        }
+        let only_confirms_write = is_register && event.f != "read" && is_acknowledgement(event);
+        let has_answer = event.kind == Kind::Ok && !only_confirms_write;
+        if !has_answer && let Some(argument) = arguments.remove(&event.process) {
+            event.value = argument;
         }
     }
+}
+
+fn is_acknowledgement(event: &Event) -> bool {
+    event.value.is_null()
+        || event.value == true
+        || event.value.as_str().is_some_and(|text| text.eq_ignore_ascii_case("ok"))
 }
 
 #[cfg(test)]

@@ -10,15 +10,15 @@ const BUCKETS_LIMIT: u64 = 300;
 /// Counts outcomes and computes latency quantiles for each bucket, by completion time. Operations
 /// that never completed are left out.
 pub(super) fn rate(operations: &[Operation], clock: Clock, end: u64) -> Rate {
-    let bucket = end / BUCKETS_LIMIT + 1;
-    let length = usize::try_from(end / bucket + 1).unwrap_or(usize::MAX);
-    let mut ok = vec![0; length];
-    let mut fail = vec![0; length];
-    let mut info = vec![0; length];
-    let mut latencies: Vec<Vec<u64>> = vec![Vec::new(); length];
+    let bucket_width = end / BUCKETS_LIMIT + 1;
+    let buckets = usize::try_from(end / bucket_width + 1).unwrap_or(usize::MAX);
+    let mut ok = vec![0; buckets];
+    let mut fail = vec![0; buckets];
+    let mut info = vec![0; buckets];
+    let mut latencies: Vec<Vec<u64>> = vec![Vec::new(); buckets];
     for operation in operations {
         let (start, Some(completed)) = clock.span(operation) else { continue };
-        let place = (completed.min(end) / bucket) as usize;
+        let place = (completed.min(end) / bucket_width) as usize;
         match operation.outcome {
             Outcome::Ok { .. } => {
                 ok[place] += 1;
@@ -28,14 +28,14 @@ pub(super) fn rate(operations: &[Operation], clock: Clock, end: u64) -> Rate {
             Outcome::Info { .. } => info[place] += 1,
         }
     }
-    let mut p50 = Vec::with_capacity(length);
-    let mut p99 = Vec::with_capacity(length);
+    let mut p50 = Vec::with_capacity(buckets);
+    let mut p99 = Vec::with_capacity(buckets);
     for latencies in &mut latencies {
         latencies.sort_unstable();
         p50.push(quantile(latencies, 50));
         p99.push(quantile(latencies, 99));
     }
-    Rate { bucket, ok, fail, info, p50, p99 }
+    Rate { bucket: bucket_width, ok, fail, info, p50, p99 }
 }
 
 /// Returns the idle periods that are longer than both a quarter of the run and two seconds.

@@ -12,11 +12,13 @@ mod words;
 
 use super::clock::micros;
 use super::load::Inputs;
-use super::page::{Fact, FileRow, Page};
+use super::page::{Fact, FileRow, Page, ViolationPanel};
 use crate::verdicts::judging::counts;
 use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument, explanation};
 use std::collections::BTreeSet;
 
+/// The format version of the page's data.
+const FORMAT: u32 = 1;
 /// The maximum size of a counterexample that is embedded in the page as a file.
 const COUNTEREXAMPLE_LIMIT_BYTES: usize = 400_000;
 
@@ -33,32 +35,21 @@ pub(crate) fn page(inputs: &Inputs) -> Page {
     let headline = explanation::headline(verdict);
     let broken = verdict.checks.iter().find(|check| check.verdict == Verdict::Invalid);
     let violations = violation::panels(verdict, all, clock);
-    let proofs: BTreeSet<u64> = violations
-        .iter()
-        .flat_map(|violation| &violation.operations)
-        .map(|operation| operation.index)
-        .collect();
+    let proofs = proof_indexes(&violations);
     let is_judged_run = verdict.checks.iter().any(|check| check.is(CheckName::Coverage));
     let mut page = Page {
-        page: 1,
+        page: FORMAT,
         run: inputs.run.clone(),
         verdict: verdict.verdict,
         title: format!("{}: {headline}", verdict.verdict.to_string().to_uppercase()),
         headline,
         promise: broken.map(|check| explanation::promise(check, workloads::by_name(&workload))),
-        counterexample: inputs
-            .counterexample
-            .clone()
-            .filter(|file| file.len() <= COUNTEREXAMPLE_LIMIT_BYTES),
+        counterexample: embedded_counterexample(inputs),
         unit: clock.unit,
         gaps: measure::gaps(all, clock, end),
         paragraph: Vec::new(),
         facts: words::facts(inputs, &workload),
-        checks: verdict
-            .checks
-            .iter()
-            .map(|check| Check { violations: Vec::new(), ..check.clone() })
-            .collect(),
+        checks: verdict.checks.iter().map(without_violations).collect(),
         // The verdict of a run that was killed has no counts.
         counts: if verdict.counts.is_empty() { counts(all) } else { verdict.counts.clone() },
         coverage: if is_judged_run { coverage(verdict) } else { Vec::new() },
@@ -79,6 +70,21 @@ pub(crate) fn page(inputs: &Inputs) -> Page {
     page.notes = notes(inputs, &page, verdict.violations().count());
     page.paragraph = words::paragraph(&page);
     page
+}
+
+/// Returns the indexes of all operations that are part of a proof.
+fn proof_indexes(violations: &[ViolationPanel]) -> BTreeSet<u64> {
+    let operations = violations.iter().flat_map(|violation| &violation.operations);
+    operations.map(|operation| operation.index).collect()
+}
+
+/// Returns the counterexample file, unless it is too large for the page.
+fn embedded_counterexample(inputs: &Inputs) -> Option<String> {
+    inputs.counterexample.clone().filter(|file| file.len() <= COUNTEREXAMPLE_LIMIT_BYTES)
+}
+
+fn without_violations(check: &Check) -> Check {
+    Check { violations: Vec::new(), ..check.clone() }
 }
 
 /// Returns notes on what is missing from the page.

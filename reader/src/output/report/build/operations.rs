@@ -10,6 +10,11 @@ use history::{History, Operation, Outcome, Process};
 use records::values::text::label;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The codes by which a [`Row`] tells the page's scripts its outcome.
+const OK: u8 = 0;
+const FAIL: u8 = 1;
+const INFO: u8 = 2;
+
 /// The maximum length of a key or error, in characters.
 const NAME_LIMIT: usize = 48;
 
@@ -19,18 +24,20 @@ const LANES_LIMIT: usize = 200;
 /// Returns the operations to draw, always including those whose index is in `proofs`.
 pub(super) fn operations(history: &History, proofs: &BTreeSet<u64>, clock: Clock) -> Operations {
     let all = &history.operations;
-    let chosen = choose(all, proofs, clock);
-    let (lanes, lane_of) = lanes(chosen.keys().map(|&place| &all[place]), clock);
+    // For the position of each drawn operation, how many operations it stands for.
+    let weights = choose(all, proofs, clock);
+    let drawn = || weights.keys().map(|&place| &all[place]);
+    let (lanes, lane_of) = lanes(drawn(), clock);
     let mut page = Operations { total: all.len(), lanes, ..Operations::default() };
     let mut key_places = BTreeMap::new();
     let mut error_places = BTreeMap::new();
-    for operation in chosen.keys().map(|&place| &all[place]) {
+    for operation in drawn() {
         let Process::Client(process) = operation.process else { continue };
         let (start, end) = clock.span(operation);
         let (outcome, error) = match &operation.outcome {
-            Outcome::Ok { .. } => (0, None),
-            Outcome::Fail { error, .. } => (1, error.as_ref()),
-            Outcome::Info { error, .. } => (2, error.as_ref()),
+            Outcome::Ok { .. } => (OK, None),
+            Outcome::Fail { error, .. } => (FAIL, error.as_ref()),
+            Outcome::Info { error, .. } => (INFO, error.as_ref()),
         };
         // Each key and error is stored once in the page, and rows refer to it by index.
         let key = operation.key.as_ref().map(|key| place(key, &mut key_places, &mut page.keys));
@@ -49,7 +56,7 @@ pub(super) fn operations(history: &History, proofs: &BTreeSet<u64>, clock: Clock
         ));
     }
     if page.rows.len() < page.total {
-        page.weights = chosen.into_values().collect();
+        page.weights = weights.into_values().collect();
         page.sampled = format!(
             "{} of {} operations are drawn and searched: the violations with their surroundings, the slowest \
              operations, all with a rare error, and an even sample of the rest. `harness report --as trace` writes all.",
@@ -75,25 +82,13 @@ fn place(name: &str, places: &mut BTreeMap<String, usize>, names: &mut Vec<Strin
 ///
 /// Returns the lanes, and the index of the lane of each process. Beyond [`LANES_LIMIT`], processes share a lane anyway.
 fn lanes<'a>(
-    all: impl Iterator<Item = &'a Operation>,
+    mut all: impl Iterator<Item = &'a Operation>,
     clock: Clock,
 ) -> (Vec<Lane>, BTreeMap<u64, usize>) {
-    // The first invocation and the last completion of each process.
-    let mut lifetimes: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
-    for operation in all {
-        let Process::Client(process) = operation.process else { continue };
-        let (start, end) = clock.span(operation);
-        let end = end.unwrap_or(u64::MAX);
-        let (first, last) = lifetimes.entry(process).or_insert((start, end));
-        *first = start.min(*first);
-        *last = end.max(*last);
-    }
-    let mut order: Vec<(u64, (u64, u64))> = lifetimes.into_iter().collect();
-    order.sort_by_key(|&(process, (start, _))| (start, process));
     let mut lanes: Vec<Lane> = Vec::new();
     let mut free_from: Vec<u64> = Vec::new();
     let mut lane_of = BTreeMap::new();
-    for (process, (start, end)) in order {
+    for ProcessSpan { process, start, end } in process_spans(&mut all, clock) {
         // Prefer the most recently freed lane, which most likely belongs to the same worker.
         let free = (0..lanes.len())
             .filter(|&lane| free_from[lane] <= start)
@@ -113,6 +108,30 @@ fn lanes<'a>(
     }
     sort_lanes(&mut lanes, &mut lane_of);
     (lanes, lane_of)
+}
+
+/// The time from the first invocation of a process to its last completion.
+struct ProcessSpan {
+    process: u64,
+    start: u64,
+    /// `u64::MAX` if an operation never completed.
+    end: u64,
+}
+
+/// Returns the span of each client process, the earliest first.
+fn process_spans(all: &mut dyn Iterator<Item = &Operation>, clock: Clock) -> Vec<ProcessSpan> {
+    let mut by_process: BTreeMap<u64, ProcessSpan> = BTreeMap::new();
+    for operation in all {
+        let Process::Client(process) = operation.process else { continue };
+        let (start, end) = clock.span(operation);
+        let end = end.unwrap_or(u64::MAX);
+        let span = by_process.entry(process).or_insert(ProcessSpan { process, start, end });
+        span.start = span.start.min(start);
+        span.end = span.end.max(end);
+    }
+    let mut spans = Vec::from_iter(by_process.into_values());
+    spans.sort_by_key(|span| (span.start, span.process));
+    spans
 }
 
 /// Sorts the lanes by their first processes, and updates the indexes in `lane_of` to match.

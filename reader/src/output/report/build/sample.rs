@@ -53,11 +53,20 @@ fn slowest(all: &[Operation], clock: Clock) -> Vec<usize> {
         _ => 0,
     };
     let mut latencies: Vec<(u64, usize)> = all.iter().map(latency).zip(0..).collect();
-    let parts = latencies.chunks(all.len().div_ceil(SLOWEST));
-    let mut places: Vec<usize> =
-        parts.filter_map(|part| part.iter().max()).map(|(_, place)| *place).collect();
-    let (_, &mut (bound, _), top) = latencies.select_nth_unstable(all.len() - SLOWEST - 1);
-    places.extend(top.iter().filter(|(latency, _)| *latency > bound).map(|(_, place)| place));
+    let mut places = Vec::new();
+    for part in latencies.chunks(all.len().div_ceil(SLOWEST)) {
+        if let Some(&(_, place)) = part.iter().max() {
+            places.push(place);
+        }
+    }
+    // Of the slowest overall, leave out those that only tie with the runner-up.
+    let (_, runner_up, slowest) = latencies.select_nth_unstable(all.len() - SLOWEST - 1);
+    let (runner_up_latency, _) = *runner_up;
+    for &(latency, place) in slowest.iter() {
+        if latency > runner_up_latency {
+            places.push(place);
+        }
+    }
     places
 }
 

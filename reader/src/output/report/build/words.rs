@@ -6,7 +6,7 @@ use crate::output::report::load::Inputs;
 use crate::output::report::page::{Fact, Page};
 use crate::output::terminal::status::{count, thousands};
 use crate::verdicts::{OutcomeCounts, Verdict};
-use records::plan::PROGRAMS;
+use records::plan::{PROGRAMS, PlanRecord};
 
 pub(super) fn fact(name: &str, value: impl ToString) -> Fact {
     Fact { name: name.to_owned(), value: value.to_string() }
@@ -20,56 +20,66 @@ pub(super) fn facts(inputs: &Inputs, workload: &str) -> Vec<Fact> {
     }
     let header = inputs.history.as_ref().map(|history| &history.header);
     if let Some(plan) = &inputs.plan {
-        let mut system = match inputs.system.as_ref().filter(|name| **name != plan.system) {
-            Some(name) => format!("{name} ({})", plan.system),
-            None => plan.system.clone(),
-        };
-        if let Some(version) = &plan.version
-            && version != "unknown"
-        {
-            system += &format!(" {version}");
-        }
-        facts.push(fact("system", system));
-        facts.extend(plan.upgrade.iter().map(|upgrade| fact("upgraded to", &upgrade.versions[1])));
-        facts.push(fact("nodes", plan.nodes));
-        facts.extend(plan.placement().into_iter().map(|nodes| fact("host", nodes)));
-        facts.extend(plan.shards.map(|shards| fact("shards", shards)));
-        facts.extend(plan.relays.map(|relays| fact("relays", relays)));
-        facts.extend(plan.names_note().map(|how| fact("names", how)));
-        let images = plan.containers.iter().flat_map(|containers| &containers.images);
-        facts.extend(images.map(|(name, image)| fact("image", format!("{name} ({})", image.id))));
-        if let Some(why) = &plan.shared_network {
-            facts
-                .push(fact("network", format!("shared by the nodes: {why}; nothing was confined")));
-        }
-        facts.push(fact("clients", plan.clients.total()));
-        facts.push(fact("rate", format!("{} operations/s", plan.rate_per_second)));
-        let work = match plan.pacing.min_time {
-            Some(min_time) => format!("at least {} s", min_time.as_secs_f64()),
-            None => format!("{} s", plan.time.as_secs_f64()),
-        };
-        facts.push(fact("work", work));
-        let faults =
-            if plan.faults.is_empty() { "none".to_owned() } else { plan.faults.join(", ") };
-        facts.push(fact("faults", faults));
-        facts.push(fact("seed", plan.seed));
-        let drawn = plan.drawn_arguments.join(" ");
-        if !drawn.is_empty() {
-            facts.push(fact("chosen by the seed", drawn));
-        }
-        facts.extend(plan.bug.iter().map(|bug| fact("seeded bug", bug)));
-        facts.extend(plan.slow_node.iter().map(|node| fact("slow node", node)));
-        if let Some(entries) = plan.snapshot_every {
-            let varied =
-                if plan.varies_snapshots { ", varied at each start of a node" } else { "" };
-            facts.push(fact("snapshots", format!("every {entries} entries{varied}")));
-        }
-        facts.extend(plan.pre_vote.iter().map(|pre_vote| fact("pre-vote", pre_vote)));
+        facts.extend(cluster_facts(inputs, plan));
+        facts.extend(test_facts(plan));
     } else if let Some(seed) = header.and_then(|header| header.seed.as_ref()) {
         facts.push(fact("seed", seed));
     }
     let start = header.and_then(|header| header.start.as_ref()?.parse::<jiff::Timestamp>().ok());
     facts.extend(start.map(|at| fact("started", at.strftime("%F %T UTC"))));
+    facts
+}
+
+/// Returns which system ran, on how many nodes, and where.
+fn cluster_facts(inputs: &Inputs, plan: &PlanRecord) -> Vec<Fact> {
+    let mut facts = Vec::new();
+    let mut system = match inputs.system.as_ref().filter(|name| **name != plan.system) {
+        Some(name) => format!("{name} ({})", plan.system),
+        None => plan.system.clone(),
+    };
+    if let Some(version) = &plan.version
+        && version != "unknown"
+    {
+        system += &format!(" {version}");
+    }
+    facts.push(fact("system", system));
+    facts.extend(plan.upgrade.iter().map(|upgrade| fact("upgraded to", &upgrade.versions[1])));
+    facts.push(fact("nodes", plan.nodes));
+    facts.extend(plan.placement().into_iter().map(|nodes| fact("host", nodes)));
+    facts.extend(plan.shards.map(|shards| fact("shards", shards)));
+    facts.extend(plan.relays.map(|relays| fact("relays", relays)));
+    facts.extend(plan.names_note().map(|how| fact("names", how)));
+    let images = plan.containers.iter().flat_map(|containers| &containers.images);
+    facts.extend(images.map(|(name, image)| fact("image", format!("{name} ({})", image.id))));
+    if let Some(why) = &plan.shared_network {
+        facts.push(fact("network", format!("shared by the nodes: {why}; nothing was confined")));
+    }
+    facts
+}
+
+/// Returns the load, the faults, the seed and the settings of the nodes.
+fn test_facts(plan: &PlanRecord) -> Vec<Fact> {
+    let mut facts = vec![fact("clients", plan.clients.total())];
+    facts.push(fact("rate", format!("{} operations/s", plan.rate_per_second)));
+    let work = match plan.pacing.min_time {
+        Some(min_time) => format!("at least {} s", min_time.as_secs_f64()),
+        None => format!("{} s", plan.time.as_secs_f64()),
+    };
+    facts.push(fact("work", work));
+    let faults = if plan.faults.is_empty() { "none".to_owned() } else { plan.faults.join(", ") };
+    facts.push(fact("faults", faults));
+    facts.push(fact("seed", plan.seed));
+    let drawn = plan.drawn_arguments.join(" ");
+    if !drawn.is_empty() {
+        facts.push(fact("chosen by the seed", drawn));
+    }
+    facts.extend(plan.bug.iter().map(|bug| fact("seeded bug", bug)));
+    facts.extend(plan.slow_node.iter().map(|node| fact("slow node", node)));
+    if let Some(entries) = plan.snapshot_every {
+        let varied = if plan.varies_snapshots { ", varied at each start of a node" } else { "" };
+        facts.push(fact("snapshots", format!("every {entries} entries{varied}")));
+    }
+    facts.extend(plan.pre_vote.iter().map(|pre_vote| fact("pre-vote", pre_vote)));
     facts
 }
 

@@ -45,7 +45,7 @@ fn group_row(
     GroupHistory { shard, handover, leaders }: &GroupHistory,
     last: Option<&ShardMap>,
 ) -> Markup {
-    let kept = last.and_then(|map| map.shards.iter().find(|kept| kept.group == shard.group));
+    let at_end = last.and_then(|map| map.shards.iter().find(|other| other.group == shard.group));
     let seconds = |time: &history::Nanos| format!("{:.2} s", time.as_seconds());
     let handover = handover.map_or("founded".to_owned(), |handover| {
         let end = handover.end.as_ref().map_or("no end seen".to_owned(), seconds);
@@ -56,19 +56,21 @@ fn group_row(
             seconds(&handover.start)
         )
     });
-    let leader =
-        |(time, node, term): &(_, _, u64)| format!("{node} (term {term}, {})", seconds(time));
-    let more = (leaders.len() > SHARD_ROWS_LIMIT).then(|| "…".to_owned());
-    let leaders: Vec<String> =
-        leaders.iter().take(SHARD_ROWS_LIMIT).map(leader).chain(more).collect();
+    let mut shown_leaders = Vec::new();
+    for (time, node, term) in leaders.iter().take(SHARD_ROWS_LIMIT) {
+        shown_leaders.push(format!("{node} (term {term}, {})", seconds(time)));
+    }
+    if leaders.len() > SHARD_ROWS_LIMIT {
+        shown_leaders.push("…".to_owned());
+    }
     html! {
         tr {
             td { (shard.group) }
             td { (printable(&shard.keys())) }
-            td { (printable(&kept.map_or("no keys".to_owned(), Shard::keys))) }
+            td { (printable(&at_end.map_or("no keys".to_owned(), Shard::keys))) }
             td { @for node in &shard.nodes { (node) " " } }
             td { (handover) }
-            td { (leaders.join(", ")) }
+            td { (shown_leaders.join(", ")) }
         }
     }
 }

@@ -19,11 +19,6 @@ const UNDECIDED_LIMIT: usize = 20;
 /// Renders the headline with the first violation, or with the summary if there is none. `commands` are the next steps,
 /// each after its label.
 pub(super) fn first_screen(page: &Page, commands: &[(&str, String)]) -> Markup {
-    let named = page
-        .facts
-        .iter()
-        .filter(|fact| ["workload", "system", "nodes", "seeded bug"].contains(&fact.name.as_str()));
-    let settings: String = named.map(|fact| format!("{}: {} · ", fact.name, fact.value)).collect();
     let (id, content) = match page.violations.first() {
         Some(violation) => ("violation", proof(0, violation, page.unit)),
         None => ("verdict", paragraphs("summary", &page.paragraph)),
@@ -31,7 +26,7 @@ pub(super) fn first_screen(page: &Page, commands: &[(&str, String)]) -> Markup {
     let exhibits = exhibits::stored(&page.checks);
     html! {
         section id=(id) class={ "top " (page.verdict.to_string()) } tabindex="-1" {
-            p class="run" { (badge(page.verdict)) " " (printable(&(settings + &page.run))) }
+            p class="run" { (badge(page.verdict)) " " (printable(&run_line(page))) }
             // Backticks in the headline of a violation may belong to a key or a value.
             h1 { @if page.violations.is_empty() { (prose(&page.headline)) } @else { (printable(&page.headline)) } }
             @if let Some(promise) = &page.promise {
@@ -49,6 +44,17 @@ pub(super) fn first_screen(page: &Page, commands: &[(&str, String)]) -> Markup {
             (paragraphs("note", page.notes.iter().map(|note| format!("Note: {note}"))))
         }
     }
+}
+
+/// Returns the main settings and the name of the run, as in `workload: kv · nodes: 3 · NAME`.
+fn run_line(page: &Page) -> String {
+    let mut line = String::new();
+    for fact in &page.facts {
+        if matches!(fact.name.as_str(), "workload" | "system" | "nodes" | "seeded bug") {
+            line += &format!("{}: {} · ", fact.name, fact.value);
+        }
+    }
+    line + &page.run
 }
 
 fn exhibit(exhibit: &Exhibit) -> Markup {

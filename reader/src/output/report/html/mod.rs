@@ -73,12 +73,10 @@ pub(super) fn body(page: &Page, logs: &Excerpt, inputs: &Inputs) -> Markup {
 fn data(inputs: &Inputs, page: &Page, logs: &Excerpt) -> Value {
     let mut data = json!(page);
     data["versions"] = timeline::versions(inputs.plan.as_ref(), &inputs.receipts);
-    let kinds = inputs.plan.iter().flat_map(|plan| &plan.kinds).map(|planned| &planned.kind);
-    data["kinds"] = kinds
-        .flat_map(|kind| kind.nodes.iter().map(|node| (node.to_string(), &*kind.name)))
-        .collect();
+    data["kinds"] = kinds_by_node(inputs);
     // Only the axis of a run is sure to show the recorded times.
-    if let (Some(_), Some(scene)) = (&inputs.folder, inputs.scene()) {
+    let is_run = inputs.folder.is_some();
+    if is_run && let Some(scene) = inputs.scene() {
         data["scene"] = json!({ "start": micros(scene.from), "end": micros(scene.to) });
     }
     make_printable(&mut data);
@@ -86,6 +84,17 @@ fn data(inputs: &Inputs, page: &Page, logs: &Excerpt) -> Value {
     data["markdown"] = markdown(inputs, page).into();
     data["counterexample"] = page.counterexample.clone().into();
     data
+}
+
+/// Returns an object with the name of each node's kind.
+fn kinds_by_node(inputs: &Inputs) -> Value {
+    let mut kinds = json!({});
+    for planned in inputs.plan.iter().flat_map(|plan| &plan.kinds) {
+        for node in &planned.kind.nodes {
+            kinds[node.to_string()] = json!(planned.kind.name);
+        }
+    }
+    kinds
 }
 
 fn make_printable(value: &mut Value) {

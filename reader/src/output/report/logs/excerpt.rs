@@ -15,7 +15,7 @@ use records::logs::error_message;
 use records::plan::built_in;
 use records::{Observation, Observed, RunFolder};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 /// The budget of the lines around a failure, and of the lines without a stamp.
@@ -129,21 +129,12 @@ impl Excerpt {
                 Err(error) => self.problems.push(format!("{path} cannot be read: {error}.")),
                 Ok(scan) if scan.stamped_lines == 0 && scan.unstamped.is_empty() => {}
                 Ok(scan) => {
-                    let mut budget = WINDOW_BYTES / logs.len();
-                    let last =
-                        scan.unstamped.iter().rev().map(|line| shown(line, LINE_LIMIT_BYTES));
-                    let mut unstamped: Vec<_> =
-                        last.take_while(|text| spend(&mut budget, text)).collect();
-                    unstamped.reverse();
-                    let LogScan { stamped_lines, window_lines, .. } = scan;
-                    let name = log.name.clone();
-                    let path = path.to_string();
                     self.logs.push(LogSummary {
-                        name,
-                        path,
-                        stamped_lines,
-                        window_lines,
-                        unstamped,
+                        name: log.name.clone(),
+                        path: path.to_string(),
+                        stamped_lines: scan.stamped_lines,
+                        window_lines: scan.window_lines,
+                        unstamped: last_unstamped(&scan, WINDOW_BYTES / logs.len()),
                     });
                     scans.push((log.name.clone(), scan));
                 }
@@ -152,6 +143,14 @@ impl Excerpt {
         scans.sort_by_key(|(_, scan)| scan.stamped_lines);
         scans
     }
+}
+
+/// Returns as many of the last lines without a stamp as fit into `budget` bytes, in the order of the log.
+fn last_unstamped(scan: &LogScan, mut budget: usize) -> Vec<String> {
+    let last = scan.unstamped.iter().rev().map(|line| shown(line, LINE_LIMIT_BYTES));
+    let mut unstamped: Vec<_> = last.take_while(|text| spend(&mut budget, text)).collect();
+    unstamped.reverse();
+    unstamped
 }
 
 /// Takes the size of a row with this text from the budget. Returns false if the budget is too small.
@@ -221,6 +220,54 @@ fn start_ups(observations: &[Observation]) -> Vec<(String, RangeInclusive<Nanos>
     start_ups
 }
 
+/// Decides which lines of the window are marked as unusual.
+struct LineMarker<'a> {
+    are_counts_exact: bool,
+    /// Whether any log has lines before the window.
+    has_earlier_lines: bool,
+    start_ups: &'a [(String, RangeInclusive<Nanos>)],
+}
+
+impl<'a> LineMarker<'a> {
+    fn new(scans: &[(String, LogScan)], start_ups: &'a [(String, RangeInclusive<Nanos>)]) -> Self {
+        let are_counts_exact = scans.iter().all(|(_, scan)| !scan.has_uncounted_shapes);
+        let mut counts = scans.iter().flat_map(|(_, scan)| scan.shapes.values());
+        let has_earlier_lines = counts.any(|count| count.before_window > 0);
+        Self { are_counts_exact, has_earlier_lines, start_ups }
+    }
+
+    /// Returns whether a line is unusual. `total` counts its shape in all logs.
+    ///
+    /// An error is unusual if no log had its shape before the window. Another line is unusual if its shape occurs only in
+    /// the window, unless its node logged it while starting.
+    fn marks(&self, row: &LogRow, total: ShapeCount) -> bool {
+        // The errors of clients only echo the faults.
+        if !self.are_counts_exact || row.source == "clients" {
+            return false;
+        }
+        if error_message(&row.text).is_some() {
+            return total.before_window == 0;
+        }
+        let is_only_in_window = total.in_run == total.in_window;
+        let is_in_start_up = self
+            .start_ups
+            .iter()
+            .any(|(node, times)| *node == row.source && times.contains(&row.time));
+        self.has_earlier_lines && is_only_in_window && !is_in_start_up
+    }
+}
+
+/// Returns how often a shape occurs in all logs together.
+fn total_count(scans: &[(String, LogScan)], shape: u64) -> ShapeCount {
+    let mut total = ShapeCount::default();
+    for count in scans.iter().filter_map(|(_, scan)| scan.shapes.get(&shape)) {
+        total.in_run += count.in_run;
+        total.before_window += count.before_window;
+        total.in_window += count.in_window;
+    }
+    total
+}
+
 /// The order in which lines are unfolded, smallest first. Fields are compared from top to bottom.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct UnfoldingRank {
@@ -233,21 +280,17 @@ struct UnfoldingRank {
     position: usize,
 }
 
-/// Returns the lines of all logs in the window. Marked lines are unfolded first, then those of the nodes concerned,
-/// and among equals the rarest.
+/// Returns the lines of all logs in the window, with the unusual lines marked and the first [`OPEN_LINES`] unfolded.
 ///
-/// A line is marked if it is unusual: an error whose shape no log had before the window, or another line whose shape
-/// occurs only in the window, unless its node logged it during one of its `start_ups`. Lines before `opening` are
-/// unfolded last.
+/// Marked lines are unfolded first, then those of the nodes concerned, and among equals the rarest. Lines before
+/// `opening` come last. Lines have the same *shape* if they differ only in numbers and punctuation.
 fn window_lines(
     scans: &[(String, LogScan)],
     scene: &Scene,
     opening: Nanos,
     start_ups: &[(String, RangeInclusive<Nanos>)],
 ) -> Vec<LogRow> {
-    let are_counts_exact = scans.iter().all(|(_, scan)| !scan.has_uncounted_shapes);
-    let mut counts = scans.iter().flat_map(|(_, scan)| scan.shapes.values());
-    let has_earlier_lines = counts.any(|count| count.before_window > 0);
+    let marker = LineMarker::new(scans, start_ups);
     let mut rows = Vec::new();
     let mut ranks = Vec::new();
     let mut budget = WINDOW_BYTES;
@@ -256,42 +299,22 @@ fn window_lines(
             scene.nodes.is_empty() || scene.nodes.iter().any(|node| node.to_string() == *name);
         // Each shape offers its first line and its last by the scene's end, then those nearest to the failure.
         let mut lines = scan.window();
-        let mut ends = BTreeMap::new();
-        for ShapedLine { line, shape } in &lines {
-            let (_, last) = ends.entry(*shape).or_insert((line.number, line.number));
-            if line.time <= Some(scene.until) {
-                *last = line.number;
-            }
-        }
+        let ends = first_and_last_lines(&lines, scene.until);
+        let is_first_or_last = |shaped: &ShapedLine| ends.contains(&shaped.line.number);
         let distance = |time: Option<Nanos>| time.unwrap_or_default().0.abs_diff(scene.to.0);
-        let is_first_or_last = |shaped: &ShapedLine| {
-            let (first, last) = ends[&shaped.shape];
-            shaped.line.number == first || shaped.line.number == last
-        };
         lines.sort_by_key(|shaped| (!is_first_or_last(shaped), distance(shaped.line.time)));
         for (shaped, mut row) in choose(name, lines, &mut budget, scans.len() - done) {
-            let count =
-                |scan: &LogScan| scan.shapes.get(&shaped.shape).copied().unwrap_or_default();
-            let all: Vec<ShapeCount> = scans.iter().map(|(_, scan)| count(scan)).collect();
-            let is_routine = count(scan).in_window > ROUTINE_COUNT && !is_first_or_last(shaped);
+            let in_this_log = scan.shapes.get(&shaped.shape).copied().unwrap_or_default();
+            let is_routine = in_this_log.in_window > ROUTINE_COUNT && !is_first_or_last(shaped);
             if shaped.shape != BINARY && !is_routine {
-                let is_unusual = if error_message(&row.text).is_some() {
-                    all.iter().all(|count| count.before_window == 0)
-                } else {
-                    let is_only_in_window = all.iter().all(|count| count.in_run == count.in_window);
-                    let is_in_start_up = start_ups
-                        .iter()
-                        .any(|(node, times)| node == name && times.contains(&row.time));
-                    has_earlier_lines && is_only_in_window && !is_in_start_up
-                };
-                // The errors of clients only echo the faults.
-                row.is_marked = are_counts_exact && is_unusual && name != "clients";
+                let total = total_count(scans, shaped.shape);
+                row.is_marked = marker.marks(&row, total);
                 ranks.push(UnfoldingRank {
                     is_early: row.time < opening,
                     is_unmarked: !row.is_marked,
                     is_late: row.time > scene.until,
                     is_of_other_node: !is_concerned,
-                    count_in_run: all.iter().map(|count| count.in_run).sum(),
+                    count_in_run: total.in_run,
                     time: Reverse(row.time),
                     position: rows.len(),
                 });
@@ -304,6 +327,18 @@ fn window_lines(
         rows[rank.position].is_folded = false;
     }
     rows
+}
+
+/// Returns the line numbers of the first line of each shape, and of its last line up to the time `until`.
+fn first_and_last_lines(lines: &[&ShapedLine], until: Nanos) -> BTreeSet<u64> {
+    let mut ends = BTreeMap::new();
+    for ShapedLine { line, shape } in lines {
+        let (_, last) = ends.entry(*shape).or_insert((line.number, line.number));
+        if line.time <= Some(until) {
+            *last = line.number;
+        }
+    }
+    ends.into_values().flat_map(|(first, last)| [first, last]).collect()
 }
 
 /// Returns the events in the window. If there are too many, the last of those that are not folded are preferred.
@@ -332,15 +367,22 @@ fn legend(inputs: &Inputs, end: Nanos) -> Option<String> {
 
 /// Describes the faults that are in effect at a time, and the nodes that last said that they lead.
 fn situation(page: &Page, time: Nanos) -> Vec<String> {
-    let faults = page.faults.iter().filter(|fault| {
-        nanos(fault.start) < time && fault.end.is_none_or(|end| nanos(end) >= time)
-    });
-    let faults = faults
-        .map(|fault| format!("{} since {} s", fault_text(fault), seconds(nanos(fault.start))));
-    let leaders = page.nodes.iter().filter_map(|lane| {
-        let last = lane.stretches.iter().rfind(|stretch| nanos(stretch.start) < time)?;
-        let term = if last.term == 0 { String::new() } else { format!(" in term {}", last.term) };
-        last.is_leader().then(|| format!("{} seen as leader{term}", lane.node))
-    });
-    leaders.chain(faults).collect()
+    let mut phrases = Vec::new();
+    for lane in &page.nodes {
+        if let Some(last) = lane.stretches.iter().rfind(|stretch| nanos(stretch.start) < time)
+            && last.is_leader()
+        {
+            let term =
+                if last.term == 0 { String::new() } else { format!(" in term {}", last.term) };
+            phrases.push(format!("{} seen as leader{term}", lane.node));
+        }
+    }
+    for fault in &page.faults {
+        let start = nanos(fault.start);
+        let is_in_effect = start < time && fault.end.is_none_or(|end| nanos(end) >= time);
+        if is_in_effect {
+            phrases.push(format!("{} since {} s", fault_text(fault), seconds(start)));
+        }
+    }
+    phrases
 }

@@ -41,8 +41,6 @@ impl Excerpt {
         // Rows with a kind are events of the harness, not lines of a log.
         let embedded = self.window.iter().filter(|row| row.kind.is_none()).count() as u64;
         let omitted = logged - embedded;
-        let (earlier, later) =
-            self.window.split_at(self.window.partition_point(|row| row.time < self.opening));
         html! {
             p class="note" {
                 "From " (seconds(*window.start())) " s to " (seconds(*window.end())) " s. "
@@ -56,6 +54,19 @@ impl Excerpt {
             @if !self.situation.is_empty() {
                 p class="situation" { b { "At " (seconds(self.opening)) " s: " } (printable(&self.situation.join("; "))) "." }
             }
+            (self.window_rows())
+            p class="note" {
+                @if omitted > 0 { "The page leaves out " (count(omitted, "line")) " of this time. " }
+                code { "harness logs RUN --around violation" } " prints every line, and the other operations."
+            }
+        }
+    }
+
+    /// Renders the rows of the window. Those before the opening share a fold, and so does each later run of folded rows.
+    fn window_rows(&self) -> Markup {
+        let (earlier, later) =
+            self.window.split_at(self.window.partition_point(|row| row.time < self.opening));
+        html! {
             div class="log" {
                 @if !earlier.is_empty() { (self.fold(earlier, "earlier line")) }
                 @for rows in later.chunk_by(|a, b| a.is_folded == b.is_folded) {
@@ -63,10 +74,6 @@ impl Excerpt {
                     @if rows[0].is_folded && rows.len() > 1 { (self.fold(rows, "more line")) }
                     @else { @for row in rows { (self.row(row)) } }
                 }
-            }
-            p class="note" {
-                @if omitted > 0 { "The page leaves out " (count(omitted, "line")) " of this time. " }
-                code { "harness logs RUN --around violation" } " prints every line, and the other operations."
             }
         }
     }

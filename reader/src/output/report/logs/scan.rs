@@ -101,17 +101,21 @@ impl LogScan {
                 push_bounded(&mut self.window_lasts, kept(), KEPT_LINES);
             }
         }
-        // `spread` samples one line in 2^halvings. The length of the log is unknown, so whenever the sample is full, every
-        // second line is dropped from it.
+        self.add_to_spread(line, shape);
+        self.stamped_lines += 1;
+    }
+
+    /// Keeps one line in 2^halvings, as an even sample of the log. The length of the log is unknown, so whenever the sample
+    /// is full, every second line is dropped from it.
+    fn add_to_spread(&mut self, line: &LogLine, shape: u64) {
         let is_sampled = self.stamped_lines.trailing_zeros() >= self.halvings;
         if is_sampled {
-            self.spread.push(kept());
+            self.spread.push(ShapedLine { line: line.clone(), shape });
             if self.spread.len() == 2 * KEPT_LINES {
                 self.spread = std::mem::take(&mut self.spread).into_iter().step_by(2).collect();
                 self.halvings += 1;
             }
         }
-        self.stamped_lines += 1;
     }
 
     /// Returns the kept lines of the window, in order.

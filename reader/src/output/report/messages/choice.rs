@@ -38,43 +38,58 @@ pub(super) fn shorten(content: &mut Content, proof: &[String]) {
 /// Shortens a text to about [`TEXT_CHARACTERS`]. If that could cut off the last occurrence of the number `value`, half of
 /// the length goes to the beginning of the text, and half to the part with that number.
 fn shorten_text(text: &str, value: Option<&String>) -> String {
-    /// How many bytes before the value are kept at most, apart from a split character.
-    const LEAD_BYTES: usize = 30;
     /// A value beyond this offset may be lost if the text is simply cut.
     const LAST_SAFE_OFFSET: usize = TEXT_CHARACTERS - 20;
     const HALF: usize = TEXT_CHARACTERS / 2;
-    let value = value.map(String::as_str);
-    let found = records::messages::numbers(text).filter(|number| Some(*number) == value);
-    let place = found.last().map(|number| number.as_ptr().addr() - text.as_ptr().addr());
-    match place.filter(|place| *place > LAST_SAFE_OFFSET) {
-        Some(place) => {
-            let start =
-                (0..=place - LEAD_BYTES).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
-            // Begin the second part at a space, if there is one before the value.
-            let start = text[start..place].find(' ').map_or(start, |space| start + space);
-            let clip = |text: &str| label(&text.chars().take(HALF).collect::<String>(), HALF);
-            let ellipsis = if text[start..].chars().nth(HALF).is_some() { " …" } else { "" };
-            format!("{} …{}{ellipsis}", clip(text), clip(&text[start..]))
-        }
-        None => label(text, TEXT_CHARACTERS),
-    }
+    let place = value.and_then(|value| last_offset(text, value));
+    let Some(place) = place.filter(|place| *place > LAST_SAFE_OFFSET) else {
+        return label(text, TEXT_CHARACTERS);
+    };
+    let start = start_of_lead(text, place);
+    let clip = |text: &str| label(&text.chars().take(HALF).collect::<String>(), HALF);
+    let ellipsis = if text[start..].chars().nth(HALF).is_some() { " …" } else { "" };
+    format!("{} …{}{ellipsis}", clip(text), clip(&text[start..]))
+}
+
+/// Returns the offset of the last number in `text` that equals `value`.
+fn last_offset(text: &str, value: &str) -> Option<usize> {
+    let number = records::messages::numbers(text).filter(|number| *number == value).last()?;
+    // The number is a slice of the text.
+    Some(number.as_ptr().addr() - text.as_ptr().addr())
+}
+
+/// Returns where the second part of a shortened text begins, a little before the value at the offset `place`.
+fn start_of_lead(text: &str, place: usize) -> usize {
+    /// How many bytes before the value are kept at most, apart from a split character.
+    const LEAD_BYTES: usize = 30;
+    let start = (0..=place - LEAD_BYTES).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
+    // Begin the second part at a space, if there is one before the value.
+    text[start..place].find(' ').map_or(start, |space| start + space)
 }
 
 /// Gives each answer the values of its request, and makes the answer to a routine request routine.
 pub(super) fn connect_answers(messages: &mut [Message]) {
+    // The position of each request, by its sender, its receiver and its number.
     let mut requests: HashMap<(u16, u16, u64), usize> = HashMap::new();
     for at in 0..messages.len() {
         let Message { from, to, content: Content { asks, answers, .. }, .. } = messages[at];
         if let Some(&request) = answers.and_then(|number| requests.get(&(to, from, number))) {
-            let Content { values, weight, .. } = messages[request].content.clone();
-            let answer = &mut messages[at].content;
-            answer.values.retain(|value| !values.contains(value));
-            answer.values.extend(values.into_iter().rev().take(2 * VALUES));
-            if answer.weight == Weight::Ordinary {
-                answer.weight = weight;
-            }
+            let request = messages[request].content.clone();
+            inherit(&mut messages[at].content, request);
         }
-        requests.extend(asks.map(|number| ((from, to, number), at)));
+        if let Some(number) = asks {
+            requests.insert((from, to, number), at);
+        }
+    }
+}
+
+/// Adds the last values of a request to its answer. An ordinary answer also takes the weight of the request.
+fn inherit(answer: &mut Content, request: Content) {
+    let Content { values, weight, .. } = request;
+    answer.values.retain(|value| !values.contains(value));
+    answer.values.extend(values.into_iter().rev().take(2 * VALUES));
+    if answer.weight == Weight::Ordinary {
+        answer.weight = weight;
     }
 }
 

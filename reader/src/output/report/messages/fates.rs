@@ -56,25 +56,31 @@ impl Records {
             equals.entry(message.id).or_default().push(at);
         }
 
-        for (id, mut ends) in ends {
-            let Some(equal) = equals.get(&id) else { continue };
-            ends.sort_by_key(|(_, time)| *time);
-            // Forwards: give each end to the earliest unpaired message, if that had been sent by then.
-            let mut earliest = vec![None; equal.len()];
-            let mut next = 0;
-            for &(fate, ended) in &ends {
-                if equal.get(next).is_some_and(|at| sent[*at].time <= ended) {
-                    earliest[next] = Some((fate, ended));
-                    next += 1;
-                }
-            }
-            // Backwards: give each message the latest remaining end, unless that precedes it. This pairing is reported.
-            for (at, earliest) in equal.iter().zip(earliest).rev() {
-                let message = &mut sent[*at];
-                message.end = ends.pop_if(|(_, time)| message.time <= *time);
-                message.is_unsure = message.end != earliest;
+        for (id, ends) in ends {
+            if let Some(equal) = equals.get(&id) {
+                pair_equal_messages(&mut sent, equal, ends);
             }
         }
         sent
+    }
+}
+
+/// Distributes `ends` over messages with the same content. `equal` has their positions in `sent`, in the order of time.
+fn pair_equal_messages(sent: &mut [SentMessage], equal: &[usize], mut ends: Vec<(Fate, u64)>) {
+    ends.sort_by_key(|(_, time)| *time);
+    // Forwards: give each end to the earliest unpaired message, if that had been sent by then.
+    let mut earliest = vec![None; equal.len()];
+    let mut next = 0;
+    for &(fate, ended) in &ends {
+        if equal.get(next).is_some_and(|at| sent[*at].time <= ended) {
+            earliest[next] = Some((fate, ended));
+            next += 1;
+        }
+    }
+    // Backwards: give each message the latest remaining end, unless that precedes it. This pairing is reported.
+    for (at, earliest) in equal.iter().zip(earliest).rev() {
+        let message = &mut sent[*at];
+        message.end = ends.pop_if(|(_, time)| message.time <= *time);
+        message.is_unsure = message.end != earliest;
     }
 }

@@ -122,15 +122,17 @@ impl Focus {
         if !has_waited {
             return None;
         }
-        let holds = |receipt: &&Receipt| {
-            receipt.in_effect.is_some_and(|start| start.0 <= sent.time)
-                && receipt.healed.is_none_or(|end| sent.time < end.0)
-                && receipt
-                    .cut
-                    .iter()
-                    .any(|link| (link.from.0, link.to.0) == (sent.from, sent.id.to))
-        };
-        self.receipts.iter().find(holds).map(|receipt| receipt.fault.clone())
+        for receipt in &self.receipts {
+            let had_begun = receipt.in_effect.is_some_and(|start| start.0 <= sent.time);
+            let was_healed = receipt.healed.is_some_and(|end| end.0 <= sent.time);
+            if !had_begun || was_healed {
+                continue;
+            }
+            if receipt.cut.iter().any(|link| link.from.0 == sent.from && link.to.0 == sent.id.to) {
+                return Some(receipt.fault.clone());
+            }
+        }
+        None
     }
 }
 
@@ -138,10 +140,12 @@ impl Focus {
 fn proof_values(violation: &Violation) -> Vec<String> {
     let texts = violation.operations.iter().map(|row| row.text.as_str());
     let headline = violation.explanation.as_ref().map_or("", |explanation| &explanation.headline);
-    let known: Vec<&str> = texts.flat_map(values_in).collect();
-    let named: Vec<&str> = values_in(headline).filter(|value| known.contains(value)).collect();
+    let in_operations: Vec<&str> = texts.flat_map(values_in).collect();
+    let in_headline: Vec<&str> =
+        values_in(headline).filter(|value| in_operations.contains(value)).collect();
+    let candidates = if in_headline.is_empty() { in_operations } else { in_headline };
     let mut values: Vec<String> = Vec::new();
-    for value in if named.is_empty() { known } else { named } {
+    for value in candidates {
         if values.len() < FOLLOWED && !values.iter().any(|followed| followed == value) {
             values.push(value.to_owned());
         }
@@ -166,10 +170,38 @@ pub(super) fn cut(
 ) -> (Window, Vec<Message>) {
     let mut sent = records.pair();
     sent.retain(|message| (focus.from..=focus.to()).contains(&message.time));
+    let mut messages = decode(&sent, gaps, end, recording, focus);
+    choice::connect_answers(&mut messages);
+    let messages = choice::choose(messages, &focus.values, &focus.anchors);
+    let mut notes = notes(focus, gaps, sent.len(), messages.len());
+    notes.extend(recording.names.map(|names| format!("Lanes have the report's names: {names}.")));
+    let window = Window {
+        // This field is the format version.
+        messages: 1,
+        nodes: recording.nodes,
+        from: Nanos(focus.from),
+        to: Nanos(focus.to()),
+        failure: Nanos(focus.failure),
+        total: sent.len() as u64,
+        values: focus.values.clone(),
+        notes,
+    };
+    (window, messages)
+}
+
+/// Decodes the messages nearest to the anchors, as many as the limits allow. Each counts those left out before it.
+/// `gaps` and `end` are as for [`cut`].
+fn decode(
+    sent: &[SentMessage],
+    gaps: &[(u16, u64, u64)],
+    end: u64,
+    recording: Recording,
+    focus: &Focus,
+) -> Vec<Message> {
     let mut messages = Vec::new();
-    let distance_limit = reach(&sent, &focus.anchors);
+    let distance_limit = reach(sent, &focus.anchors);
     let mut skipped = 0;
-    for message in &sent {
+    for message in sent {
         if choice::distance(&focus.anchors, message.time) >= distance_limit {
             skipped += 1;
             continue;
@@ -189,21 +221,7 @@ pub(super) fn cut(
             skipped: std::mem::take(&mut skipped),
         });
     }
-    choice::connect_answers(&mut messages);
-    let messages = choice::choose(messages, &focus.values, &focus.anchors);
-    let mut notes = notes(focus, gaps, sent.len(), messages.len());
-    notes.extend(recording.names.map(|names| format!("Lanes have the report's names: {names}.")));
-    let window = Window {
-        messages: 1,
-        nodes: recording.nodes,
-        from: Nanos(focus.from),
-        to: Nanos(focus.to()),
-        failure: Nanos(focus.failure),
-        total: sent.len() as u64,
-        values: focus.values.clone(),
-        notes,
-    };
-    (window, messages)
+    messages
 }
 
 /// Returns the distance from the anchors below which messages are decoded.
