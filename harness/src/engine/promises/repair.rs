@@ -85,7 +85,8 @@ fn escape(text: &str) -> (String, usize) {
             return (escape.to_owned(), length);
         }
     }
-    let is_unpaired_surrogate = text.get(SHORT..UNICODE).is_some_and(is_surrogate);
+    let is_unpaired_surrogate =
+        text.starts_with(r"\u") && text.get(SHORT..UNICODE).is_some_and(is_surrogate);
     if is_unpaired_surrogate { ("\u{fffd}".to_owned(), UNICODE) } else { (r"\\".to_owned(), 1) }
 }
 
@@ -109,6 +110,7 @@ mod tests {
                 r#"["NaN","-Infinity","-nan","inf","1e999",-1.5,null]"#,
             ),
             (br#""\udcff \ud83d\ude00 \ud83d\n \\udcff \"NaN""#, r#""� 😀 �\n \\udcff \"NaN""#),
+            (br#""C:\xd800 \added""#, r#""C:\\xd800 \\added""#),
             (b"\"\xff\t\\x\"", r#""�\t\\x""#),
         ] {
             let line = ["\u{feff}{\"a\":".as_bytes(), value, b"}"].concat();
