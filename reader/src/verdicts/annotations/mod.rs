@@ -18,9 +18,9 @@ pub(super) fn add(document: &mut VerdictDocument, evidence: &Evidence<'_>) {
     if let Some(plan) = evidence.plan {
         let is_stalled = coverage::stall(evidence, plan).is_some();
         advice::drop_useless_time(&mut document.checks, &evidence.facts, is_stalled);
-        unreached::note(document, plan, evidence.moments);
+        unreached::note(document, plan, evidence.further.moments.as_ref());
     }
-    if let Some(shards) = evidence.shards {
+    if let Some(shards) = evidence.further.shards.as_deref() {
         add_shards(&mut document.checks, shards);
     }
     prefer_live_failure(&mut document.checks);

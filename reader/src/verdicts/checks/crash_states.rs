@@ -14,15 +14,13 @@ use std::collections::BTreeSet;
 /// Returns the check, if some crash state was judged.
 pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     let has_own_model = evidence.plan?.consistency == evidence.facts.history.header.consistency;
-    judge(evidence.states, has_own_model).ok()
+    judge(evidence.further.states.as_deref()?, has_own_model).ok()
 }
 
 /// Returns the warnings of `coverage` for a run that meant to try crash states, and has judged none.
 pub(super) fn unjudged(evidence: &Evidence<'_>) -> Vec<String> {
-    match judge(evidence.states, true) {
-        Err(warnings) if evidence.tries_states => warnings,
-        _ => Vec::new(),
-    }
+    let Some(states) = &evidence.further.states else { return Vec::new() };
+    judge(states, true).err().unwrap_or_default()
 }
 
 /// The results of starting a server on each crash state.

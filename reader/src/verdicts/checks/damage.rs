@@ -7,12 +7,12 @@ use crate::verdicts::evidence::damage::Damage;
 use crate::verdicts::{Check, CheckName, Verdict};
 
 pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
-    if evidence.damage.is_empty() {
+    if evidence.further.damage.is_empty() {
         return None;
     }
-    let files = Vec::from_iter(evidence.damage.iter().map(|damage| damage.file.as_str()));
+    let files = Vec::from_iter(evidence.further.damage.iter().map(|damage| damage.file.as_str()));
     let problems =
-        evidence.damage.iter().map(|damage| format!("{} {}", damage.file, damage.problem));
+        evidence.further.damage.iter().map(|damage| format!("{} {}", damage.file, damage.problem));
     let mut check =
         Check::of(CheckName::Records, Verdict::Unknown, Vec::from_iter(problems).join("; "));
     check.hints.push("copy the whole run folder again, and check it with a harness that is at least as new as the run".to_owned());
@@ -25,7 +25,7 @@ pub(super) fn qualify(check: Check, evidence: &Evidence<'_>) -> Check {
         return check;
     }
     let Some(Damage { file, .. }) =
-        evidence.damage.iter().find(|damage| damage.dependents.include(&check))
+        evidence.further.damage.iter().find(|damage| damage.dependents.include(&check))
     else {
         return check;
     };

@@ -172,7 +172,7 @@ impl Sign {
         if let Self::Found(find) = self {
             return Vec::from_iter(find(evidence, check));
         }
-        let notes = evidence.limits.iter().filter(|note| match self {
+        let notes = evidence.further.limits.iter().filter(|note| match self {
             Self::Noted(limit) => note.limit == *limit,
             _ => matches!(note.limit, Limit::Disk(limitation) if limitation.is_refusal()),
         });
@@ -253,7 +253,7 @@ fn precedes_power_loss(evidence: &Evidence<'_>, contact: &Contact) -> bool {
             && contact.node.is_none_or(|node| fault.nodes.contains(&node))
     };
     // Crash states are power losses at any time.
-    evidence.tries_states || evidence.facts.injections.iter().any(follows)
+    evidence.further.states.is_some() || evidence.facts.injections.iter().any(follows)
 }
 
 fn has_network_faults(evidence: &Evidence<'_>) -> bool {
@@ -309,7 +309,7 @@ fn logged_refusal(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
     let text = (error.unwrap_or_default() + log.last()?).to_lowercase();
     let refusal = REFUSALS.iter().find(|refusal| text.contains(**refusal))?;
     let text = format!("the simulated disk may have caused the error `{refusal}`");
-    evidence.has_simulated_disks.then(|| Contact::at(Nanos(0), text))
+    evidence.further.has_simulated_disks.then(|| Contact::at(Nanos(0), text))
 }
 
 /// Finds a clock drift before the first crash that the timers of the crashed node could not follow.
@@ -361,14 +361,14 @@ fn killed_in_upgrade(facts: &Facts<'_>, crash_budget: usize) -> Option<Contact> 
 ///
 /// Runs of earlier releases have this only in their verdict.
 fn missing_files(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
-    let lacks =
-        evidence.run_errors.iter().any(|error| error.reason() == Some(Reason::MissingFiles));
+    let errors = &evidence.further.run_errors;
+    let lacks = errors.iter().any(|error| error.reason() == Some(Reason::MissingFiles));
     lacks.then(|| Contact::at(Nanos(0), "the machine lacked files"))
 }
 
 /// Finds an illegal instruction in an emulated machine. Behind a wrapper, only a log shows it.
 fn missing_instruction(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
-    evidence.limits.iter().find(|note| note.limit == Limit::Emulated)?;
+    evidence.further.limits.iter().find(|note| note.limit == Limit::Emulated)?;
     let mut times = Vec::from_iter(first_logged(evidence, reports_illegal_instruction));
     let crash =
         first_crash(&evidence.facts).filter(|crash| names_illegal_instruction(crash.status));
@@ -429,6 +429,7 @@ fn first_logged(evidence: &Evidence<'_>, is_wanted: fn(&str) -> bool) -> Option<
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::verdicts::evidence::FurtherRecords;
     use history::{Header, History, Order};
     use records::Observation;
     use records::limits::LimitNote;
@@ -488,9 +489,11 @@ mod tests {
             (None, "SIGILL", [false, false]),
         ] {
             let observations = &[exit(ExitCause::Unexplained, line)];
-            let mut evidence = Evidence::of(Facts { observations, ..Facts::of(&history) });
-            evidence.limits = note.as_slice();
-            evidence.has_simulated_disks = note.is_some();
+            let facts = Facts { observations, ..Facts::of(&history) };
+            let limits = note.as_slice().to_vec();
+            let has_simulated_disks = note.is_some();
+            let further = &FurtherRecords { limits, has_simulated_disks, ..Default::default() };
+            let evidence = Evidence { further, ..Evidence::of(facts) };
             assert_eq!(excused(&evidence), expected, "{note:?} {line}");
         }
     }
@@ -509,11 +512,11 @@ mod tests {
             (note(Limit::UnixSocket, 1, 0), "kill", Verdict::Valid, "power-loss"),
         ] {
             let facts = Facts { injections: &[fault(class)], ..Facts::of(&history) };
-            let limits = &[note];
+            let further = &FurtherRecords { limits: vec![note.clone()], ..Default::default() };
             let pass = Check::new("coverage", Verdict::Valid, "").fact("durability", "power-loss");
-            let check = qualify(pass, &Evidence { limits, ..Evidence::of(facts) });
-            assert_eq!(check.verdict, verdict, "{limits:?} {class}");
-            assert_eq!(check.facts["durability"], durability, "{limits:?} {class}");
+            let check = qualify(pass, &Evidence { further, ..Evidence::of(facts) });
+            assert_eq!(check.verdict, verdict, "{note:?} {class}");
+            assert_eq!(check.facts["durability"], durability, "{note:?} {class}");
         }
     }
 
@@ -523,7 +526,8 @@ mod tests {
         for reason in [Some(Reason::MissingFiles), None] {
             let mut error = Check::of(CheckName::Run, Verdict::Error, "");
             error.set_reason(reason);
-            let evidence = Evidence { run_errors: &[error], ..Evidence::of(Facts::of(&history)) };
+            let further = &FurtherRecords { run_errors: vec![error], ..Default::default() };
+            let evidence = Evidence { further, ..Evidence::of(Facts::of(&history)) };
             assert_eq!(excused(&evidence), [reason.is_some(), false]);
         }
     }

@@ -55,7 +55,7 @@ const CHECKS: &[fn(&Evidence<'_>) -> Option<Check>] = &[
     shards,
     crash_states::check,
     damage::check,
-    |evidence| evidence.run_errors.first().cloned(),
+    |evidence| evidence.further.run_errors.first().cloned(),
 ];
 
 /// Returns the results of all checks that apply.
@@ -76,7 +76,7 @@ fn crashes(evidence: &Evidence<'_>) -> Option<Check> {
 
 fn recovery(evidence: &Evidence<'_>) -> Option<Check> {
     let kinds = &evidence.plan_with_clients()?.kinds;
-    let shards = evidence.shards.unwrap_or_default();
+    let shards = evidence.further.shards.as_deref().unwrap_or_default();
     Some(recovery::recovery_of(&evidence.facts, &evidence.properties(), shards, kinds))
 }
 
@@ -122,7 +122,7 @@ fn revisions(evidence: &Evidence<'_>) -> Option<Check> {
 
 fn shards(evidence: &Evidence<'_>) -> Option<Check> {
     let plan = evidence.plan?;
-    let mut check = shards::shards(evidence.shards?, plan.nodes);
+    let mut check = shards::shards(evidence.further.shards.as_deref()?, plan.nodes);
     check.warnings.extend(map_only_warning(plan));
     Some(check)
 }

@@ -17,7 +17,7 @@ const SPREADING: [&str; 2] = ["broadcast", "g-set"];
 
 /// Returns the check `messages`, if the run has counted its messages.
 pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
-    let messages = evidence.messages?;
+    let messages = evidence.further.messages?;
     let history = evidence.facts.history;
     if history.operations.is_empty() {
         return None;

@@ -13,10 +13,12 @@ use damage::Damage;
 use facts::Facts;
 use faults::{MomentLog, Receipt};
 use records::crash_states::StateRecord;
+use records::inventory::Inventory;
 use records::limits::LimitNote;
 use records::plan::PlanRecord;
 use records::shards::ShardRecord;
 use records::{Revision, RunFolder, Statement};
+use std::sync::LazyLock;
 use workloads::{Properties, Workload};
 
 /// Everything that is known about a run, or about a history from a file.
@@ -40,23 +42,31 @@ pub(crate) struct Evidence<'a> {
     pub(crate) statements: &'a [Statement],
     /// `None` if the system has no revisions.
     pub(crate) revisions: Option<&'a [Revision]>,
+    pub(crate) further: &'a FurtherRecords,
+}
+
+/// The records that only the checks read. The default is a run without any of them.
+#[derive(Clone, Debug, Default)]
+pub struct FurtherRecords {
     /// `None` in a run without shards.
-    pub(crate) shards: Option<&'a [ShardRecord]>,
-    pub(crate) states: &'a [StateRecord],
-    pub(crate) tries_states: bool,
-    pub(crate) moments: Option<&'a MomentLog>,
+    pub(crate) shards: Option<Vec<ShardRecord>>,
+    /// `None` if the run did not mean to try crash states.
+    pub(crate) states: Option<Vec<StateRecord>>,
+    pub(crate) moments: Option<MomentLog>,
     /// How many messages the nodes sent each other, if they were counted.
     pub(crate) messages: Option<u64>,
-    pub(crate) limits: &'a [LimitNote],
+    pub(crate) limits: Vec<LimitNote>,
     pub(crate) has_simulated_disks: bool,
     /// The failures of the harness or its environment that the run has stored.
-    pub(crate) run_errors: &'a [Check],
-    pub(crate) damage: &'a [Damage],
+    pub(crate) run_errors: Vec<Check>,
+    pub(crate) inventory: Inventory,
+    pub(crate) damage: Vec<Damage>,
 }
 
 impl<'a> Evidence<'a> {
     /// Returns evidence without any further records.
     pub(crate) fn of(facts: Facts<'a>) -> Self {
+        static NO_RECORDS: LazyLock<FurtherRecords> = LazyLock::new(FurtherRecords::default);
         Self {
             facts,
             watched: facts,
@@ -68,15 +78,7 @@ impl<'a> Evidence<'a> {
             receipts: &[],
             statements: &[],
             revisions: None,
-            shards: None,
-            states: &[],
-            tries_states: false,
-            moments: None,
-            messages: None,
-            limits: &[],
-            has_simulated_disks: false,
-            run_errors: &[],
-            damage: &[],
+            further: &NO_RECORDS,
         }
     }
 

@@ -5,22 +5,20 @@ use super::input::{self, malformed};
 use super::limited::{LimitedReader, ReadLimits};
 use super::open::STDIN;
 use super::stocktaking::{LoadedRecords, history_entries};
-use crate::verdicts::evidence::Evidence;
-use crate::verdicts::evidence::damage::{Damage, Dependents};
+use crate::verdicts::evidence::damage::Dependents;
 use crate::verdicts::evidence::facts::{Facts, Injection};
-use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
-use faults::{MomentLog, Receipt};
+use crate::verdicts::evidence::{Evidence, FurtherRecords};
+use crate::verdicts::{CheckName, Verdict, VerdictDocument};
+use faults::Receipt;
 use history::{Header, History, HistoryError, Order, read_jsonl_parallel};
-use records::crash_states::StateRecord;
 use records::deployment::DeploymentRecord;
 use records::event::Phase;
-use records::inventory::{self, Inventory};
+use records::inventory;
 use records::limits::LimitNote;
 use records::plan::PlanRecord;
 use records::plan::built_in;
 use records::record::{read_json, read_json_lines};
 use records::recovery::WaitRecord;
-use records::shards::ShardRecord;
 use records::values::exit::{Exit, Failure};
 use records::{Observation, Observed, Record, Revision, RunFolder, Statement};
 use serde::de::DeserializeOwned;
@@ -54,20 +52,6 @@ pub struct CheckInput {
     /// Warnings about the files.
     pub notes: Vec<String>,
     pub further: FurtherRecords,
-}
-
-/// The records that only the checks read. `Evidence` explains them.
-#[derive(Clone, Debug, Default)]
-pub struct FurtherRecords {
-    shards: Option<Vec<ShardRecord>>,
-    states: Option<Vec<StateRecord>>,
-    moments: Option<MomentLog>,
-    messages: Option<u64>,
-    limits: Vec<LimitNote>,
-    has_simulated_disks: bool,
-    run_errors: Vec<Check>,
-    pub(super) inventory: Inventory,
-    pub(crate) damage: Vec<Damage>,
 }
 
 impl CheckInput {
@@ -107,21 +91,12 @@ impl CheckInput {
 
     /// Returns the evidence that these records give, before the history is searched.
     pub(super) fn evidence<'a>(&'a self, facts: Facts<'a>) -> Evidence<'a> {
-        let further = &self.further;
         Evidence {
             plan: self.plan.as_ref(),
             receipts: &self.receipts,
             statements: &self.statements,
             revisions: self.revisions.as_deref(),
-            shards: further.shards.as_deref(),
-            states: further.states.as_deref().unwrap_or_default(),
-            tries_states: further.states.is_some(),
-            moments: further.moments.as_ref(),
-            messages: further.messages,
-            limits: &further.limits,
-            has_simulated_disks: further.has_simulated_disks,
-            run_errors: &further.run_errors,
-            damage: &further.damage,
+            further: &self.further,
             ..Evidence::of(facts)
         }
     }

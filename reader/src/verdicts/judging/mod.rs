@@ -21,11 +21,12 @@ pub mod shortfall;
 mod stocktaking;
 mod streamed;
 
+pub use super::evidence::FurtherRecords;
 pub(crate) use figures::counts;
 pub(crate) use input::name as input_name;
 pub(crate) use limited::ReadLimits;
 pub(crate) use load::recorded_directory;
-pub use load::{CheckInput, FurtherRecords, original_directory, read_plan};
+pub use load::{CheckInput, original_directory, read_plan};
 pub use load::{locate, read_cluster_events};
 pub use memory::resident as resident_bytes;
 pub use model::{model_flag, try_model};

@@ -30,7 +30,7 @@ pub(in crate::verdicts) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     parts.push(failover::part(watched, plan, receipts));
     parts.push(upgrades::part(facts, plan, receipts));
     if plan.pacing.strikes_moments {
-        parts.extend(evidence.moments.map(moments::struck));
+        parts.extend(evidence.further.moments.as_ref().map(moments::struck));
     }
     let mut check = combine(parts);
     if !plan.has_only_programs() {
