@@ -108,10 +108,11 @@ impl SnapshotFiles {
                 .map_err(|e| self.failed("remove", TEMPORARY_NAME, e))?;
         }
         let Some(newest) = self.newest()? else { return self.renew_parts() };
+        // If the process was killed, the file's final name may exist only in the page cache. The
+        // removal of the older file could then reach the disk first.
+        self.disk.sync().map_err(|e| self.failed("sync", "the data directory", e))?;
         self.remove_before(newest).map_err(|e| self.failed("remove", "an old snapshot", e))?;
-        self.renew_parts()?;
-        // If the process was killed, the file's final name may exist only in the page cache.
-        self.disk.sync().map_err(|e| self.failed("sync", "the data directory", e))
+        self.renew_parts()
     }
 
     /// Returns the position that the newest snapshot covers.

@@ -103,6 +103,24 @@ fn a_crash_at_any_change_of_the_disk_leaves_the_old_snapshot_or_the_new_one() {
 }
 
 #[test]
+fn a_power_loss_in_the_start_after_a_kill_leaves_a_snapshot() {
+    for changes_before_kill in 0..20 {
+        for changes_in_start in 0..4 {
+            let disk = MemoryDisk::new();
+            let files = files(&disk, Bugs::NONE);
+            write(&files, 5).unwrap();
+            disk.fail_after(changes_before_kill);
+            drop(write(&files, 9));
+            disk.fail_after(changes_in_start);
+            drop(files.load());
+            disk.crash_after_removal(&file::name(snapshot(5, 2).last));
+            let found = loaded(&files).unwrap();
+            assert!(found.is_some(), "after {changes_before_kill} and {changes_in_start} changes");
+        }
+    }
+}
+
+#[test]
 fn with_the_bug_snapshot_in_place_a_crash_leaves_half_a_file_and_the_start_is_refused() {
     let error = crash_everywhere(Bug::SnapshotInPlace.into()).unwrap_err();
     assert!(matches!(error, SnapshotError::Damaged { .. }), "{error}");

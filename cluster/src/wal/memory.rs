@@ -64,6 +64,16 @@ impl MemoryDisk {
         self.crash_torn(|_| 0);
     }
 
+    /// Simulates a power failure in which the removal of `name`, if there was one, has overtaken
+    /// the earlier changes of the directory.
+    pub(crate) fn crash_after_removal(&self, name: &str) {
+        let is_removed = !self.inner().names.contains_key(name);
+        if is_removed {
+            self.inner().durable_names.remove(name);
+        }
+        self.crash();
+    }
+
     /// Simulates a power failure in the middle of writes. `kept` maps the length of each unsynced
     /// write to the number of bytes that survive.
     pub(crate) fn crash_torn(&self, mut kept: impl FnMut(usize) -> usize) {
