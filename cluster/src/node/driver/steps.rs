@@ -44,9 +44,7 @@ impl Driver {
             }
             Effect::Persist(batch) => {
                 if let Some(index) = batch.truncate_from {
-                    let applied = self.responder.store.applied();
-                    let which = if index <= applied { "applied entries" } else { "entries" };
-                    info!("discards {which} from index {index} on; it has applied up to {applied}");
+                    info!("discards its entries from index {index} on");
                 }
             }
             Effect::Membership(members) => info!(
