@@ -13,8 +13,8 @@
 
 use super::super::frame::IP_START;
 use super::{Layout, Reception};
-use chacha20poly1305::{AeadInOut, ChaCha20Poly1305, KeyInit};
 use nix::sys::socket::{setsockopt, sockopt};
+use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
@@ -98,7 +98,8 @@ impl Peer {
 /// One part's end of the trunk. See the [module](self).
 pub(in crate::packets) struct Trunk {
     pub(in crate::packets) socket: Arc<UdpSocket>,
-    cipher: ChaCha20Poly1305,
+    /// This type of key leaves the nonces to us, because datagrams arrive in any order.
+    cipher: LessSafeKey,
     own: u16,
     peers: BTreeMap<u16, Peer>,
     dropped: u64,
@@ -119,9 +120,10 @@ impl Trunk {
         // The layout has no address for the main part, which is known only once it has been heard.
         let addresses = std::iter::once(Vec::new()).chain(layout.addresses.iter().cloned());
         let peers = (0..).zip(addresses).filter(|(part, _)| *part != own);
+        let key = UnboundKey::new(&CHACHA20_POLY1305, &layout.key).expect("the key has 32 bytes");
         Ok(Self {
             socket: Arc::new(socket),
-            cipher: ChaCha20Poly1305::new(&layout.key.into()),
+            cipher: LessSafeKey::new(key),
             own,
             peers: peers
                 .map(|(part, addresses)| (part, Peer { addresses, ..Peer::default() }))
@@ -140,11 +142,12 @@ impl Trunk {
         nonce[2..4].copy_from_slice(&part.to_be_bytes());
         nonce[4..].copy_from_slice(&peer.sent.to_be_bytes());
         let mut datagram = [&nonce[..], &label.bytes(), frame].concat();
-        let text = (&mut datagram[NONCE_BYTES..]).into();
-        let Ok(tag) = self.cipher.encrypt_inout_detached(&nonce.into(), &[], text) else {
+        let nonce = Nonce::assume_unique_for_key(nonce);
+        let text = &mut datagram[NONCE_BYTES..];
+        let Ok(tag) = self.cipher.seal_in_place_separate_tag(nonce, Aad::empty(), text) else {
             return false;
         };
-        datagram.extend_from_slice(&tag);
+        datagram.extend_from_slice(tag.as_ref());
         peer.addresses.iter().filter(|to| self.socket.send_to(&datagram, to).is_ok()).count() > 0
     }
 
@@ -168,17 +171,15 @@ impl Trunk {
         source: SocketAddr,
         now: Instant,
     ) -> Option<(Label, &'a [u8])> {
-        let (&mut nonce, rest) = datagram.split_first_chunk_mut::<NONCE_BYTES>()?;
-        let (text, &mut tag) = rest.split_last_chunk_mut::<TAG_BYTES>()?;
+        let (&mut nonce, sealed) = datagram.split_first_chunk_mut::<NONCE_BYTES>()?;
         let [sender_high, sender_low, receiver_high, receiver_low, number @ ..] = nonce;
         let is_for_us = u16::from_be_bytes([receiver_high, receiver_low]) == self.own;
         if !is_for_us {
             return None;
         }
         let peer = self.peers.get_mut(&u16::from_be_bytes([sender_high, sender_low]))?;
-        self.cipher
-            .decrypt_inout_detached(&nonce.into(), &[], (&mut *text).into(), &tag.into())
-            .ok()?;
+        let nonce = Nonce::assume_unique_for_key(nonce);
+        let text = self.cipher.open_in_place(nonce, Aad::empty(), sealed).ok()?;
         if !peer.is_new(u64::from_be_bytes(number)) {
             return None;
         }
