@@ -356,7 +356,7 @@ impl ActionNumbers {
         let time = self.duration(500, 1500);
         let mut actions =
             vec![(0, Action::Fork { follower, time, hold: kind_draw.is_multiple_of(2) })];
-        if kind_draw % 3 == 0 {
+        if kind_draw.is_multiple_of(3) {
             let down = (400 + delay_draw % 800) * MS;
             actions.push((time, Action::Crash { victim: Target::Leader, down }));
         }

@@ -32,7 +32,7 @@ pub(crate) struct FakeState {
     /// The counters that every message rule reports.
     pub(crate) messages: MessageCounts,
     leader: Option<NodeId>,
-    leader_changes: u64,
+    pub(crate) leader_changes: u64,
     /// Nodes that were removed from the cluster.
     pub(crate) out: BTreeSet<NodeId>,
     lives: BTreeMap<NodeId, u32>,

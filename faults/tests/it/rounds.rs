@@ -336,3 +336,25 @@ async fn a_stuck_cluster_gets_no_further_class_in_a_long_run() {
     });
     assert_eq!(played.receipts.len(), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_exploring_run_measures_several_failovers_only_if_they_are_quick() {
+    for (failover_ms, expected) in [(100, 5), (2000, 1)] {
+        let environment = FakeEnvironment::new(3);
+        let settings = Settings::new(&["partition"], 3, Duration::from_secs(60), 1);
+        let rounds = Round::paced(&settings).unwrap();
+        let mut playback = Playback::default();
+        playback.is_scaled = true;
+        playback.explores = true;
+        let takeover = |_| async move {
+            sleep(Duration::from_millis(failover_ms)).await;
+            Some(Duration::from_millis(failover_ms))
+        };
+        let end = sleep(settings.work);
+        let played =
+            Nemesis::play_drawn(&rounds, &settings, playback, &environment, takeover, end).await;
+        let follower_cut =
+            played.receipts.iter().position(|receipt| receipt.target == faults::Target::Follower);
+        assert_eq!(follower_cut, Some(expected));
+    }
+}
