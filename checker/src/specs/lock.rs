@@ -89,6 +89,7 @@ impl SequentialSpec for Lock {
         match (op, ret) {
             (_, Ret::Refused) => self.refuses(*op),
             (Op::Acquire(owner), Ret::Token(token)) => {
+                // `None` is less than every token, so the first token may have any value.
                 let rises = token.is_none() || *token > self.token;
                 let valid = rises && !self.refuses(*op);
                 if valid {

@@ -81,6 +81,7 @@ impl<T: Value> Spec for Queue<T> {
             (Op::Dequeue, Some(Ret::Item(None))) => {
                 (Precondition::Exactly(empty()), Postcondition::Unchanged)
             }
+            // With an unknown outcome, the precondition says where the call would have an effect.
             (Op::Dequeue, None) => (Precondition::AnythingBut(empty()), Postcondition::Unclear),
             (Op::Drain, None) => {
                 (Precondition::AnythingBut(empty()), Postcondition::Always(empty()))

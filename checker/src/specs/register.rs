@@ -98,6 +98,7 @@ impl<V: Value> Spec for Register<V> {
             (Op::Delete, None | Some(Ret::Done)) => {
                 (Precondition::Nothing, Postcondition::Always(Self(None)))
             }
+            // With an unknown outcome, the precondition says where the call would have an effect.
             (Op::Cas(from, to), None | Some(Ret::Swapped)) => {
                 let needs = Precondition::Exactly(Self(from.clone()));
                 match from.as_ref() == Some(to) {

@@ -96,6 +96,8 @@ impl<T: Value + Ord> Spec for Set<T> {
         (3 * self.0.len() * size_of::<T>() / 2) as u64
     }
 
+    /// Tries the fast check for sets that only grow. `set::mixed` takes over if there are removes
+    /// or answered `contains` calls, or if that check declines.
     fn specialised(
         &self,
         calls: &[Call<Self>],

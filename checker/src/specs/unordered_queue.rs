@@ -127,6 +127,7 @@ impl<T: Value + Ord> SequentialSpec for UnorderedQueue<T> {
             (Op::Dequeue, Ret::Item(item)) => item.as_ref().is_none_or(|item| self.take(item)),
             (Op::Drain, Ret::Items(items)) => items.iter().all(|item| self.take(item)),
             (Op::LastDrain, Ret::Items(items)) => {
+                // Calls of unknown outcome must account for every item that is left.
                 items.iter().all(|item| self.take(item)) && self.explain_rest()
             }
             _ => false,

@@ -80,6 +80,8 @@ impl Accesses {
 
     /// Returns all accesses, grouped and sorted by key.
     pub(super) fn by_key(&self) -> Vec<KeyAccesses> {
+        // Each access is a key, a transaction, and the writer that it read from (`None` for a
+        // write).
         let mut accesses: Vec<(KeyId, u32, Option<u32>)> = Vec::new();
         for place in 0..self.ends.len() as u32 {
             accesses

@@ -214,6 +214,7 @@ pub struct Names<'a> {
 impl History {
     /// Unpacks an operation into an [`Access`] for a proof.
     pub(super) fn access(&self, op: PackedOp) -> Access {
+        // `data` is the written value, the length of the list read, or the register's value.
         match self.data_type {
             _ if op.is_write() => Access::Write(op.data),
             DataType::List => {
@@ -232,8 +233,8 @@ impl History {
         let earlier = self.ops_of(txn).take_while(|(other, _)| *other < place).map(|(_, op)| op);
         let mut earlier: Vec<_> = earlier.filter(|op| op.key() == read.key()).collect();
         let second = self.access(read);
-        // The list ends with the last append, so the read contradicts an operation before that
-        // append.
+        // If the list does end with the last append, the read contradicts an earlier operation: the
+        // last read, or else the first append.
         if let (Access::Read(list), Some(last)) = (&second, earlier.last())
             && last.is_write()
             && list.last() == Some(&last.data)

@@ -71,9 +71,10 @@ pub(super) fn with_ordered_commits(
     accesses: &Accesses,
 ) -> Graph {
     let strong = with_reads(history, transactions, Some(accesses), Level::StrongSnapshotIsolation);
-    let mut graph = Graph::new(transactions.to_vec(), transactions.len(), true);
+    let mut graph = Graph::new(transactions.to_vec(), transactions.len(), /* is_split */ true);
     // Both graphs begin with the edges from each start to its commit.
     for edge in &strong.edges[graph.edges.len()..] {
+        // Process and real-time edges now end at the commit. Its vertex is the transaction's place.
         let commit = if edge.kind == Kind::Read { None } else { strong.place(edge.to) };
         graph.add(edge.from, commit.unwrap_or(edge.to), edge.kind, edge.key);
     }

@@ -225,6 +225,7 @@ impl Dependencies<'_> {
         }
         let vertex = match tail.reader {
             Some(reader) if tail.txns.binary_search(&txn).is_ok() => reader,
+            // The vertices of the tails follow those of the transactions and the moments.
             _ => 2 * self.transactions() + op.key(),
         };
         (number == 0).then_some(vertex)
@@ -261,6 +262,7 @@ impl Dependencies<'_> {
         let count = self.transactions();
         let taken = frame.taken;
         frame.taken += 1;
+        // The vertices are numbered in this order: all transactions, as many moments, the tails.
         if frame.vertex >= 2 * count {
             let key = frame.vertex - 2 * count;
             let txn = *self.versions.tails.get(&key)?.txns.get(taken as usize)?;

@@ -101,8 +101,8 @@ impl Names<'_> {
     /// Returns a sentence for each step of a cycle, and the conclusion. Only the first case says after each fact what
     /// follows from it.
     fn case(&self, case: &Case, is_first: bool) -> Vec<String> {
-        let missed = case.iter().filter(|(step, _)| is_overwrite(step));
-        let end = match &missed.collect::<Vec<_>>()[..] {
+        let missed_writes = case.iter().filter(|(step, _)| is_overwrite(step));
+        let end = match &missed_writes.collect::<Vec<_>>()[..] {
             _ if supposes(case) => "In that case, no order of the transactions fits.".to_owned(),
             [(only, _)] => {
                 let [reader, writer] = [only.from, only.to].map(self.transaction);
@@ -124,6 +124,7 @@ impl Names<'_> {
         match (&step.reason, basis) {
             (Reason::Write { .. }, Basis::Supposed) => format!("If {fact}, {order}."),
             (Reason::Write { key, .. }, Basis::Follows(cause)) => {
+                // The fact of an overwrite already states an order.
                 let conclusion = if is_overwrite(cause) { "" } else { &conclusion };
                 format!("{fact}, because {}{conclusion}.", self.cause(*key, cause))
             }

@@ -154,13 +154,13 @@ impl Findings {
 
     /// Returns the limit that left a level undecided, unless a stronger level holds.
     fn halt(&self, level: Level) -> Option<Halt> {
-        let open = |level: Level| {
+        let halt_of = |level: Level| {
             let is_same = |other: Level| level.implies(other) && other.implies(level);
             self.undecided.iter().find(|(undecided, _)| is_same(*undecided)).map(|(_, halt)| *halt)
         };
         let is_implied = self.asked.iter().any(|stronger| {
-            stronger.implies(level) && open(*stronger).is_none() && !self.is_broken(*stronger)
+            stronger.implies(level) && halt_of(*stronger).is_none() && !self.is_broken(*stronger)
         });
-        if is_implied { None } else { open(level) }
+        if is_implied { None } else { halt_of(level) }
     }
 }

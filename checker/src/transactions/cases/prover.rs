@@ -223,6 +223,8 @@ impl Prover<'_, '_> {
                 Isolation::Causal if closes_with_overwrite => {
                     matches!(edge.kind, Kind::Read | Kind::Process)
                 }
+                // Below causal consistency, only a direct read from the writer `to` makes it
+                // visible.
                 _ if closes_with_overwrite => edge.kind == Kind::Read && edge.from == to,
                 _ => edge.kind != Kind::Overwrite,
             };

@@ -147,6 +147,7 @@ impl<'a> Search<'a> {
         self.extend(start, 0, limit, |kind| kind == through);
         while let Some((vertex, distance)) = self.queue.pop_front() {
             budget.spend(1)?;
+            // A shorter path has reached this vertex since it was queued.
             if self.found[vertex as usize].distance < distance {
                 continue;
             }
@@ -183,6 +184,7 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// Returns the edges of the cycle by which the last search came back to `start`.
     fn path_to(&self, start: u32) -> Vec<u32> {
         let mut path = Vec::new();
         let mut vertex = start;

@@ -49,6 +49,8 @@ pub(super) struct Graph {
 
 impl Graph {
     /// Creates a graph with these transactions, `others` helper vertices, and no dependencies.
+    ///
+    /// With `is_split`, each transaction gets a start vertex, with an edge to its commit.
     pub(super) fn new(transactions: Vec<TxnId>, others: usize, is_split: bool) -> Self {
         let count = transactions.len() * (1 + usize::from(is_split)) + others;
         let mut new = Self {
@@ -174,6 +176,7 @@ impl Graph {
     /// Returns the real-time edge that enters a vertex's transaction, and the source of that edge:
     /// the helper vertex for the point in time just before the transaction began.
     pub(super) fn beginning(&self, vertex: u32) -> Option<(u32, u32)> {
+        // The edges that enter a vertex form a linked list, which ends with `NONE`.
         let mut next = self.first_in[self.start(self.place(vertex)?) as usize];
         while let Some(edge) = self.edges.get(next as usize) {
             if edge.kind == Kind::RealTime {

@@ -25,6 +25,7 @@ impl Paths {
         cost: impl Fn(u32, &Edge) -> Option<u32>,
         budget: &mut Budget<'_>,
     ) -> Result<Self, Halt> {
+        // Filling the array is charged as one step for every 16 vertices.
         budget.spend(graph.len() as u64 / 16)?;
         let mut found = vec![Arrival { cost: NONE, last_edge: NONE }; graph.len()];
         found[from as usize].cost = 0;
@@ -36,6 +37,7 @@ impl Paths {
             for (number, edge) in graph.leaving(vertex) {
                 budget.spend(1)?;
                 let Some(cost) = cost(number, edge) else { continue };
+                // The cost `NONE` is reserved for vertices that were not reached.
                 let total = cost.saturating_add(so_far).min(NONE - 1);
                 if total < found[edge.to as usize].cost {
                     found[edge.to as usize] = Arrival { cost: total, last_edge: number };

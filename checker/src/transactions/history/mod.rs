@@ -141,6 +141,7 @@ impl History {
         self.outcome.push(Outcome::Info);
         let state =
             self.processes.entry(process).or_insert(Process { last_ok: NONE, latest: NONE });
+        // Process order leads from the last transaction that is known to have committed.
         if state.latest != NONE && self.outcome[state.latest as usize] == Outcome::Ok {
             state.last_ok = state.latest;
         }

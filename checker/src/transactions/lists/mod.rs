@@ -90,6 +90,7 @@ impl<'a> Component<'a> {
     ) -> Self {
         members.sort_unstable();
         let mut new = Self { dependencies, members, holds: None };
+        // If snapshot isolation holds here, the weaker levels need no check.
         new.holds = new.snapshots(levels, budget);
         new
     }
@@ -133,6 +134,7 @@ impl<'a> Component<'a> {
 
     /// Returns the anomaly of a short cycle in `graph`, if there is a cycle.
     fn cycle(&self, level: Level, graph: &Graph, budget: &mut Budget<'_>) -> Option<Finding> {
+        // The search for a short cycle starts at edges of this kind.
         let through = match level.isolation() {
             Isolation::ReadUncommitted => Kind::Write,
             Isolation::ReadCommitted | Isolation::ReadAtomic | Isolation::Causal => Kind::Read,
@@ -162,6 +164,7 @@ impl<'a> Component<'a> {
             Isolation::Snapshot => Visibility::Everything,
             _ => return Ok(None),
         };
+        // An anomaly that violates this level is already known.
         if findings.is_broken(level) {
             return Ok(None);
         }
@@ -194,6 +197,8 @@ impl<'a> Component<'a> {
         work: impl FnOnce(Graph, &mut Budget<'_>) -> Result<T, Halt>,
     ) -> Result<T, Halt> {
         let isolation = match level.isolation() {
+            // These levels allow some cycles with `rw` edges, so their graph leaves those edges
+            // out.
             Isolation::ReadAtomic | Isolation::Causal => Isolation::ReadCommitted,
             isolation => isolation,
         };
@@ -223,6 +228,7 @@ impl<'a> Component<'a> {
         by_key.any(|appends| appends.len() > 1)
     }
 
+    /// Returns what the sorted `transactions` read from each other, and which keys they wrote.
     fn accesses(&self, transactions: &[TxnId]) -> Accesses {
         let Dependencies { history, versions, .. } = *self.dependencies;
         let mut accesses = Accesses::default();

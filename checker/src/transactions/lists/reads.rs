@@ -70,6 +70,7 @@ impl ListReads<'_> {
         self.add_proof(kind, transactions, Proof::Access { txn, key, value, other });
     }
 
+    /// Records an anomaly, unless an anomaly of its kind is already known.
     fn add_proof(&mut self, kind: AnomalyKind, mut transactions: Vec<TxnId>, proof: Proof) {
         if self.found.iter().any(|anomaly| anomaly.kind == kind) {
             return;
@@ -121,6 +122,7 @@ impl ListReads<'_> {
     fn check_aborted_appends(&mut self) {
         let versions = self.versions;
         for &(version, failed) in &versions.aborted {
+            // Versions are numbered key by key, and `first` holds the first number of each key.
             let key = versions.first.partition_point(|first| *first <= version) as KeyId - 1;
             let value = self.value_of(key, version);
             if let Some(reader) = versions.witness(key, version) {

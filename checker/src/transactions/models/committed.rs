@@ -160,6 +160,7 @@ impl<'a> Committed<'a> {
             Cause::Write(key) => (hop.from, key),
             Cause::Miss(read) => (read.writer, read.key),
         };
+        // The initial version is always first. Others have a known place only if a list shows them.
         let is_open = from != INITIAL && self.version(from, key).is_none();
         is_open.then_some(Hop { from, to: hop.to, cause: Cause::Write(key) })
     }

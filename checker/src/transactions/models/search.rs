@@ -164,6 +164,7 @@ impl Search<'_> {
     ) -> Result<(Reason, Vec<Hop>), Halt> {
         let mut reason = Reason::default();
         let mut open = Vec::<Hop>::new();
+        // A hop rests on both its ends, but a miss on its reader and the writer that it read from.
         for hop in cycle {
             let writer = if let Cause::Miss(read) = hop.cause { read.writer } else { hop.to };
             let ids =

@@ -125,6 +125,7 @@ impl<'a> View<'a> {
         rule: Isolation,
         budget: &mut Budget<'_>,
     ) -> Result<Option<Vec<Hop>>, Halt> {
+        // A new round discards the visits of the previous search.
         self.round += 1;
         let Some(mut cycle) = self.missed(reader, read, rule, budget)? else { return Ok(None) };
         cycle.insert(0, Hop { from: reader, to: cycle[0].from, cause: Cause::Miss(read) });
@@ -279,6 +280,8 @@ impl<'a> View<'a> {
         let ops = self.committed.ops(to).iter();
         ops.filter(move |op| !op.is_write || closure >= Closure::Writes).flat_map(move |op| {
             let source = self.source(to, *op);
+            // Under `Updates`, a write also follows each writing transaction that read the version
+            // that it overwrote.
             let has_misses = op.is_write && closure == Closure::Updates;
             let readers = if has_misses { self.readers(op.key, source.from) } else { &[] };
             let updates = readers.iter().filter(|(reader, _)| self.is_update(*reader));

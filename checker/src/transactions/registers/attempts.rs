@@ -33,7 +33,8 @@ pub(super) fn check(registers: &Registers<'_>, findings: &mut Findings, budget: 
         Attempts { registers, holds: Vec::new(), found: Vec::new(), halted: Vec::new() };
     let steps = STEPS + STEPS_PER_OPERATION * registers.history.ops.len() as u64;
     attempts.decide(findings, steps, budget);
-    // The weakest violated levels name the anomalies.
+    // An anomaly is named after the weakest level that it violates, so the remaining levels get a
+    // short search too.
     let levels = findings.levels_to_check();
     let steps = steps / NAMING_DIVISOR;
     for level in attempts.shortcuts() {

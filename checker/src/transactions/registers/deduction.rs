@@ -45,7 +45,7 @@ pub(super) fn guess_ranks(graph: &Graph, budget: &mut Budget<'_>) -> Option<Vec<
     let sorted = graph.sort(|_| 0);
     let is_tracked =
         sorted.len() == graph.len() && sorted.iter().all(|vertex| clocks.spot(*vertex).is_some());
-    let bytes = 4 * graph.len() * clocks.width();
+    let bytes = size_of::<u32>() * graph.len() * clocks.width();
     budget
         .with_reserved(bytes as u64, |_| Ok(is_tracked.then(|| clocks.ranks(graph, &sorted))))
         .ok()?
@@ -128,6 +128,9 @@ struct Key {
 
 impl Key {
     /// Groups versions by the process that wrote them, for the field `processes`.
+    ///
+    /// Each process comes with a pair for each version: the number of its commit in the process,
+    /// and its index in `versions`.
     fn by_process(versions: &[Version], clocks: &Clocks) -> Vec<(usize, Vec<(u32, u32)>)> {
         let mut commits = Vec::new();
         for (index, version) in (0_u32..).zip(versions) {
@@ -282,6 +285,8 @@ impl Round<'_> {
             if self.clocks.reaches(from, to) {
                 continue;
             }
+            // Record the path that forces this order: from the earlier writer to the later writer,
+            // or to a reader of the later version.
             let reads =
                 later.readers.iter().map(|reader| (earlier.writer, self.graph.start(*reader)));
             let mut paths =

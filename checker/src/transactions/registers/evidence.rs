@@ -10,10 +10,13 @@ use crate::transactions::history::{KeyId, NONE, TxnId, ValueId};
 use crate::transactions::level::Level;
 
 impl Evidence for Registers<'_> {
+    /// Returns the known dependencies among `transactions`. The order of every two writes to a key
+    /// is left open.
     fn part(&self, transactions: Vec<TxnId>, level: Level) -> Part {
         let part = Self::new(self.history, self.reads, transactions);
         let mut graph = part.graph(level);
         let places = 0..part.transactions.len() as u32;
+        // A reader of the initial value precedes every other writer of the key.
         for reader in places.clone() {
             for read in part.accesses.reads(reader).iter().filter(|read| read.writer == INITIAL) {
                 let writes = |writer: &u32| part.accesses.writes(*writer).contains(&read.key);

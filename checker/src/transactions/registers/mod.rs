@@ -37,6 +37,7 @@ pub(super) fn check(
 ) -> Result<(), Halt> {
     let mut reads = RegisterReads::new(history);
     if let Some(value) = reads.ambiguous.first() {
+        // Reads of a value that was written twice cannot be matched, so such keys are left out.
         findings.written_twice(history, *value);
         return check(&history.without_keys_of(&reads.ambiguous), findings, budget);
     }
@@ -44,6 +45,7 @@ pub(super) fn check(
     let committed = (0..history.len() as TxnId).filter(|txn| reads.committed[*txn as usize]);
     let mut registers = Registers::new(history, &reads, committed.collect());
     let (isolation, _) = findings.strongest();
+    // These levels need a search, which starts from the order that `execute` guesses.
     if isolation > Isolation::ReadCommitted {
         registers.execute(budget)?;
     }
@@ -70,6 +72,7 @@ impl<'a> Registers<'a> {
         for txn in &transactions {
             accesses.push(history.ops_of(*txn).filter_map(|(_, op)| {
                 let writer = match op.data {
+                    // Only reads use the writer, so this is a placeholder.
                     _ if op.is_write() => INITIAL,
                     NONE => INITIAL,
                     value => {
@@ -80,6 +83,7 @@ impl<'a> Registers<'a> {
                 Some((op.key(), op.is_write(), writer))
             }));
         }
+        // Times matter only if some transaction ended before another began.
         let has_times = history.next_after.iter().any(|next| (*next as usize) < history.len());
         Self { history, reads, transactions, accesses, has_times, ranks: Vec::new() }
     }
@@ -139,6 +143,7 @@ impl<'a> Registers<'a> {
             return Ok(Some(cases::of_cycle(self, level, &graph.links(&cycle)).into()));
         }
         let Some(visibility) = visibility else { return Ok(None) };
+        // An anomaly that violates this level is already known.
         if findings.is_broken(level) {
             return Ok(None);
         }

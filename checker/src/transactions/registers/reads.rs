@@ -36,13 +36,14 @@ impl RegisterReads {
             committed: history.outcome.iter().map(|outcome| *outcome == Outcome::Ok).collect(),
             ..Self::default()
         };
-        let mut keys: Vec<(TxnId, ValueId)> = vec![(NONE, NONE); history.longest.len()];
+        let mut last_access_by_key: Vec<(TxnId, ValueId)> =
+            vec![(NONE, NONE); history.longest.len()];
         for txn in 0..history.len() as TxnId {
-            new.add_writes(history, txn, &mut keys);
+            new.add_writes(history, txn, &mut last_access_by_key);
         }
-        keys.fill((NONE, NONE));
+        last_access_by_key.fill((NONE, NONE));
         for txn in 0..history.len() as TxnId {
-            new.match_reads(history, txn, &mut keys);
+            new.match_reads(history, txn, &mut last_access_by_key);
         }
         new
     }
@@ -65,6 +66,7 @@ impl RegisterReads {
         for (_, op) in history.ops_of(txn).filter(|(_, op)| op.is_write()) {
             let (last_txn, last_value) =
                 std::mem::replace(&mut last[op.key() as usize], (txn, op.data));
+            // The transaction overwrites its own value, which makes that value intermediate.
             if last_txn == txn
                 && let Some(written) = self.written.get_mut(&(op.key(), last_value))
                 && written.txn == txn

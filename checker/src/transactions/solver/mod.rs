@@ -254,6 +254,7 @@ impl<'a, 'b> Solver<'a, 'b> {
     fn conclude(&mut self, choice: &Choice) -> Result<Option<Contradiction>, Halt> {
         let against_first = match choice.first {
             Some(first) => self.against(first)?,
+            // There is no first dependency, so it is ruled out without a path.
             None => Some(Vec::new()),
         };
         let against_second = if self.visibility == Visibility::Everything {

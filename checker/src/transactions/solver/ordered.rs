@@ -36,6 +36,7 @@ impl OrderedGraph {
         for (place, vertex) in (0..).zip(&vertices) {
             position[*vertex as usize] = place;
         }
+        // For each vertex, the last search that visited it and the edge by which it came.
         let found = vec![(0, NONE); vertices.len()];
         Some(Self { graph, position, moved: Vec::new(), found, round: 0 })
     }

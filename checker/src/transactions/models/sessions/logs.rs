@@ -127,6 +127,7 @@ impl<'a> Logs<'a> {
     fn enter(&mut self, source: Source, write: u32, point: Point) {
         let session = self.session(point);
         let key = self.writes[write as usize].key;
+        // Writes and entries share one numbering, in which the entries come last.
         let number = (self.writes.len() + self.indexes.len()) as u32;
         self.indexes.entry((source, session, write)).or_insert_with(|| {
             let log = self.logs.entry((source, session, key)).or_default();

@@ -95,6 +95,7 @@ fn check_session(
             (Some(order), Some(write)) => order.read(reader, *write, pasts, budget)?,
             // The write of a failed transaction has no place in the order.
             (Some(_), None) if !values.is_empty() => None,
+            // A read of a list, or of a register's initial value, shows directly what it lacks.
             _ => check_contents(logs, (reader, key, &values), &shown, pasts, carried),
         };
         if finding.is_some() {

@@ -63,6 +63,7 @@ impl<'a> WriteOrder<'a> {
                 return Ok(Some(finding));
             }
         }
+        // The edges so far hold for all sessions.
         self.common = self.order.graph.edges.len();
         Ok(None)
     }
@@ -73,6 +74,8 @@ impl<'a> WriteOrder<'a> {
     }
 
     /// Records that a read returned `write`, and had to see `pasts`.
+    ///
+    /// Returns the first violation that this causes.
     pub(super) fn read(
         &mut self,
         reader: TxnId,
