@@ -57,6 +57,8 @@ pub fn why_nothing_observed_with(properties: &Properties, history: &History) -> 
 fn observes(properties: &Properties, history: &History, operation: &Operation) -> bool {
     match &operation.outcome {
         Outcome::Ok { value, .. } => match operation.f.as_str() {
+            // A `read` with steps is a transaction, and null then means that its results are
+            // unknown.
             "read" if has_read_step(&operation.input) => !value.is_null(),
             "read" => !(value.is_null() && history.null_reads_are_unknown),
             "txn" => has_read_step(&operation.input) && !value.is_null(),

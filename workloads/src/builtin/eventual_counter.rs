@@ -351,6 +351,7 @@ impl PossibleSums {
         if amount == 0 {
             return Ok(self);
         }
+        // The caller completes each error with the number of adds of unknown outcome.
         if self.0.len() > MAX_INTERVALS {
             return Err("too many sums are possible with");
         }

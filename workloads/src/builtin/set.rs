@@ -112,6 +112,7 @@ async fn perform(store: &mut dyn Store, invocation: &Invocation) -> Result<Value
         "add" => StoreStep::Write(key, element.to_string()),
         "remove" => StoreStep::Delete(key),
         "contains" => return Ok(json!(store::read(store, &[key]).await?[0].is_some())),
+        // The remaining function is `read`.
         _ => {
             let entries = store.range(prefix).await?;
             return entries.iter().map(|entry| store::parse_text::<Value>(&entry.value)).collect();

@@ -75,11 +75,11 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
         spans: Option<&Spans>,
         options: &JudgeOptions<'_>,
     ) -> Result<CheckResult, DecodeError> {
-        self.check(options, |options, found| {
+        self.check(options, |options, problems| {
             let load = |key: Option<&str>, places: Vec<u32>| KeyCalls {
                 initial: self.initial(key).clone(),
                 earlier: self.history.header.earlier_operations,
-                calls: self.calls(&places, spans, found),
+                calls: self.calls(&places, spans, problems),
             };
             linearizable_keys(parts, &load, options)
         })
@@ -104,12 +104,12 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
             label: &|index| label(self.history, index),
             certify: options.certify,
         };
-        let found = ConversionProblems::default();
-        let mut judgement = run(&options, &found);
-        if let Some(error) = found.refused.into_inner().unwrap_or_else(PoisonError::into_inner) {
+        let problems = ConversionProblems::default();
+        let mut judgement = run(&options, &problems);
+        if let Some(error) = problems.refused.into_inner().unwrap_or_else(PoisonError::into_inner) {
             return Err(error);
         }
-        let wrong = found.wrong.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let wrong = problems.wrong.into_inner().unwrap_or_else(PoisonError::into_inner);
         if !wrong.is_empty() {
             judgement.include(wrong);
         }

@@ -76,6 +76,8 @@ struct LastReads {
 }
 
 impl LastReads {
+    /// Notes whether any read is marked as final, when the latest read began, and when the last
+    /// acknowledged change ended.
     fn of<'a>(
         reads: impl Iterator<Item = &'a Operation>,
         changes: impl Iterator<Item = &'a Operation>,
@@ -178,8 +180,10 @@ impl<'a> SetOperations<'a> {
             // On timeout, treat the history as valid to avoid a false alarm.
             _ if stop() => true,
             ReadResult::All(shown) => {
-                let may_show = |element: &Datum| self.may_be(read, element, true, last);
-                let may_lack = |element: &Datum| self.may_be(read, element, false, last);
+                let may_show =
+                    |element: &Datum| self.may_be(read, element, /* is_present */ true, last);
+                let may_lack =
+                    |element: &Datum| self.may_be(read, element, /* is_present */ false, last);
                 let is_shown_or_may_lack =
                     |element: &Datum| shown.contains(element) || may_lack(element);
                 // Only a last read must reflect the changes. The initial elements are checked in every read.

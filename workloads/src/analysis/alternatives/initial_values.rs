@@ -186,6 +186,9 @@ fn same_value(
 }
 
 /// Returns the initial values under which the operations of one key are valid or undecided.
+///
+/// `proof` holds the indexes of the counterexample. Each value comes with whether the key is proven
+/// valid under it.
 fn explaining_values(case: &InvalidHistory<'_>, part: &History, proof: &[u64]) -> ExplainingValues {
     let is_register = case.object == Object::Register;
     let candidates = match case.object {
@@ -246,9 +249,11 @@ fn judge_from(
     let mut part = part.clone();
     part.header.initial.clone_from(start);
     part.null_reads_are_unknown = null_reads_are_unknown;
-    if let (Some(there), Object::Set) = (start.as_array(), case.object) {
+    if let (Some(initial_elements), Object::Set) = (start.as_array(), case.object) {
         // Adding an element that is already in the set changes nothing, unless elements are removed.
-        let adds = |operation: &Operation| operation.f == "add" && there.contains(&operation.input);
+        let adds = |operation: &Operation| {
+            operation.f == "add" && initial_elements.contains(&operation.input)
+        };
         if !part.operations.iter().any(|operation| operation.f == "remove") {
             part.operations.retain(|operation| !adds(operation));
         }
@@ -330,6 +335,7 @@ fn of_set(operations: &[Operation]) -> Vec<Value> {
         }
     }
     let mut in_every_read = in_every_read.unwrap_or_default();
+    // These adds are recorded as failed but got no answer. That mistake explains their elements.
     let timed_out = operations.iter().filter(|add| add.f == "add" && is_timeout(add));
     for element in timed_out.filter_map(|add| Datum::from_json(&add.input)) {
         in_every_read.remove(&element);

@@ -190,6 +190,7 @@ impl<'a> InvalidHistory<'a> {
             "write" => operation.input.is_null(),
             _ => false,
         };
+        // In a foreign history that never clears a key, a null read may mean "no answer".
         let null_may_be_unknown =
             history.order == Order::Position && !history.operations.iter().any(empties);
         let object = workload.properties().object;
@@ -230,6 +231,7 @@ fn other_initial_values(
         return None;
     }
     let InitialValues { values, decided } = initial_values::find(case, judgement)?;
+    // Keys that are valid alone may conflict if a process used several at the same timestamp.
     if case.history.has_equal_times && case.has_keys() && !is_legal_from(case, &values) {
         return None;
     }
@@ -333,6 +335,7 @@ fn weaker_promise(
     let condition = "reads may be stale and all nodes eventually agree";
     let strict = "each read must show all that was acknowledged before it";
     let weaker = match case.object {
+        // Each guard asks whether the history is legal under eventual consistency.
         Object::Set if eventual::set(case)? => eventual::workload_of_set(case),
         Object::Counter if eventual::counter(case)? => eventual::workload_of_counter(case),
         Object::Queue => return queues::weaker_promise(case, flags),
@@ -353,6 +356,8 @@ fn weaker_promise(
 }
 
 /// Describes the operations of the smallest counterexample in a sentence.
+///
+/// `strict` is the assumption under which they contradict each other.
 fn conflict(case: &InvalidHistory<'_>, judgement: &CheckResult, strict: &str) -> String {
     let proof = judgement.violations.first().map_or(&[][..], |violation| &violation.operations);
     let name = |index: &u64| {

@@ -58,6 +58,7 @@ impl Explainer<'_> {
         }
         let may_write_elsewhere = |operation: &&Operation| {
             if operation.key == case.operation.key {
+                // Under the same key, only a transaction can have written to another list.
                 list.is_some()
             } else {
                 !precedes(case.operation, operation)

@@ -141,6 +141,7 @@ impl Explainer<'_> {
         let has_mistake = !advice.is_empty();
         let (settled, advice) =
             self.explain_until_stable(history, explanation).unwrap_or((violation.clone(), advice));
+        // The key, the algorithm and the claim of minimality stay those of the original violation.
         let Violation { key, by, exact, .. } = violation;
         *violation = Violation { key: key.take(), by, exact: *exact, ..settled };
         let count = advice.len();
@@ -455,6 +456,7 @@ impl Explainer<'_> {
             _ if !self.properties.shows_written_values => Vec::new(),
             "write" | "add" | "enqueue" => vec![(None, input)],
             "cas" => input.get(1).map(|to| (None, to)).into_iter().collect(),
+            // An append is `["append", list, value]`.
             "txn" => micros(input, "append").map(|micro| (micro.get(1), &micro[2])).collect(),
             _ => Vec::new(),
         }

@@ -126,6 +126,7 @@ impl ExpectedForms {
             (_, "contains") => {
                 Form::of(answer).map(|form| form == Form::Boolean || *answer == 0 || *answer == 1)
             }
+            // An answer that repeats the argument is only an acknowledgement.
             (_, "acquire") if *answer == operation.input => None,
             (_, "acquire") => {
                 Form::of(answer).map(|form| matches!(form, Form::Boolean | Form::Integer))

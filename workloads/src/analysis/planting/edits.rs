@@ -96,6 +96,7 @@ impl<'a> EditLocation<'a> {
     fn writer(self) -> Option<&'a Operation> {
         let value = self.value();
         let key = self.key_in_transaction();
+        // A write step is `["w", key, value]`, and the argument of a `cas` is `[from, to]`.
         let writes_value =
             |step: &Value| step[0] == "w" && Some(&step[1]) == key && step[2] == *value;
         self.acknowledged().find(|earlier| match earlier.f.as_str() {

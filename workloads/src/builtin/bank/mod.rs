@@ -131,10 +131,14 @@ impl Workload for Bank {
     fn on_store(&self) -> Option<StoreProgram> {
         Some(match self {
             Self::Covered => {
-                |store, invocation| Box::pin(clients::perform(store, invocation, false))
+                |store, invocation| {
+                    Box::pin(clients::perform(store, invocation, /* allows_overdraft */ false))
+                }
             }
             Self::Overdraft => {
-                |store, invocation| Box::pin(clients::perform(store, invocation, true))
+                |store, invocation| {
+                    Box::pin(clients::perform(store, invocation, /* allows_overdraft */ true))
+                }
             }
         })
     }

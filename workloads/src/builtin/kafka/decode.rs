@@ -176,6 +176,8 @@ impl<'a> LogHistory<'a> {
         for (log, from) in asked {
             let messages = placements(answer(by).map_or(&Value::Null, |answer| &answer[log]), by)?;
             let log = self.log(log);
+            // A log ends empty if its last answered poll from 0 and all later polls returned
+            // nothing.
             if from == 0 && answer(by).is_some() {
                 log.ends_empty = messages.is_empty();
             }

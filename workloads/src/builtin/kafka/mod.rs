@@ -151,6 +151,7 @@ async fn perform(store: &mut dyn Store, invocation: &Invocation) -> Result<Value
             store::commit(store, Vec::new(), writes.collect()).await?;
             answer = input.clone();
         }
+        // The remaining function is `list_committed_offsets`.
         _ => {
             for log in store::argument::<Vec<String>>(input)? {
                 let entries = store::read(store, &[offset_key(&log)]).await?;

@@ -165,6 +165,7 @@ fn agreed_contents<'a>(log: &'a LogOperations<'a>) -> Checked<Contents<'a>> {
 /// Checks rule 3: a poll skips no known message.
 fn check_complete(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked {
     for Poll { from, after, messages } in &log.polls {
+        // The poll must match the known messages from its start on, one by one.
         let mut pairs = contents.range(from..).zip(messages);
         if let Some(((_, due), got)) = pairs.find(|((offset, _), got)| **offset != got.offset) {
             let sentence = format!(

@@ -201,6 +201,8 @@ impl<'a> StepReader<'a> {
                 messages.map(|message| (message.offset, message.by)).collect();
             for poll in log.polls.iter_mut().filter(|poll| poll.from == UNKNOWN) {
                 let Placement { offset, by, .. } = poll.messages[0];
+                // An unanswered poll may have taken the messages before `offset`. Otherwise this
+                // poll starts right after the nearest lower offset that any poll returned.
                 let may_be_taken = self.first_unanswered.is_some_and(|at| Some(at) <= by.end);
                 (poll.from, poll.after) = match polled.range(..offset).next_back() {
                     _ if may_be_taken => (offset, None),

@@ -92,6 +92,8 @@ impl Workload for Locks {
         decode::judge(&LockDecoder, &Lock::default(), history, options)
     }
 
+    /// Returns the index of the operation with the wrong answer, by judging the counterexample
+    /// again.
     fn culprit(&self, counterexample: &[&Operation]) -> Option<u64> {
         let decoded = counterexample.iter().flat_map(|operation| LockOperation::decode(operation));
         let operations: Vec<_> = decoded.collect();
@@ -99,9 +101,10 @@ impl Workload for Locks {
             WorkloadVerdict::Invalid(mut found) => found.remove(0),
             _ => fencing::late_write(&operations)?,
         };
-        let blameless = [Rule::IssuedTwice, Rule::ReleasedTwice, Rule::ImpossibleAnswer];
+        let rules_without_culprit =
+            [Rule::IssuedTwice, Rule::ReleasedTwice, Rule::ImpossibleAnswer];
         // Under the other rules, the proof ends with the wrong answer.
-        if blameless.contains(&found.rule) { None } else { found.operations.pop() }
+        if rules_without_culprit.contains(&found.rule) { None } else { found.operations.pop() }
     }
 
     fn describe(&self, operation: &Operation) -> String {

@@ -214,6 +214,7 @@ pub(super) async fn perform(
         LockFunction::Release { token } => json!(store.release(lock, token).await?),
         LockFunction::Write { token, value } => {
             let write = StoreStep::Write(guarded, value.to_string());
+            // A token is the revision at which the key of the lock was created.
             json!(store.transact(vec![Guard::CreatedAt(lock, token)], vec![write]).await?.is_some())
         }
         LockFunction::Read => {

@@ -220,6 +220,7 @@ pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
     }
     for (id, lease) in &lifetimes.leases {
         let name = format!("lease {id}");
+        // A lease is both the lifetime to check and the lease that keeps it alive.
         violations.extend(check_lifetime(&name, lease, lease));
     }
     let mut handovers = 0;

@@ -132,6 +132,8 @@ impl Search<'_> {
         let guesses = case.transactions.iter().flat_map(|txn| self.versions.guesses(*txn));
         guesses.filter(|(absence, _)| !self.chosen.contains_key(absence)).max_by_key(
             |(absence, _)| {
+                // Prefer an absence that the proof uses, then a row that a transaction of the case
+                // deleted.
                 let (_, writers) = self.versions.table.rows[absence.key];
                 let is_used = reads(&case.anomaly).contains(&(absence.txn, absence.key));
                 (is_used, writers.deleter.is_some_and(|txn| case.transactions.contains(&txn)))

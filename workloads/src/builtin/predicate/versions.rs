@@ -60,6 +60,7 @@ impl<'a> Versions<'a> {
         options: &JudgeOptions<'_>,
     ) -> Result<Self, Halt> {
         let steps = table.transactions.iter().flat_map(|txn| &txn.steps);
+        // Each step needs memory for every row that it covers.
         if steps.map(|step| table.keys(step).len() as u64).sum::<u64>()
             > options.limits.bytes / ACCESS_BYTES
         {

@@ -131,7 +131,7 @@ impl Workload for Broker {
     }
 
     fn properties(&self) -> Properties {
-        let (ordered, unordered, violations): (_, _, &[_]) = match self.guarantee {
+        let (ordered_promise, unordered_promise, violations): (_, _, &[_]) = match self.guarantee {
             Guarantee::Exactly => (
                 "Every message is delivered until it is acknowledged, never afterwards, and for the first time in order.",
                 "Every message is delivered until it is acknowledged, and never afterwards.",
@@ -149,9 +149,9 @@ impl Workload for Broker {
             ),
         };
         let (promise, violations) = match self.queues {
-            Queues::Ordered => (Some(ordered), violations),
+            Queues::Ordered => (Some(ordered_promise), violations),
             // Each list starts with `SwappedItems`, which is legal without an order.
-            Queues::Unordered => (Some(unordered), &violations[1..]),
+            Queues::Unordered => (Some(unordered_promise), &violations[1..]),
         };
         let queues = self.queues.properties();
         Properties { promise, violations, opt_in: &["abandon"], advice_if_slow: None, ..queues }

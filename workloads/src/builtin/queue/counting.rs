@@ -35,6 +35,7 @@ impl MessageCounts {
         for message in &queue.messages {
             let deliveries = message.deliveries.len();
             self.delivered += usize::from(deliveries > 0);
+            // A message is redelivered if any delivery before its last was abandoned.
             let mut earlier = message.deliveries.iter().rev().skip(1);
             self.redelivered += usize::from(earlier.any(|delivery| !acknowledges(delivery.by)));
             self.ambiguous += usize::from(message.copies() > 1);
@@ -72,6 +73,7 @@ impl MessageCounts {
         Some(found)
     }
 
+    /// Counts the messages that came again after their acknowledgement, and proves the first.
     fn add_repeated(&mut self, queue: &QueueHistory<'_>) -> Option<PromiseViolation> {
         let mut repeated =
             queue.messages.iter().filter_map(|message| Some((message, repetition(message)?)));

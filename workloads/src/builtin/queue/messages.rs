@@ -131,6 +131,7 @@ impl<'a> QueueHistory<'a> {
         }
         if by.f == "enqueue" {
             let item = datum(&by.input, "an item")?;
+            // Only the error matters here: it refuses an answer that is not an acknowledgement.
             acknowledged(by, ())?;
             if !failed(by) {
                 self.message(item).enqueues.push(by);
@@ -141,6 +142,7 @@ impl<'a> QueueHistory<'a> {
 
     /// Records the items that `by` received. An item is unexpected unless it can have been in the queue by then.
     fn deliver(&mut self, items: impl IntoIterator<Item = Datum>, by: &'a Operation) {
+        // The position of the newest message that `by` has received so far.
         let mut after = None;
         for item in items {
             let position = self.positions.get(&item).copied().filter(|position| {
@@ -161,6 +163,7 @@ impl<'a> QueueHistory<'a> {
         let drain = *self.operations.iter().rfind(|by| by.f == "drain" && answer(by).is_some())?;
         let is_settled = |other: &&Operation| match answer(other) {
             _ if other.f == "drain" || failed(other) => true,
+            // This request received nothing, so it may overlap the drain.
             Some(Value::Null) if other.f != "enqueue" => true,
             Some(_) => precedes(other, drain),
             None => other.index < drain.index,

@@ -105,6 +105,7 @@ impl Workload for Registers {
         }
     }
 
+    /// Judges by the weaker promise that the header states, or returns `None` if there is none.
     fn judge_transactions(
         &self,
         history: &History,
@@ -158,15 +159,15 @@ const DELETE_READ: NeededAnswer = NeededAnswer {
 
 /// Returns whether a read found a key empty that had held a value before.
 fn shows_delete(history: &History) -> bool {
-    let mut written = HashMap::new();
+    let mut first_write_ends = HashMap::new();
     history.operations.iter().any(|operation| {
         let Some((answer, end)) = answer_and_end(operation) else { return false };
         let key = operation.key.as_deref();
         if operation.f == "write" {
-            written.entry(key).or_insert(end);
+            first_write_ends.entry(key).or_insert(end);
         }
         let held_value = || {
-            written.get(&key).is_some_and(|since| *since <= operation.start)
+            first_write_ends.get(&key).is_some_and(|since| *since <= operation.start)
                 || !history.header.initial_of(key).is_null()
         };
         operation.f == "read" && answer.is_null() && held_value()

@@ -167,8 +167,9 @@ impl<'a> HistoryConverter<'a> {
             let problem = "the nemesis performs no operations".to_owned();
             return Err(DecodeError::new(operation, problem));
         };
-        // At equal times, all transactions begin before any of them ends. Only transactions of the same process keep
-        // their order.
+        // At equal times, all transactions begin before any of them ends, but a process keeps its
+        // order. So its previous transaction is marked as committed here, and gets its accesses
+        // later, in `complete`.
         if let Some(previous) = self.latest.insert(process, place)
             && self.history.operations[previous].end == Some(operation.start)
             && answer(&self.history.operations[previous]).is_some()

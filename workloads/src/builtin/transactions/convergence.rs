@@ -126,6 +126,7 @@ impl Divergence {
                 key: key.to_owned(),
                 which: Which::Last(Vec::new()),
             });
+            // The proof numbers its transactions from T1.
             let number = self.transactions.partition_point(|txn| *txn <= reader);
             format!("T{number} found {}", value.as_deref().unwrap_or(nothing))
         });

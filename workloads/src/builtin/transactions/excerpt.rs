@@ -22,8 +22,10 @@ pub(super) fn excerpt(
     operations: &BTreeSet<u64>,
 ) -> Option<History> {
     let mut part = select(history, |operation| operations.contains(&operation.index));
-    let read_by = |operations: &[Operation]| values(data_type, operations, false);
-    let written_by = |operations: &[Operation]| values(data_type, operations, true);
+    let read_by =
+        |operations: &[Operation]| values(data_type, operations, /* written */ false);
+    let written_by =
+        |operations: &[Operation]| values(data_type, operations, /* written */ true);
     let read_in_part = read_by(&part.operations);
     let written_in_part = written_by(&part.operations);
     let mut removed = HashSet::new();

@@ -18,6 +18,8 @@ impl IsolationResult {
     pub(super) fn decide_strict(&mut self, judgement: CheckResult) {
         let strict = Level::StrictSerializable.name();
         for found in &mut self.levels {
+            // Strict serializability implies every level, but its violation says nothing of the
+            // others.
             let is_decided = judgement.ruling == Verdict::Valid
                 || judgement.ruling == Verdict::Invalid && found.level == strict;
             if is_decided {
@@ -98,6 +100,7 @@ impl<'a> Findings<'a> {
         let Some(found) = self.report.levels.iter().find(|found| found.level == level) else {
             return (Verdict::Unknown, None);
         };
+        // If the checker gives no reason, the ambiguous reads of an initial value are the cause.
         if let (Verdict::Unknown, None, Some((key, value))) =
             (found.ruling, found.undecided, self.rewritten_initial)
         {

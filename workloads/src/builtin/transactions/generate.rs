@@ -67,8 +67,10 @@ pub(super) struct MixedTransactions {
 }
 
 impl MixedTransactions {
+    /// Creates the generator. `write` is the function of a write step: `append` or `w`.
     pub(super) fn new(settings: &Settings, write: &'static str) -> Self {
         let next_key = FIRST_KEY + settings.keys.max(1) as u64;
+        // Each key comes with the number of writes that it has left.
         let active = (FIRST_KEY..next_key).map(|key| (key, MOST_STEPS)).collect();
         let streams = WorkerStreams::new(settings.seed);
         let emphasis = Emphasis::Usual;
@@ -145,12 +147,14 @@ impl Generator for MixedTransactions {
             return transaction(vec![read(keys[random.below(keys.len() as u64) as usize])]);
         }
         let may_write = !caller.reads_only && self.factors.write > 0;
+        // One in `BULK_STEPS` transactions is a bulk transaction, which has as many writes.
         if self.emphasis == Emphasis::Growth && may_write && random.below(BULK_STEPS) == 0 {
             return self.fill_new_key();
         }
         self.draw_transaction(caller, may_write)
     }
 
+    /// Remembers the keys of the last acknowledged write, if readers are to follow the writes.
     fn complete(&mut self, _: &Caller, invocation: &Invocation, completion: &Completion) {
         let (Some(last_written), Completion::Ok(_)) = (&mut self.last_written, completion) else {
             return;
@@ -194,6 +198,7 @@ impl LongForkTransactions {
 }
 
 impl Generator for LongForkTransactions {
+    /// Writes the next unused key, or reads all keys of the group of a recently written key.
     fn next(&mut self, caller: &Caller) -> Invocation {
         let random = self.streams.of(caller.worker);
         if !caller.reads_only && random.below(2) == 0 {

@@ -52,6 +52,8 @@ pub(super) fn judge_collected(
         on_primary = Some(to_check);
         to_check = stated(Level::ReadAtomic, &history.header);
     }
+    // `rewrites` holds the initial values that were also written, which makes their reads
+    // ambiguous.
     let ((mut report, mut cases), losses) = match rewrites.is_empty() {
         true => check_with_losses(&loss_search, &to_check, options),
         false => (check_rewritten(history, rewrites, &to_check, options)?, loss_search.run()),

@@ -60,6 +60,7 @@ pub(crate) fn mark_reads_of_all_nodes(history: &mut History, from: Nanos, nodes:
         }
     }
     for reads in reads_by_request.into_values() {
+        // `unusual.asked` is the node that the invocation named.
         let asked_node = |read: &&mut Operation| {
             read.unusual.as_ref().map_or(read.node, |unusual| unusual.asked)
         };

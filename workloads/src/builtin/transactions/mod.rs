@@ -207,6 +207,7 @@ impl Workload for Transactions {
         let limits = Limits::default();
         let stop = &|| false;
         let options = JudgeOptions { limits, stop, threads: 1, certify: false };
+        // The verdict may rest on a guess, such as other initial values. Try those histories first.
         let readings = guesses::readings(self.data_type(), history);
         readings.iter().chain([history]).find_map(|history| {
             let part = excerpt::excerpt(self.data_type(), history, operations)?;

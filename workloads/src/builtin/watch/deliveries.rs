@@ -100,6 +100,7 @@ impl<'a> Delivery<'a> {
 
     /// Checks rule 3: the answer has every change of `log` in its range.
     fn check_complete(&self, log: &BTreeMap<u64, &Sighting<'_>>) -> Result<(), PromiseViolation> {
+        // Both sequences ascend, so their first difference is a skipped change.
         let mut due = log.range(self.from..).take_while(|(revision, _)| **revision <= self.through);
         let mut delivered = self.changes.iter().map(|change| change.revision);
         let Some((_, missed)) = due.find(|(revision, _)| delivered.next() != Some(**revision))
@@ -144,6 +145,7 @@ impl<'a> WatchHistory<'a> {
 
     fn add_watch(&mut self, watch: &'a Operation) -> Result<(), String> {
         let from = watch.input["from"].as_u64().ok_or("`watch` needs {\"from\": revision}")?;
+        // Only final watches have `until`.
         if watch.input.get("until").is_some() {
             self.final_watches.record(watch);
         }

@@ -125,7 +125,7 @@ struct WatchGenerator {
 impl Generator for WatchGenerator {
     fn next(&mut self, caller: &Caller) -> Invocation {
         let random = self.streams.of(caller.worker);
-        // The first workers follow the leader, so their watches move between nodes.
+        // Workers 0 and 1 also watch. They follow the leader, so their watches move between nodes.
         let only_writes = caller.worker > 1;
         if !caller.reads_only && (only_writes || random.below(2) == 0) {
             self.last_value += 1;
@@ -133,7 +133,8 @@ impl Generator for WatchGenerator {
             return Invocation::on_key("write", key, json!(self.last_value));
         }
         let cursor = self.cursors.entry(caller.worker).or_default();
-        // A rewind opens a new stream, and streams should also live through the absence and the return of their node.
+        // A rewind opens a new stream. Some streams should instead outlast an outage of their node,
+        // so there is no rewind while the data is to grow, or after a watch that brought no change.
         let stays = self.emphasis == Emphasis::Growth || self.idle.contains(&caller.worker);
         if random.below(WATCHES_PER_REWIND) == 0 && !stays {
             *cursor = cursor.saturating_sub(random.below(LONGEST_REWIND));

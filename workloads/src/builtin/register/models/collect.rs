@@ -139,6 +139,7 @@ fn is_marked(operation: &Operation) -> bool {
 
 /// Returns the keys whose final read one of the last nodes did not answer. A write may have survived there.
 fn unanswered_keys(history: &History) -> HashSet<Option<&str>> {
+    // `unusual.asked` is the node that the invocation named.
     let asked_node =
         |read: &Operation| read.unusual.as_ref().map_or(read.node, |unusual| unusual.asked);
     let marked = Vec::from_iter(history.operations.iter().filter(|operation| is_marked(operation)));

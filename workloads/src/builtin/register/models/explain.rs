@@ -57,6 +57,7 @@ pub(super) fn violation(
     let indexes = operations.iter().map(|operation| operation.index).collect();
     let violation = Violation {
         key: if words.names_keys { None } else { key.as_ref().map(ToString::to_string) },
+        // `exact` claims that the counterexample is minimal.
         exact: operations.len() <= 3,
         ..direct_violation(rule(anomaly).code(), indexes, sentences.clone())
     };

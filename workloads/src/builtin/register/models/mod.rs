@@ -164,6 +164,7 @@ fn judge_refusals(
 ) -> Result<Option<TransactionVerdict>, DecodeError> {
     let Promise { level, criterion, .. } = Promise::from_name(promise);
     let implies = |weaker| criterion == Criterion::Level && level.implies(weaker);
+    // For single operations, this level amounts to linearizability.
     if implies(Level::StrongSnapshotIsolation) {
         let by_linearizability = decoder.judge(collected.history, options)?;
         return Ok(Some(verdict(promise, by_linearizability)));

@@ -297,6 +297,7 @@ fn accesses(history: &History, txns: &[TxnId]) -> (Vec<Read>, Vec<Write>) {
             _ => {}
         }
     }
+    // Keep only the reads of acknowledged transactions.
     reads.retain(|read| history.first_after(read.txn).is_some());
     (reads, writes)
 }

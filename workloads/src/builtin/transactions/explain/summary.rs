@@ -150,6 +150,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
                 format!("{read} before it {wrote} that value itself"),
                 format!("{value} had not been {written} yet"),
             ),
+            // The remaining kind is a value that was never written to this key.
             _ => {
                 match self.only_key_of(id).filter(|other| *other != key).map(|key| self.key(key)) {
                     Some(written_key) => (

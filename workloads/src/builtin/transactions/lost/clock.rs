@@ -28,6 +28,7 @@ impl Clock {
         if self.ticks.len() <= 1 {
             return None;
         }
+        // A tick holds the first transaction that began in it, and the time of that invocation.
         let time = |txn: TxnId| {
             let next_tick = self.ticks.partition_point(|(first, _)| *first <= txn);
             let (_, nanos) = self.ticks[next_tick - 1];

@@ -86,6 +86,7 @@ impl Search<'_> {
             DataType::Register => registers::find(self, &mut losses),
         }
         losses.all.sort_by_key(|loss| (loss.writer, loss.key));
+        // Without a promise of durability, a loss is only a warning, so its proof is dropped.
         losses.proof.take_if(|_| !self.promise.is_durable());
         losses
     }
@@ -115,6 +116,7 @@ impl Search<'_> {
         if let Some(time) = self.clock.between(since, *readers.last()?) {
             return (time >= LONGEST_LAG).then_some(Evidence::MissingFor(time));
         }
+        // Without times, count the reads that lack the write instead.
         let first = self.transactions.first_after(writer)?.max(since + 1);
         let misses = readers.len() - readers.partition_point(|reader| *reader < first);
         (misses >= FEWEST_MISSES).then_some(Evidence::MissingFrom(misses))
@@ -123,6 +125,9 @@ impl Search<'_> {
 
 impl Losses {
     /// Adds a write that the final reads lack. `witnesses` returns the other transactions of its proof.
+    ///
+    /// Only the earliest writer's proof is kept, so `witnesses` runs only for a new earliest
+    /// writer.
     fn add_proven(&mut self, loss: Loss, witnesses: impl FnOnce() -> Vec<TxnId>) {
         if self.proof.as_ref().is_none_or(|(first, _)| loss.writer < first.writer) {
             let mut transactions = witnesses();

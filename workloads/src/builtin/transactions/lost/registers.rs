@@ -42,6 +42,8 @@ pub(super) fn find(search: &Search<'_>, losses: &mut Losses) {
     let keys = (0..).zip(&keys).filter(|(key, _)| search.rewritten.binary_search(key).is_err());
     let registers = keys.map(|(key, visits)| Register::new(search, key, visits));
     let promise = search.promise;
+    // Dependencies serve only to prove a loss by final reads, and order the versions only from read
+    // committed on.
     let mut causes = Causes::default();
     if !search.finals.is_empty() && promise.level.implies(Level::ReadCommitted) {
         let has_sessions = promise.criterion == Criterion::Level
@@ -156,6 +158,7 @@ impl<'a> Register<'a> {
             return false;
         }
         match self.reads[place] {
+            // The visit has no read, or the version that it read is unknown.
             None => false,
             Some(INITIAL_VERSION) => true,
             Some(Some(source)) => {

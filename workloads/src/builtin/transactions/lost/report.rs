@@ -119,6 +119,7 @@ impl LossReport<'_> {
     }
 
     fn sentences(&self, loss: &Loss, transactions: &[TxnId]) -> Vec<String> {
+        // The proof numbers its transactions from T1.
         let writer = transactions.partition_point(|txn| *txn < loss.writer) + 1;
         let key = self.findings.names.key_text(loss.key);
         let instead = match self.findings.data_type {

@@ -89,6 +89,8 @@ impl<R: Read + Send> Blocks<R> {
             }
             block.parse(self.format)?;
             if !is_end {
+                // The last group may continue in the next block, so it is read again with that
+                // block.
                 self.input.unread(block.remove_last_group(self.format));
             }
             if is_end || !block.events.is_empty() {

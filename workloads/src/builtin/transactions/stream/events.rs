@@ -45,6 +45,7 @@ fn json_without_answer(line: &str) -> Option<EventLine<'_>> {
         }
         _ => return None,
     };
+    // The empty value is a slice of `line`, because the block computes its offset in the text.
     Some(EventLine { index: Some(index), time: time.0, process, kind, value: &line[..0] })
 }
 

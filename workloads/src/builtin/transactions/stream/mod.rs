@@ -128,7 +128,7 @@ impl StreamedTransactions {
     ) -> Option<(TransactionVerdict, History)> {
         let to_check = LevelsToCheck::new(self.workload().default_promise(), &self.header);
         let Self { transactions, clock, .. } = self;
-        // The fast reader declines marked reads.
+        // This reader declines marked reads and initial values, so nothing is final or rewritten.
         let promise = &to_check.promise;
         let loss_search =
             Search { transactions, clock, finals: &[], promise, operations: &[], rewritten: &[] };
@@ -236,6 +236,7 @@ impl Reading {
         (is_indexed && grows && is_timely).then_some(())
     }
 
+    /// Ends the open transactions and returns the history, or `None` if no read returned a result.
     fn finish(mut self, workload: Transactions, header: Header) -> Option<StreamedTransactions> {
         self.recorder.finish()?;
         let Recorder { transactions, names, clock, positions, ok, fail, has_observations, .. } =
@@ -315,6 +316,7 @@ struct Selection {
 }
 
 impl Selection {
+    /// Keeps the line of each wanted invocation, and the line that completes it.
     fn handle(&mut self, group: &[(EventLine<'_>, &str)]) -> Option<()> {
         for (event, line) in group {
             let Some(process) = event.process else {

@@ -51,6 +51,8 @@ impl Recorder {
     }
 
     /// Records that a process began the transaction `txn`, and what it requested.
+    ///
+    /// Returns `None` if the process has an open transaction, or had an unknown outcome.
     pub(super) fn invoke(
         &mut self,
         position: u32,
@@ -77,6 +79,7 @@ impl Recorder {
 
     /// Records the end of a transaction.
     pub(super) fn complete(&mut self, event: &EventLine<'_>) -> Option<()> {
+        // Events of the nemesis have no process.
         let Some(process) = event.process else { return Some(()) };
         let client = self.clients.get_mut(&process)?;
         let next = if event.kind == Kind::Info { Client::Retired } else { Client::Idle };

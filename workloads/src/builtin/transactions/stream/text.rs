@@ -108,6 +108,7 @@ impl<'a> Cursor<'a> {
                 }
                 b'[' | b'(' | b'{' => depth += 1,
                 b']' | b')' | b'}' => depth = depth.checked_sub(1)?,
+                // A comment is not supported.
                 b';' => return None,
                 _ => {}
             }
