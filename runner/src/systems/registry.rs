@@ -137,7 +137,7 @@ impl SharedSystem {
                 .hint("`--consistency LEVEL` names the level by which a run is judged"));
         }
         let system = Self::Owned(system.into());
-        // The check of the installation may already quote a secret.
+        // This call registers the secrets for masking, because the check of the installation may already quote a secret.
         system.secrets();
         Ok(system)
     }

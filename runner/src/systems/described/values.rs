@@ -71,10 +71,11 @@ impl Values {
 
     /// Adds the values for commands of this node.
     pub(super) fn with_node(self, spec: &NodeSpec) -> Self {
-        let home = spec.addresses.map(|home| (home.own.peer.ip(), home.known.ip()));
+        // The node listens on `own`, and its peers dial `known`. These may differ if the nodes share a network.
+        let fixed = spec.addresses.map(|fixed| (fixed.own.peer.ip(), fixed.known.ip()));
         // The default is never used, because the nodes of a system file always have fixed
         // addresses.
-        let (own, known) = home.unwrap_or([netns::address(spec.node); 2].map(IpAddr::from).into());
+        let (own, known) = fixed.unwrap_or([netns::address(spec.node); 2].map(IpAddr::from).into());
         let peers = spec.peers.iter().map(|(peer, at)| (*peer, at.ip()));
         Self { own: Some((spec.node, own)), ..self }
             .with_cluster(peers.chain([(spec.node, known)]).collect(), &spec.data)
@@ -181,7 +182,7 @@ pub(super) mod tests {
     use crate::systems::{FixedAddresses, NodeAddresses, NodeSettings};
     use std::path::PathBuf;
 
-    /// Returns one of three nodes.
+    /// Returns the spec of a node in a cluster of three.
     pub(in super::super) fn spec(node: u16) -> NodeSpec {
         let at = |node: u16| (NodeId(node), (netns::address(NodeId(node)), 7000).into());
         NodeSpec {

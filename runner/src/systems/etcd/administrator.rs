@@ -143,6 +143,7 @@ impl Administrator for EtcdAdministrator {
         limit: Duration,
     ) -> BoxFuture<'_, Result<AdministratorView, String>> {
         Box::pin(async move {
+            // The connection is put back only after a success, so a failed connection is not used again.
             let known = self.stubs.lock().remove(&address);
             let stub = known.unwrap_or_else(|| Stub::new(api::channel(address, limit)));
             let view = within(limit, self.read_view(stub.clone())).await?;

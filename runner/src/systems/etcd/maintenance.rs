@@ -25,6 +25,7 @@ pub(super) async fn perform(mut stub: Stub, class: &str, random: Random) -> Resu
     match class {
         COMPACT => compact(stub, random).await,
         BACKUP => back_up(stub, random).await,
+        // The remaining class is defragmentation.
         _ => {
             let path = PathAndQuery::from_static("/etcdserverpb.Maintenance/Defragment");
             stub.call(path, ()).await.map(|()| "rewrote its database file".to_owned())
@@ -49,8 +50,9 @@ async fn compact(mut stub: Stub, mut random: Random) -> Result<String, Status> {
     // Any key will do, because only the revision in the header is needed.
     let read = stub.range(RangeRequest { key: vec![0], range_end: Vec::new() }).await?;
     let newest = read.header.map_or(0, |header| header.revision);
-    let kept = random.extreme(u64::try_from(newest - oldest).unwrap_or(0));
-    let revision = newest.saturating_sub_unsigned(kept);
+    // The draw favours the extremes: keeping no old revision, or all of them.
+    let kept_revisions = random.extreme(u64::try_from(newest - oldest).unwrap_or(0));
+    let revision = newest.saturating_sub_unsigned(kept_revisions);
     let path = PathAndQuery::from_static("/etcdserverpb.KV/Compact");
     let compacted = stub.call(path, CompactionRequest { revision }).await;
     compacted.map(|()| format!("compacted up to revision {revision} of {newest}"))

@@ -129,13 +129,13 @@ impl Probe for EtcdProbe {
     fn status<'a>(&'a mut self, limit: Duration) -> BoxFuture<'a, Result<NodeStatus, String>> {
         Box::pin(async move {
             let mut stub = self.stub(limit);
-            let answer = match tokio::time::timeout(limit, self.members.ask(&mut stub)).await {
+            let error = match tokio::time::timeout(limit, self.members.ask(&mut stub)).await {
                 Ok(Ok((status, leader))) => return view(&status, leader),
                 Ok(Err(status)) => format!("{:?}: {}", status.code(), status.message()),
                 Err(_) => format!("no answer in {limit:?}"),
             };
             self.channel = None;
-            Err(answer)
+            Err(error)
         })
     }
 

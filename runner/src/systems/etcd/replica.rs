@@ -64,7 +64,8 @@ pub(super) async fn at(
     limit: usize,
 ) -> Result<ReplicaState, Status> {
     // Ballast is large, so it is read only at the end, and only if etcd's own hash cannot cover it.
-    let range_end = if limit == MOST_KEYS { vec![0] } else { ballast::PREFIX.to_vec() };
+    let covers_ballast = limit == MOST_KEYS;
+    let range_end = if covers_ballast { vec![0] } else { ballast::PREFIX.to_vec() };
     // A single zero byte leaves that end of the range open.
     let request = LocalRangeRequest {
         key: vec![0],
@@ -84,14 +85,17 @@ fn digest(index: u64, keys: &[StoredKey], limit: usize) -> ReplicaState {
     let hash = |keys: &[StoredKey]| {
         format!("{:016x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(keys))
     };
+    // Ballast sorts after all keys of the workload.
     let of_workload = keys.partition_point(|stored| stored.key.as_slice() < ballast::PREFIX);
     let (first, further) = keys.split_at(of_workload.min(KEYS));
     let mut digests = BTreeMap::from([("data".to_owned(), hash(first))]);
-    if limit == MOST_KEYS {
+    let is_final_read_after_compaction = limit == MOST_KEYS;
+    if is_final_read_after_compaction {
         digests.insert("further data".to_owned(), hash(further));
     }
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let pairs = keys[..of_workload].iter().map(|stored| (text(&stored.key), text(&stored.value)));
+    // The content is included only if it is small, and the limit has cut off no key of the workload.
     let shows_content = of_workload < limit.min(SHOWN_KEYS);
     let content = if shows_content { Some(pairs.collect()) } else { None };
     ReplicaState { index, digests, content }

@@ -82,6 +82,7 @@ impl RequestFormat {
     /// Returns the format for the operation `f` of this workload, if Maelstrom has such an
     /// operation.
     pub(super) fn of(workload: &str, f: &str) -> Option<Self> {
+        // The request's `type`, its field for the operation's input, and the answer's field for the result.
         let (kind, argument, answer) = match (workload, f) {
             ("unique-ids", "generate") => ("generate", None, AnswerField::Any("id")),
             ("echo", "echo") => ("echo", Some("echo"), AnswerField::Any("echo")),

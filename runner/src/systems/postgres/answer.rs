@@ -18,6 +18,7 @@ pub(super) struct Answer {
 }
 
 impl Answer {
+    /// Adds a message of the server. The columns of all rows go into a single list, as text.
     pub(super) fn add(&mut self, message: Message) -> io::Result<()> {
         match message {
             Message::RowDescription(_) => self.has_description = true,
@@ -72,6 +73,7 @@ pub(super) struct Report {
 }
 
 impl Report {
+    /// Reads the SQLSTATE, the message and the name of the reporting routine from an error or a notice.
     fn parse(mut fields: ErrorFields<'_>) -> io::Result<Self> {
         let mut report = Self::default();
         while let Some(field) = fields.next()? {

@@ -101,6 +101,7 @@ fn is_replica(node: &ServiceConfig, nodes: &[String]) -> bool {
         || nodes.iter().any(|other| node.service.depends_on.contains_key(other))
 }
 
+/// Reads the login from the variables of the official image (`POSTGRES_…`), or else of Bitnami's (`POSTGRESQL_…`).
 fn login(primary: &ServiceConfig) -> Login {
     let user = variable(primary, "USER", "USERNAME").unwrap_or_else(|| USER.to_owned());
     Login {

@@ -99,6 +99,7 @@ impl Postgres {
         if needed <= most {
             return Ok(());
         }
+        // Only the servers of a compose file have a `login`.
         let setting = match self.login {
             Some(_) => format!("`-c max_connections={needed}` to the service's command"),
             None => format!("`-- -c max_connections={needed}`"),

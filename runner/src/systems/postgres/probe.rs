@@ -27,20 +27,20 @@ const FOLLOWS_NOBODY: &str = "select not exists (select from pg_stat_wal_receive
 async fn status(connection: &mut Connection) -> Result<NodeStatus, SqlError> {
     let columns = connection.query(STATUS).await?;
     let numbers: Vec<u64> = columns.iter().filter_map(|text| text.parse().ok()).collect();
-    let [is_replica, is_read_only, timeline, at] = numbers[..] else {
+    let [is_replica, is_read_only, timeline, log_position] = numbers[..] else {
         return Err(SqlError::Unanswered(format!("the status {columns:?} is incomplete")));
     };
     let role = if is_read_only == 1 { Role::Follower } else { Role::Leader };
     let follows_nobody = role == Role::Follower
         && (is_replica == 0 || connection.query(FOLLOWS_NOBODY).await? == ["t"]);
     if follows_nobody {
-        return Ok(NodeStatus { last: at, ..NodeStatus::of(role, timeline) });
+        return Ok(NodeStatus { last: log_position, ..NodeStatus::of(role, timeline) });
     }
     Ok(NodeStatus {
-        commit: at,
-        applied: at,
-        durable: at,
-        last: at,
+        commit: log_position,
+        applied: log_position,
+        durable: log_position,
+        last: log_position,
         ..NodeStatus::of(role, timeline)
     })
 }
@@ -79,7 +79,7 @@ impl Probe for StatusProbe {
                 None => Connection::open(self.address, &self.login).await?,
             };
             let status = match status(&mut connection).await {
-                // An unknown function, an unsupported feature, or missing rights.
+                // An unknown function, an unsupported feature, or missing rights: report only the role, with term 0.
                 Err(SqlError::Server { state, .. })
                     if ["42883", "0A000", "42501"].contains(&&*state) =>
                 {

@@ -67,7 +67,7 @@ impl Protocol for PostgresProtocol {
 
 /// Creates the tables on the first node that is a primary.
 async fn set_up(login: Login, nodes: BTreeMap<NodeId, SocketAddr>) -> Result<(), SetUpError> {
-    let mut last = SetUpError { why: SqlError::NoPrimary.to_string(), is_final: false };
+    let mut last_error = SetUpError { why: SqlError::NoPrimary.to_string(), is_final: false };
     for (node, address) in nodes {
         let step = async {
             let mut sql = Connection::open(address, &login).await?;
@@ -81,8 +81,8 @@ async fn set_up(login: Login, nodes: BTreeMap<NodeId, SocketAddr>) -> Result<(),
         match within(SET_UP_LIMIT, step).await {
             Ok(true) => return Ok(()),
             Ok(false) => {}
-            Err(error) => last = tables::explain(node, &error, advice),
+            Err(error) => last_error = tables::explain(node, &error, advice),
         }
     }
-    Err(last)
+    Err(last_error)
 }

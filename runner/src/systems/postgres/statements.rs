@@ -234,6 +234,7 @@ async fn add(
     let lock = if has_snapshot { "" } else { "for update" };
     let select = format!("select balance from {ACCOUNTS} where name = '{account}' {lock}");
     let rows = sql.select(&select).await?;
+    // Unless there is exactly one row, the joined text is no number, and parsing fails.
     let balance = parse::<i64>(&rows.join(","))?.saturating_add(amount);
     if balance < 0 {
         return Err(SqlError::InsufficientFunds);

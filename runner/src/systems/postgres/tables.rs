@@ -38,6 +38,7 @@ pub(super) async fn create(sql: &mut Connection, login: &Login) -> Result<(), Sq
     Ok(())
 }
 
+/// Returns the [`SETTINGS`] that the server accepts. Each is tried in a transaction that is rolled back.
 async fn accepted_settings(sql: &mut Connection) -> Result<Vec<&'static str>, SqlError> {
     let mut accepted = Vec::new();
     for setting in SETTINGS {

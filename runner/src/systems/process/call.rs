@@ -58,7 +58,7 @@ pub(crate) fn run_with_input(
         None => Stdio::null(),
     };
     let child = ChildProcess::spawn(command.stdin(stdin));
-    // The writer learns that the program has ended only if no reader is left here.
+    // `command` still holds the pipe's reading end. Drop it, or the writer could block after the program has ended.
     command.stdin(Stdio::null());
     let mut child = child?;
     let stdout = read(child.take_stdout());

@@ -93,6 +93,7 @@ impl ChildProcess {
         if self.is_running() {
             self.exit_watch().notified().await;
         }
+        // Poll as well, because `notified` returns at once if the kernel cannot report exits.
         let mut pause = POLL_INTERVAL;
         loop {
             if let Some(status) = self.try_wait()? {

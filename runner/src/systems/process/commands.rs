@@ -56,6 +56,7 @@ pub(in crate::systems) fn run_logged(
         stdout.borrow_mut().pass_on(&output.stdout, has_ended, log);
         stderr.borrow_mut().pass_on(&output.stderr, has_ended, log);
     };
+    // `capture` calls the closure after each read of the output, and ends the command if it returns true.
     let output = capture(program, None, &|output| {
         pass_on(output, false);
         is_over()
@@ -110,16 +111,19 @@ pub(in crate::systems) fn run_lasting(
     program: Program,
     is_over: &dyn Fn() -> bool,
 ) -> std::io::Result<Option<(CommandOutput, Background)>> {
+    // The subreaper writes a byte to `theirs` when the command has succeeded.
     let (ours, theirs) = UnixStream::pair()?;
     ours.set_nonblocking(true)?;
+    // Nothing is sent on this channel. Dropping `Background` closes it, which ends the capture.
     let (wanted, is_wanted) = mpsc::channel::<()>();
     // The thread reports at most twice, at the success and at the end, so it never blocks.
     let (report, reported) = mpsc::sync_channel(2);
     let thread = std::thread::Builder::new().name("background".to_owned()).spawn(move || {
         let has_succeeded = Cell::new(false);
+        // The closure runs after each read of the output, and returns whether to end all processes.
         let output = capture(&program, Some(theirs.as_raw_fd()), &|output| {
             let succeeds_now = (&ours).read_exact(&mut [0]).is_ok();
-            // The output is complete one read after the success.
+            // The output is complete one read after the success, so report it if the previous call saw the byte.
             if has_succeeded.replace(succeeds_now) {
                 let stdout = output.stdout.clone();
                 let stderr = output.stderr.clone();

@@ -62,6 +62,7 @@ pub(super) fn become_subreaper(harness: Pid, success: Option<RawFd>) -> io::Resu
         ForkResult::Parent { child } => watch(child, success),
         ForkResult::Child => {
             sigprocmask(SigmaskHow::SIG_SETMASK, Some(&SigSet::empty()), None)?;
+            // The program leads a process group of its own.
             setpgid(Pid::from_raw(0), Pid::from_raw(0))?;
             set_pdeathsig(Signal::SIGKILL)?;
             check_parent(subreaper)
@@ -146,6 +147,7 @@ fn end_descendants() {
                     return;
                 }
                 kill_children();
+                // A `poll` without descriptors only sleeps.
                 let _ = poll(&mut [], PollTimeout::from(POLL_INTERVAL_MS));
             }
             Ok(_) | Err(_) => {}
@@ -160,6 +162,7 @@ fn kill_children() {
         return;
     };
     let count = read(&file, &mut list).unwrap_or(0);
+    // The file lists process IDs. They are parsed in place, because the subreaper must not allocate.
     let mut pid = 0_i32;
     for byte in &list[..count] {
         match byte {

@@ -120,6 +120,7 @@ async fn lagging_node(trial: &BackupTrial<'_>) -> Option<SocketAddr> {
     answers.into_iter().flatten().min().map(|(_, node)| node)
 }
 
+/// Reads the cluster's revision linearizably. Returns the times before and after the read, and the revision.
 async fn read_revision(trial: &BackupTrial<'_>) -> Option<ReadRevision> {
     let from = (trial.now)();
     let mut answers = ask_revisions(trial, Consistency::Linearizable);
@@ -263,6 +264,7 @@ struct RestoredNode {
 }
 
 impl RestoredNode {
+    /// Starts `harness node` on the restored `data`. The node writes its ready line to standard output.
     fn start(id: u64, data: &Path, log: PathBuf) -> io::Result<Self> {
         let process = Command::new(OWN_PROGRAM)
             .arg0(std::env::args_os().next().unwrap_or_default())
@@ -271,6 +273,7 @@ impl RestoredNode {
             .arg(data)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
+            // The last two parts of the path, the trial's folder and the file, must not be symbolic links.
             .stderr(Confined::new(&log, 2).create()?)
             .process_group(0)
             .spawn()?;

@@ -13,6 +13,7 @@ pub fn record() {
         tap::install(|step, from, to, bytes| {
             let node = |id| decode_id(id).map_or(0, |member| member.node.0);
             match step {
+                // The ID that `sent` returns is not needed: it is computed again from the receiver and the bytes.
                 Step::Sent => _ = ring::sent(node(from), node(to), bytes),
                 Step::Delivered => {
                     ring::ended(ring::Step::Delivered, MessageId::new(node(to), bytes))

@@ -113,6 +113,7 @@ impl System for Reference {
             let name = if joins_later { "dial" } else { "peer" };
             flag(name, format!("{}={address}", member_id(*peer, 0)));
             if settings.replaceable {
+                // Every future replacement of the peer has a new ID, but the same address.
                 for life in 1..=INCARNATIONS {
                     flag("dial", format!("{}={address}", member_id(*peer, life)));
                 }
@@ -130,6 +131,7 @@ impl System for Reference {
         if let Some(entries) = settings.snapshot_every {
             flag("snapshot-every", entries.to_string());
         }
+        // A seed means that the snapshot interval varies. Even and odd nodes then keep different tails.
         if settings.snapshot_seed.is_some() {
             flag("snapshot-tail", SHORT_TAILS[usize::from(spec.node.0 % 2)].to_string());
         }
@@ -280,6 +282,7 @@ fn workloads_for(bug: Bug) -> &'static [&'static str] {
     }
 }
 
+/// Reads the counters of the bugs in the Raft core and in its layers. A count names its file by the index in `files`.
 fn read_bug_counters(files: &[PathBuf]) -> Vec<BugCount> {
     let counts = |(file, path): (usize, &PathBuf)| {
         let core = cluster::bug_counters::read(path).unwrap_or_default().into_iter();

@@ -159,6 +159,7 @@ impl Simulation {
             return Err(Failure::usage(text).hint(hint));
         }
         let (real_file, hint) = match self.bugs()?.iter().next() {
+            // Simulated clients use plain keys and locks. This bug needs another workload.
             Some(bug) if !bug.needs().locks && !super::workloads_for(bug).is_empty() => {
                 let workload = super::workloads_for(bug)[0];
                 let text = format!("`{name}` is in an operation that no simulated client uses");

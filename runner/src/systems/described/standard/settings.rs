@@ -43,8 +43,8 @@ impl ProtocolSettings<'_> {
             key.allow(&["env"])?;
             let name = key.require("env", "\"STORE_PASSWORD\"")?.text()?;
             let unset = || key.wrong(&format!("the environment has no `{name}`; export it"));
-            let found = std::env::var(name).ok().or((!is_needed).then(String::new));
-            self.password = Some(found.ok_or_else(unset)?);
+            let value_or_empty = std::env::var(name).ok().or((!is_needed).then(String::new));
+            self.password = Some(value_or_empty.ok_or_else(unset)?);
             return Ok(());
         }
         let names = template::names(key.text()?);

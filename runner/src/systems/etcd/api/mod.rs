@@ -309,7 +309,7 @@ pub(super) fn noted<B: Debug>(answer: Result<B, Status>) -> Result<B, Status> {
     answer
 }
 
-/// Formats a message, with texts in place of its lists of bytes.
+/// Formats a message like `Debug`, but shows lists of bytes as text: `key: [107, 49]` becomes `key: "k1"`.
 fn readable(message: &impl Debug) -> String {
     let with_text = |piece: &str| {
         let (before, list) = piece.split_at(piece.rfind('[')?);

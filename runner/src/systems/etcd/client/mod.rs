@@ -188,6 +188,7 @@ impl EtcdClient {
             if is_last_attempt {
                 break;
             }
+            // A timeout has already taken time, so only other errors back off.
             if !is_timeout {
                 sleep_until((Instant::now() + pause).min(deadline)).await;
                 pause = (pause * 2).min(LONGEST_PAUSE);

@@ -80,7 +80,8 @@ impl Store for EtcdClient {
                 let response = stub.range(request).await?;
                 let revision = answer::revision(response.header.as_ref());
                 let entries = response.pairs.iter().map(StoreEntry::from).collect();
-                Ok((entries, SeenRevision::new("read", &prefix, revision, false)))
+                let wrote = false;
+                Ok((entries, SeenRevision::new("read", &prefix, revision, wrote)))
             }
         }))
     }

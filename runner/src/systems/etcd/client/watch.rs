@@ -63,6 +63,7 @@ impl OpenWatch {
     ) -> Result<WatchProgress, AttemptError> {
         let mut changes: Vec<StoreEntry> = Vec::new();
         for _ in 0..RESPONSES_MAX {
+            // After the first change, take only the responses that have already arrived.
             let wait = if changes.is_empty() { wait } else { Duration::ZERO };
             let Ok(response) = timeout(wait, self.stream.message()).await else { break };
             match noted(response)? {

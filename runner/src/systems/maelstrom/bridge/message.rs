@@ -103,6 +103,7 @@ pub(super) fn compose(number: u64, src: &str, dest: &str, body: &str) -> Vec<u8>
     format!(r#"{{"id":{number},"src":"{src}","dest":"{dest}","body":{body}}}"#).into_bytes()
 }
 
+/// Says why a line could not be parsed, without serde's position in the line.
 fn wrong(error: &serde_json::Error) -> String {
     let text = error.to_string();
     let reason = text.split(" at line ").next().unwrap_or(&text);

@@ -192,6 +192,8 @@ async fn run(args: &Args) -> Result<Exit, Failure> {
 }
 
 /// Returns how the program ended if it ended by itself, and `None` if SIGTERM ended it.
+///
+/// `ended` describes the program's exit. It is `None` if SIGTERM came first, and the program is then ended here.
 async fn await_end(
     ended: Option<String>,
     process: Process,

@@ -80,6 +80,7 @@ impl Topology {
         if !self.sent || body["in_reply_to"].as_u64() != Some(MESSAGE_ID) {
             return None;
         }
+        // An empty line tells the clients that the node has confirmed. Any other line is an error.
         let answer = match body["type"].as_str() {
             Some("topology_ok") => String::new(),
             _ => format!("no answer to `topology`: {body}"),

@@ -44,6 +44,7 @@ impl MaelstromClient {
         let (pinned, target) = match settings.route {
             // Maelstrom nodes do not report a leader, so the client may start with any node.
             Route::Leader => (false, settings.first % nodes.len().max(1)),
+            // An unknown node gets an index past the end, which `exchange` reports as an error.
             Route::Node(node) => (true, place(node).unwrap_or(nodes.len())),
         };
         let attempt = settings.attempt;
@@ -112,12 +113,12 @@ impl KvClient for MaelstromClient {
         deadline: Duration,
     ) -> BoxFuture<'a, Result<KvAnswer, ClientError>> {
         Box::pin(async move {
-            let asked = requests::register_request(operation);
-            let answer = match asked.ok_or_else(|| NOT_EXPRESSIBLE.error(format!("{operation:?}")))
-            {
-                Ok(body) => self.exchange(body, deadline).await,
-                Err(error) => Err(error),
-            };
+            let request = requests::register_request(operation);
+            let answer =
+                match request.ok_or_else(|| NOT_EXPRESSIBLE.error(format!("{operation:?}"))) {
+                    Ok(body) => self.exchange(body, deadline).await,
+                    Err(error) => Err(error),
+                };
             let answer = answer.and_then(|body| answer::of_body(operation, &body));
             self.move_on(answer)
         })
@@ -137,8 +138,8 @@ impl KvClient for MaelstromClient {
                 if body["type"] == "error" {
                     return Err(answer::client_error(&body));
                 }
-                let none = || PROTOCOL.error(format!("no answer to this: {body}"));
-                format.answer(invocation, &body).ok_or_else(none)
+                let mismatch = || PROTOCOL.error(format!("no answer to this: {body}"));
+                format.answer(invocation, &body).ok_or_else(mismatch)
             });
             self.move_on(answer)
         })

@@ -75,8 +75,8 @@ impl Store for Eventual {
             other => other.effect(current),
         };
         if let Some(value) = effect.put {
-            let old = current.map_or(0, |current| entry_bytes(request.key(), current));
-            if !size.replace(old, entry_bytes(request.key(), &value)) {
+            let old_bytes = current.map_or(0, |current| entry_bytes(request.key(), current));
+            if !size.replace(old_bytes, entry_bytes(request.key(), &value)) {
                 return full_error();
             }
             replica.values.insert(request.key().to_owned(), (replica.clock, value));

@@ -20,8 +20,8 @@ impl Store for Linear {
         let held = self.values.get(request.key());
         let effect = request.effect(held);
         if let Some(value) = effect.put {
-            let old = held.map_or(0, |held| entry_bytes(request.key(), held));
-            if !size.replace(old, entry_bytes(request.key(), &value)) {
+            let old_bytes = held.map_or(0, |held| entry_bytes(request.key(), held));
+            if !size.replace(old_bytes, entry_bytes(request.key(), &value)) {
                 return full_error();
             }
             self.values.insert(request.key().to_owned(), value);

@@ -45,10 +45,10 @@ impl Sequential {
         let oldest = self.oldest();
         let changes = self.values.entry(key.to_owned()).or_default();
         changes.push_back((self.newest, value));
-        // Discard versions that no readable state contains.
+        // Discard the first version while its successor is already part of the oldest readable state.
         while changes.get(1).is_some_and(|(since, _)| *since <= oldest) {
-            let over = changes.pop_front();
-            size.replace_unlimited(over.map_or(0, |(_, value)| entry_bytes(key, &value)), 0);
+            let discarded = changes.pop_front();
+            size.replace_unlimited(discarded.map_or(0, |(_, value)| entry_bytes(key, &value)), 0);
         }
         true
     }

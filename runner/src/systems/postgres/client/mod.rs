@@ -114,6 +114,7 @@ impl PostgresClient {
                 Ok(()) => Ok(answer),
                 Err(error) => Err(after_commit(&error)),
             },
+            // Without an answer, no rollback is tried: the session is dropped, which closes its connection.
             Err(error @ SqlError::Unanswered(_)) => return Err(before_commit(&error)),
             Err(error) => {
                 is_transaction_closed = within(time_left(), session.sql.rollback()).await.is_ok();
@@ -136,11 +137,14 @@ impl PostgresClient {
         if let Some(node) = self.reading_node(writes) {
             return self.begin(node, writes).await;
         }
+        // `self.primary` is only a guess, which `try_next_node` advances.
         let mut last_error = SqlError::NoPrimary;
         for _ in 0..self.settings.addresses.len() {
             match self.begin(self.primary, writes).await {
                 Ok(session) => return Ok(session),
                 Err(SqlError::NoPrimary) => {}
+                // Only the clients of a system file never read replicas. If such a client is pinned, it stays with its own
+                // node while that node is down.
                 Err(error) if !self.reads_replicas && self.pinned() == Some(self.primary) => {
                     return Err(error);
                 }
@@ -166,6 +170,7 @@ impl PostgresClient {
     async fn begin(&mut self, node: NodeId, writes: bool) -> Result<Session, SqlError> {
         self.asked = Some(node);
         let needs_primary = self.reading_node(writes).is_none();
+        // `Session::begin` returns whether the server still has the role that the session has recorded.
         let is_suitable = |session: &Session| session.role == Role::Leader || !needs_primary;
         if let Some(mut idle) = self.idle.remove(&node)
             && is_suitable(&idle)

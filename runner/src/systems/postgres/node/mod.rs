@@ -122,6 +122,7 @@ impl<'a> PostgresNode<'a> {
     fn new(args: &'a Args) -> io::Result<Self> {
         let password = std::env::var(PASSWORD_VARIABLE).map_err(io::Error::other)?;
         let sandbox = Sandbox::new()?;
+        // `--peer` lists the addresses of the other nodes in the order of their IDs.
         let peers =
             (1..).map(NodeId).filter(|node| *node != args.id).zip(args.peer.iter().copied());
         let addresses = peers.chain([(args.id, free_address()?)]).collect();
@@ -148,6 +149,7 @@ impl<'a> PostgresNode<'a> {
         let address = self.addresses[&self.args.id];
         let mut ready_pipe = Some(format!("/proc/self/fd/{}", self.args.ready_fd));
         loop {
+            // `source` is the node from which the database was copied, or this node if it created the database.
             let (path, source) = self.folder.database()?;
             let mut args = words(&format!(
                 "-D {path} -h {} -p {} {}",
@@ -175,6 +177,7 @@ impl<'a> PostgresNode<'a> {
         }
     }
 
+    /// Creates the database in a staging folder, adds the tables in single-user mode, syncs it, and moves it into place.
     async fn create_database(&self) -> io::Result<()> {
         let path = self.folder.staging()?;
         let password = self.folder.password_file(&self.password)?;

@@ -21,11 +21,13 @@ pub(in crate::systems::reference) fn spread_request(request: &mut Operation) {
         | Operation::Write(proto::Write { key, .. })
         | Operation::Cas(proto::Cas { key, .. })
         | Operation::Delete(proto::Delete { key }) => spread(key),
+        // Keys that agree up to their first `/` are stored under the same first letter.
         Operation::Range(range) if range.start.contains(&b'/') => {
             let first = first_letter(&range.start);
             range.start = vec![first].into();
             range.end = vec![first + 1].into();
         }
+        // The keys of any other range may lie anywhere. Empty bounds select the whole store.
         Operation::Range(range) => (range.start, range.end) = Default::default(),
         Operation::Transaction(transaction) => {
             transaction.conditions.iter_mut().for_each(|condition| spread(&mut condition.key));

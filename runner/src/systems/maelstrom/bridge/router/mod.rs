@@ -114,23 +114,24 @@ impl Router {
     /// Handles a client's topology request. The client is answered once the node has acknowledged
     /// the `topology` message.
     pub(super) fn request_topology(&self, client: u64) {
-        let (next, answer) = {
+        let (actions, answer) = {
             let mut topology = self.topology.lock();
             (topology.request(), topology.ask(client))
         };
-        self.apply_topology(&next);
+        self.apply_topology(&actions);
         if let (Some(answer), Some(queue)) = (answer, self.to_clients.lock().get(&client)) {
             queue.push(answer.into_bytes());
         }
     }
 
-    fn apply_topology(&self, next: &TopologyActions) {
-        if next.tell_peers {
+    /// Relays the topology request to the other bridges, and tells the node its neighbours, as far as `actions` say so.
+    fn apply_topology(&self, actions: &TopologyActions) {
+        if actions.tell_peers {
             for queue in self.to_peers.values() {
                 queue.push(topology::REQUEST.as_bytes().to_vec());
             }
         }
-        if next.tell_node {
+        if actions.tell_node {
             let mut body = requests::topology(&self.node_names());
             body["msg_id"] = json!(topology::MESSAGE_ID);
             self.tell_node(INITIATOR, &body.to_string());
@@ -160,8 +161,8 @@ impl Router {
     /// message.
     pub(super) fn handle_peer(&self, line: &[u8]) {
         if line == topology::REQUEST.as_bytes() {
-            let next = self.topology.lock().request();
-            return self.apply_topology(&next);
+            let actions = self.topology.lock().request();
+            return self.apply_topology(&actions);
         }
         let Ok(message) = Message::parse(line) else { return };
         match addressee(&message.dest, self.nodes) {
