@@ -190,6 +190,7 @@ fn certify(
     orders: &[checker::Order],
     document: &mut VerdictDocument,
 ) -> Result<(), Failure> {
+    // The first check is the workload's.
     let Some(check) = document.checks.first_mut() else { return Ok(()) };
     let why = match (check.verdict, check.known_name()) {
         (Verdict::Valid, _) if check.weaker_promise().is_some() && orders.is_empty() => {

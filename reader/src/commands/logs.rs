@@ -109,6 +109,7 @@ impl Filter {
             || self.sources.iter().any(|wanted| wanted == source)
     }
 
+    /// Returns whether `--grep` matches the text without its colour codes. Without `--grep`, every text matches.
     fn matches(&self, text: &[u8]) -> bool {
         let plain = || without_colours(&String::from_utf8_lossy(text)).into_owned();
         self.pattern.as_ref().is_none_or(|pattern| {
@@ -138,7 +139,8 @@ pub fn execute(args: &Args) -> Result<Exit, Failure> {
     let folder = RunFolder::open(&judging::locate(&args.run)?).map_err(|error| {
         Failure::usage(error.to_string()).hint("`harness list runs` lists the runs")
     })?;
-    let progress = Progress::start(false, busy("Reading", args.run.display().to_string()));
+    let quiet = false;
+    let progress = Progress::start(quiet, busy("Reading", args.run.display().to_string()));
     let inputs = Inputs::load(&folder);
     let page = report::build(&inputs);
     let logs: Vec<LogFile> = folder.logs().into_iter().filter(|log| log.path.is_file()).collect();
@@ -248,6 +250,7 @@ fn operations<'a>(
 fn merge(streams: Vec<Stream<'_>>) -> impl Iterator<Item = Result<OutputLine, Failure>> {
     let mut streams: Vec<_> = streams.into_iter().map(Iterator::peekable).collect();
     std::iter::from_fn(move || {
+        // The sort key of each stream's next item. An error counts as time 0.
         let heads = streams.iter_mut().enumerate().filter_map(|(position, stream)| {
             let time = stream.peek()?.as_ref().map_or(Some(Nanos(0)), |line| line.time);
             Some((time.is_none(), time, position))

@@ -70,6 +70,7 @@ pub fn guarded(
     std::panic::catch_unwind(program).unwrap_or(Ok(Exit::Error)).inspect_err(terminal::failure)
 }
 
+/// Fails with advice if the typed command exists only in the whole program.
 fn refuse_absent_command() -> Result<(), Failure> {
     let mut words = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
     let typed = words.find(|word| !word.starts_with('-')).unwrap_or_default();

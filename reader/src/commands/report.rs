@@ -62,7 +62,8 @@ fn export(
 ) -> Result<(), Failure> {
     let path = judging::locate(path)?;
     let target = target(&path, args)?;
-    let progress = Progress::start(false, busy("Reporting", path.display().to_string()));
+    let quiet = false;
+    let progress = Progress::start(quiet, busy("Reporting", path.display().to_string()));
     let mut warnings = Vec::new();
     let text = render(&load(&path, args, model)?, args, &mut warnings)?;
     drop(progress);
@@ -88,11 +89,14 @@ fn export(
 /// Returns a warning if the verdict of a run rests on more than the operations of its history.
 fn beyond_history(path: &Path) -> Option<String> {
     let verdict = judging::read_verdict(&RunFolder::open(path).ok()?)?;
-    let (own, others) = verdict.checks.split_first()?;
-    let own =
-        Some(own).filter(|own| own.verdict == Verdict::Unknown || own.has(fact::WRONG_ANSWERS));
+    // The first check is the workload's. The operations explain its verdict, unless it is unknown or rests on
+    // malformed answers.
+    let (workload, others) = verdict.checks.split_first()?;
+    let workload = Some(workload).filter(|workload| {
+        workload.verdict == Verdict::Unknown || workload.has(fact::WRONG_ANSWERS)
+    });
     let others = others.iter().filter(|check| check.verdict != Verdict::Valid);
-    let names: Vec<&str> = own.into_iter().chain(others).map(|check| &*check.name).collect();
+    let names: Vec<&str> = workload.into_iter().chain(others).map(|check| &*check.name).collect();
     (!names.is_empty()).then(|| {
         format!("the history alone may not show why the run did not pass: {}", names.join(", "))
     })

@@ -97,6 +97,7 @@ impl Drawing {
             if unit == Unit::Time { bands(check, number, origin, length) } else { Vec::new() };
         Self {
             unit,
+            // Larger times do not count from the start of a run, so the axis then starts at 0.
             origin: if origin > LONGEST_RUN_NANOS { 0 } else { origin },
             length: length.max(1),
             gaps: gaps(&spans),

@@ -62,6 +62,7 @@ fn unique_name(name: &str, taken: &mut BTreeSet<String>) -> String {
     unique
 }
 
+/// Renders the element inside a `testcase`. A known failure, which the user has accepted, counts as skipped.
 fn result(case: &TestCase) -> String {
     let message = escape(&case.message);
     let tag = match case.verdict {

@@ -74,7 +74,7 @@ impl From<&Injection> for Overlap {
 }
 
 impl Facts<'_> {
-    /// Calls `read` with the successor.
+    /// Converts these facts to the type that the checks now use, and calls `read` with the result.
     fn with<T>(&self, read: impl FnOnce(&facts::Facts<'_>) -> T) -> T {
         read(&facts::Facts {
             requested: self.requested,

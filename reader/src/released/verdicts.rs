@@ -37,6 +37,7 @@ impl Check {
         }
     }
 
+    /// Brings a check of an earlier release up to date: infers its reason, and marks the warnings about a short run.
     fn upgrade(&mut self) {
         if self.is(CheckName::Isolation) {
             self.message = with_plain_names(&self.message);
@@ -45,7 +46,8 @@ impl Check {
             return;
         }
         self.set_reason(reason(self));
-        if self.other_warnings().count() == self.warnings.len() {
+        let has_no_time_warnings = self.other_warnings().count() == self.warnings.len();
+        if has_no_time_warnings {
             for warning in std::mem::take(&mut self.warnings) {
                 match warning.contains("`--time`") {
                     true => self.warn_of_time(warning),

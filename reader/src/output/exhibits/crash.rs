@@ -45,6 +45,7 @@ pub(super) fn exhibits(
         }
         return vec![Exhibit::of_lines(format!("The last lines of {node} {when}"), lines)];
     }
+    // With a fatal error, the recorded excerpt `log` begins at that error.
     let earlier = quotes::lines_before(sources.folder, node, &log[0], time);
     vec![
         Exhibit::of_lines(format!("The error of {node} {when}"), trace(log)),

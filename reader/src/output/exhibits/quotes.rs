@@ -79,7 +79,8 @@ impl LogDigest {
         digest
     }
 
-    /// Returns the last line of the groups that repeat, starting with those that have grown most.
+    /// Returns the last line of each group that repeats, starting with the groups that are most frequent in the period
+    /// compared with the time before it. Of equal shapes in several logs, only the first is quoted.
     pub(super) fn repeated(mut self, suspects: &[NodeId]) -> Vec<String> {
         self.groups.retain(|group| group.in_period >= REPEATED);
         self.groups.sort_by_key(|group| {
@@ -99,6 +100,7 @@ impl LogDigest {
         // The rare errors of clients only echo the faults.
         self.groups.retain(|group| group.source != "clients");
         self.groups.sort_by_key(|group| {
+            // The lines of other nodes count as more frequent, so the suspects' lines are preferred.
             let weight = if group.is_from(suspects) { 1 } else { SUSPECT_WEIGHT };
             (self.totals[&group.shape] * weight, Reverse(group.last.time))
         });
@@ -235,9 +237,12 @@ pub(super) fn shorten_paths(exhibits: &mut [Exhibit], folder: &RunFolder) {
     let mut bases = vec![format!("/[^ \"]*/{}", regex::escape(&folder.name()))];
     let directories = [folder.root().to_owned()].into_iter().chain(recorded_directory(folder));
     bases.extend(directories.map(|path| regex::escape(&path.to_string_lossy())));
-    let Ok(pattern) = Regex::new(&format!("(^|[ \"'`(=])(?:{})/", bases.join("|"))) else { return };
+    // In both patterns, group 1 is the delimiter before the path. Group 2 of `long` is the last three parts.
+    let Ok(under_base) = Regex::new(&format!("(^|[ \"'`(=])(?:{})/", bases.join("|"))) else {
+        return;
+    };
     let Ok(long) = Regex::new(r#"(^|[ "(])(?:/[^ "/]+){3,}((?:/[^ "/]+){3})"#) else { return };
     for line in exhibits.iter_mut().flat_map(|exhibit| &mut exhibit.lines) {
-        *line = long.replace_all(&pattern.replace_all(line, "$1"), "${1}…$2").into_owned();
+        *line = long.replace_all(&under_base.replace_all(line, "$1"), "${1}…$2").into_owned();
     }
 }

@@ -65,6 +65,7 @@ pub(crate) fn junit(page: &Page, plan: Option<&PlanRecord>) -> String {
     let faults = if !plan.swarm.is_empty() {
         "swarm".to_owned()
     } else if !plan.omitted.is_empty() {
+        // Apart from `swarm`, only `--faults all` omits classes.
         "all".to_owned()
     } else if plan.faults.is_empty() {
         "none".to_owned()

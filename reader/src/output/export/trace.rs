@@ -30,6 +30,9 @@ struct Trace {
 
 impl Trace {
     /// Adds a slice to a track, and creates the track if it is new.
+    ///
+    /// The format calls a group a process (`pid`) and a track a thread (`tid`). `ph` is an event's type: `M` for
+    /// metadata, `X` for a slice.
     fn slice(&mut self, group: Group, track: String, name: &str, span: (u64, u64), args: &Value) {
         let pid = group as u8;
         let next = FIRST_TRACK + self.tracks.len();
@@ -65,6 +68,7 @@ impl Trace {
 
     /// Puts each fault on the first track that is free at its start.
     fn faults(&mut self, page: &Page) {
+        // For each track, the end of its last fault.
         let mut ends: Vec<u64> = Vec::new();
         for fault in &page.faults {
             let lane = ends.iter().position(|end| *end <= fault.start).unwrap_or(ends.len());

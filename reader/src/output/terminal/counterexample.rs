@@ -130,7 +130,8 @@ fn caption(check: &Check, drawing: &Drawing, document: &VerdictDocument) -> Stri
 /// Returns a sentence about what the check has found besides its first violation.
 fn others(check: &Check) -> Option<String> {
     let (shown, others) = check.violations.split_first()?;
-    // These messages name the anomalies, or count what is wrong in the whole history.
+    // Unless the proof is about an order or has no operations, the check's message sums up the whole history: it
+    // names the anomalies, or counts what is wrong.
     let sums_up = !check.is(CheckName::Linearizable)
         && shown.blocked.is_empty()
         && !shown.operations.is_empty();
@@ -138,7 +139,7 @@ fn others(check: &Check) -> Option<String> {
     if sums_up && !others.is_empty() || check.has(fact::WRONG_ANSWERS) {
         return Some(format!("In all, {number}: {}.", printable(&check.message)));
     }
-    // The caption counts the keys.
+    // Violations on other keys need no sentence, because the caption counts the failed keys.
     let is_uncounted = !others.is_empty() && others.iter().all(|other| other.key == shown.key);
     is_uncounted.then(|| format!("This is the first of {number}."))
 }

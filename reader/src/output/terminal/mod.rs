@@ -148,6 +148,7 @@ impl Sink for Terminal {
             return;
         }
         let mut state = self.state.lock();
+        // `drawn` says that a live line is on the screen, and `show` updates it.
         let was_drawn = state.drawn;
         match self.show(&mut state, at, &event) {
             Some(text) if was_drawn || state.drawn => output::overwrite_line(&text),

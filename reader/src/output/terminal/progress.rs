@@ -29,7 +29,7 @@ impl Progress {
         }
         let (sender, events) = channel();
         let start = Instant::now();
-        let terminal = Terminal::new(false);
+        let terminal = Terminal::new(quiet);
         terminal.emit(Duration::ZERO, first.clone());
         let repeat = move || {
             let mut event = first;

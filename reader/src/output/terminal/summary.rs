@@ -64,14 +64,14 @@ pub(super) fn render_with(
     style: &Style,
     is_verbose: bool,
 ) -> String {
-    let told = |is_in_view: bool| {
+    let story = |is_in_view: bool| {
         let mut lines = counterexample::lines(document, is_in_view, style);
         lines.extend(conclusion(document, context, style, !is_in_view));
         lines.extend(next(document, context, style, is_verbose));
         lines
     };
-    let is_in_view = joined(told(true), style).trim_start().lines().count() <= SCREEN_LINES;
-    joined([checks(document, style, is_verbose), told(is_in_view)].concat(), style)
+    let is_in_view = joined(story(true), style).trim_start().lines().count() <= SCREEN_LINES;
+    joined([checks(document, style, is_verbose), story(is_in_view)].concat(), style)
 }
 
 /// Returns everything above the verdict.
@@ -146,6 +146,7 @@ fn has_news(check: &Check, document: &VerdictDocument) -> bool {
     let has_any = |key| check.get::<u64>(key).is_some_and(|count| count > 0);
     let is_news = match check.known_name() {
         Some(CheckName::Coverage | CheckName::Planted | CheckName::Messages) => true,
+        // Servers started on crash states, but none of their data was read.
         Some(CheckName::States) => !has_any(fact::READ),
         Some(CheckName::Protocol) => has_any(fact::KILLED_LIVES) || has_any(fact::DROPPED),
         Some(CheckName::Power) => {
@@ -274,6 +275,7 @@ fn unwritable(error: serde_json::Error) -> Failure {
 fn verdict_line(document: &VerdictDocument, context: &Context, style: &Style) -> String {
     let total = document.totals();
     let mut parts = vec![context.workload.clone()];
+    // Leave out a length below half a millisecond, or beyond that of any run.
     let has_plausible_length =
         (0.0005..LONGEST_RUN_NANOS as f64 / 1e9).contains(&document.seconds.run);
     if has_plausible_length {

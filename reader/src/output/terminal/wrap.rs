@@ -33,11 +33,13 @@ pub(super) fn shortened(line: &str, columns: usize) -> String {
     if width(line) <= columns {
         return line.to_owned();
     }
+    // Returns the longest beginning of the line that ends before a `gap` and fits into `limit` columns.
     let start_before = |gap: &str, limit: usize| {
         let mut starts = line.rmatch_indices(gap).map(|(at, _)| line[..at].trim_end());
         starts.find(|start| width(start) <= limit).unwrap_or_default()
     };
     let facts = start_before("  ", columns);
+    // If little room is left, the next fact is left out instead of being cut.
     if width(facts) + SHORT_FACT >= columns {
         return facts.to_owned();
     }

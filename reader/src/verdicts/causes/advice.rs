@@ -59,6 +59,7 @@ pub(in crate::verdicts) fn drop_useless_time(
     facts: &Facts<'_>,
     is_stalled: bool,
 ) {
+    // The check `recovery` has a reason only if it found a delay.
     let is_late =
         checks.iter().any(|check| check.is(CheckName::Recovery) && check.reason().is_some());
     let is_healed = facts.injections.iter().all(|fault| fault.end.is_some());
@@ -68,6 +69,7 @@ pub(in crate::verdicts) fn drop_useless_time(
     }
     for check in checks {
         check.drop_time_warnings();
+        // `TOO_SHORT` marks a check that has no hint but to run for longer. `remove` returns whether it was set.
         if check.is(CheckName::Coverage) || check.remove(fact::TOO_SHORT) {
             check.hints.clear();
         }

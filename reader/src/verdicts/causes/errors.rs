@@ -22,6 +22,7 @@ pub(in crate::verdicts) struct ErrorCounts<'a> {
 }
 
 impl<'a> ErrorCounts<'a> {
+    /// Counts the errors, the most frequent first. A compare-and-set that found another value counts as executed.
     pub(in crate::verdicts) fn of(operations: impl Iterator<Item = &'a Operation>) -> Self {
         let mut executed = 0;
         let mut errors = BTreeMap::new();

@@ -174,9 +174,11 @@ impl Sign {
         }
         let notes = evidence.further.limits.iter().filter(|note| match self {
             Self::Noted(limit) => note.limit == *limit,
+            // This is `RefusedCall`: any call that only a simulated disk refuses.
             _ => matches!(note.limit, Limit::Disk(limitation) if limitation.is_refusal()),
         });
         let contacts = notes.map(|note| Contact {
+            // A note may be dated later than its event, so assume the earliest possible time.
             time: Nanos(note.time.0.saturating_sub(NOTE_DELAY_NANOS)),
             // A node that has run out of space may mislead its peers.
             node: if note.limit == Limit::Disk(Limitation::NoSpace) { None } else { note.node },
@@ -195,6 +197,7 @@ impl Rule {
     /// Makes the check unknown if this rule's limit bears on it. A check that is unknown already gets a warning.
     fn apply(&self, mut check: Check, evidence: &Evidence<'_>) -> Check {
         let Some(message) = self.doubt(&check, evidence) else { return check };
+        // If the limit may have hidden a loss, the power losses have tested no more than kills.
         if matches!(self.effect, Effect::HidesLoss(_))
             && check.get(fact::DURABILITY) == Some(Durability::PowerLoss)
         {
@@ -368,11 +371,13 @@ fn missing_files(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
 
 /// Finds an illegal instruction in an emulated machine. Behind a wrapper, only a log shows it.
 fn missing_instruction(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
+    // Return `None` unless the run was emulated.
     evidence.further.limits.iter().find(|note| note.limit == Limit::Emulated)?;
     let mut times = Vec::from_iter(first_logged(evidence, reports_illegal_instruction));
     let crash =
         first_crash(&evidence.facts).filter(|crash| names_illegal_instruction(crash.status));
     times.extend(crash.map(|crash| crash.time));
+    // The check's message has no time, so it counts from the start of the run.
     times.extend(names_illegal_instruction(&check.message).then_some(Nanos(0)));
     let text = "the emulated processor lacks some instructions, such as those of AVX-512";
     Some(Contact::at(times.into_iter().min()?, text))

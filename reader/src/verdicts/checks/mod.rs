@@ -93,6 +93,7 @@ fn replicas(evidence: &Evidence<'_>) -> Option<Check> {
     if kinds.is_empty() {
         return replicas::replicas(&evidence.facts);
     }
+    // The worst result is returned. `max_by_key` takes the last maximum, so `rev` lets the first kind win a tie.
     let results = kinds.iter().rev().filter_map(|profile| {
         let observations = &Observation::of_kind(evidence.facts.observations, Some(&profile.kind));
         replicas::replicas(&Facts { observations, ..evidence.facts })

@@ -59,6 +59,7 @@ impl ShardComparison {
     fn compare_digest(&mut self, node: NodeId, replica: &ReplicaReport) -> Option<String> {
         let ReplicaReport { group, applied, .. } = replica;
         let digest = replica.digest?;
+        // The first report for this index, which is this report if there was none before.
         let (other, first) =
             first_value(self.digests.entry(*group).or_default(), *applied, (node, digest));
         self.agreements += u64::from(other != node && first == digest && *applied > 0);

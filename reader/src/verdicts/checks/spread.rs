@@ -77,6 +77,7 @@ fn stable_latencies(operations: &[Operation]) -> (Vec<u64>, usize) {
     let mut unstable = 0;
     for Element { known, streak, holders } in elements.into_values() {
         let Some(known) = known else { continue };
+        // The read just before the streak is the last that lacked the element.
         let last_absent = reads.get(streak).map_or(0, |(read, _)| read.invoked.0);
         if streak > 0 && holders == nodes {
             latencies.push(last_absent.saturating_sub(known));

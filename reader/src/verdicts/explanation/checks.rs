@@ -14,6 +14,7 @@ pub(crate) struct ShownChecks {
 }
 
 impl ShownChecks {
+    /// Makes a row of each check. Checks that are unknown only because the run ended early share the line `skipped`.
     pub(crate) fn new(checks: &[Check]) -> Self {
         let mut shown = Self { rows: Vec::new(), warnings: Vec::new(), skipped: None };
         let cause = why_cut_short(checks);
@@ -95,7 +96,7 @@ fn needs_the_end(check: &Check) -> bool {
 fn row(check: &Check) -> Check {
     let staleness =
         super::levels::staleness(check).map_or(String::new(), |text| format!("; {text}"));
-    // The first warning of such a check names the last strike. A reader gets the faults from the origin.
+    // `note_last_strike` has put a warning first in such a check. It is skipped, because the origin names the faults.
     let has_strike =
         check.violations.is_empty() && check.has(fact::LAST_STRIKE) && check.has(ORIGIN);
     Check {

@@ -109,6 +109,7 @@ pub(super) fn leaders_between(from: Nanos, to: Nanos, observations: &[Observatio
 pub(super) fn followed(row: &OperationRow, observations: &[Observation]) -> Option<(NodeId, bool)> {
     let asked = row.node?;
     let answered = row.completed?;
+    // Returns the leader and the term that the node last reported, if its role at `time` is known to be follower.
     let known_at = |time| {
         role_at(asked, time, observations)?;
         let end = observations.partition_point(|observation| observation.time <= time);
@@ -236,7 +237,9 @@ pub(in crate::verdicts) fn fault_sentence(
     time: Nanos,
     facts: &Facts<'_>,
 ) -> Option<String> {
-    check.violations.first()?;
+    if check.violations.is_empty() {
+        return None;
+    }
     let all = effects(facts.injections, facts.observations);
     let earlier = Vec::from_iter(all.into_iter().filter_map(|fault| fault.seen_at(time)));
     let active = earlier.iter().filter(|fault| fault.overlaps(time, time)).take(FAULTS_LIMIT);

@@ -59,8 +59,9 @@ fn repeated(proof: &Proof<'_>, item: &Value) -> Option<Diagnosis> {
 
 /// Recognises a dequeue that skipped a waiting item, returning either nothing or a later item.
 fn skipped(proof: &Proof<'_>, seen: &Value) -> Option<Diagnosis> {
-    let own = proof.others.iter().find(|other| enqueues(other, seen));
-    let is_earlier = |other| seen.is_null() || own.is_some_and(|own| precedes(other, own));
+    let enqueue_of_seen = proof.others.iter().find(|other| enqueues(other, seen));
+    let is_earlier =
+        |other| seen.is_null() || enqueue_of_seen.is_some_and(|enqueue| precedes(other, enqueue));
     let waiting = proof
         .before()
         .find(|other| other.f == "enqueue" && is_earlier(other) && stays(proof, &other.input))?;

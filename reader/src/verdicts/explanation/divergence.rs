@@ -30,6 +30,7 @@ pub(super) fn last_agreement(observations: &[Observation]) -> Option<(Nanos, u64
                     agreement = Some((time, index));
                 }
             }
+            // The states of single replicas are recorded only at a difference and at the end of the run.
             Observed::Replica { .. } => break,
             _ => {}
         }

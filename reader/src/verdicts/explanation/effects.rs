@@ -29,7 +29,7 @@ impl Injection {
         if self.ineffective.is_none() || is_injected && stops_nodes {
             return Some(true);
         }
-        // The evidence is collected by the heal.
+        // The evidence of an effect is collected when a fault is healed, so an unhealed fault has none.
         let lacks_evidence = is_injected && self.end.is_none();
         let takes_down = registry::by_name(&self.fault).is_some_and(Fault::takes_down);
         let may_have_ended_node =
@@ -149,12 +149,14 @@ impl Injection {
     ) -> Option<String> {
         let strike = receipt.strike()?;
         let exits = self.exits(observations).filter(|(exit, ..)| *exit <= time).count();
+        // A fault that strikes during a restart ends the node twice, and the strike is the second exit.
         let awaits_second_exit = strike.in_restart && exits < 2;
         if !self.nodes.contains(&strike.node) || awaits_second_exit {
             return None;
         }
         let what = match self.fault.as_str() {
             "power-loss" => "lost power".to_owned(),
+            // A kill in a small form is an orderly stop.
             "kill" if self.form.is_some() => "was told to stop".to_owned(),
             "kill" => "was killed".to_owned(),
             "pause" => "was paused".to_owned(),

@@ -26,6 +26,7 @@ enum Loss {
 }
 
 impl Loss {
+    /// Returns a certain loss if the `evidence` is a proof and all operations were examined, or else a possible loss.
     /// `is_cut` says that the key has more operations than were examined.
     fn new(evidence: &str, is_proof: bool, is_cut: bool) -> Self {
         match (is_proof, is_cut) {
@@ -96,6 +97,7 @@ impl<'a> MissedChange<'a> {
     ) -> Self {
         let old = observed(culprit);
         let after_change = operations.partition_point(|operation| operation.index <= change.index);
+        // Failed operations are left out, except the culprit and a compare-and-set that shows that `old` was gone.
         let mut rest = operations[after_change..].iter().filter(|operation| {
             operation.key == culprit.key
                 && (!has_failed(operation)

@@ -41,6 +41,7 @@ pub(crate) fn edn(history: &History, only: Option<&str>) -> Result<EdnExport, Fa
     let layout = Layout::new(history, only)?;
     let initial = layout.initial_writes();
     let marked = initial.iter().map(|event| (event, ", :initial? true"));
+    // Only the first line gets the settings, because it takes them out of the option.
     let mut settings = Some(format!(", :harness {}", layout.settings()));
     let lines = marked.chain(layout.events.iter().map(|event| (event, ""))).enumerate();
     let text = lines.map(|(index, (event, mark))| {
@@ -229,6 +230,7 @@ fn is_final_read(event: &Event) -> bool {
 /// Reorders simultaneous events so that invocations come first, preserving the order within each process.
 fn invocations_first(events: &mut [Event]) {
     // A process's last event may move to the end, and its first event to the front, without changing its order.
+    // `insert` is true for the first event of each process that the iteration meets.
     let mut last = BTreeSet::new();
     let closing = events
         .iter()

@@ -40,7 +40,8 @@ pub(super) fn rate(operations: &[Operation], clock: Clock, end: u64) -> Rate {
 
 /// Returns the idle periods that are longer than both a quarter of the run and two seconds.
 pub(super) fn gaps(operations: &[Operation], clock: Clock, end: u64) -> Vec<(u64, u64)> {
-    let shortest = (end / 4).max(2_000_000);
+    const TWO_SECONDS_MICROS: u64 = 2_000_000;
+    let shortest = (end / 4).max(TWO_SECONDS_MICROS);
     let mut gaps = Vec::new();
     let mut busy_until = 0;
     for (start, completed) in operations.iter().map(|operation| clock.span(operation)) {

@@ -31,6 +31,7 @@ pub(super) fn choose(
     let certain = neighbours(all, proofs).chain(slowest(all, clock));
     let mut chosen: BTreeMap<usize, usize> = certain.map(|place| (place, 1)).collect();
     let groups = groups(all, &chosen);
+    // The smallest group comes first, so the rows that it does not need go to the larger groups.
     for (done, group) in groups.iter().enumerate() {
         let share = ROWS_LIMIT.saturating_sub(chosen.len()) / (groups.len() - done);
         chosen.extend(spread(group, share.min(group.len())));

@@ -146,6 +146,7 @@ pub(crate) fn versions(plan: Option<&PlanRecord>, receipts: &[Receipt]) -> Value
     (1..=plan.nodes).map(NodeId).map(lane).collect()
 }
 
+/// Returns the node, the role and the term that an observation shows. Silence and an exit count as roles with term 0.
 fn sample(what: &Observed) -> Option<(NodeId, &str, u64)> {
     match what {
         Observed::Status { node, role, term, .. } => Some((*node, role, *term)),

@@ -110,6 +110,7 @@ pub(super) fn paragraph(page: &Page) -> Vec<String> {
         .map(|(class, counts)| format!("{class} {} of {}", counts.effective, counts.injected));
     let faults = faults.collect::<Vec<_>>().join(", ");
     let mut sentences = vec![meaning.to_owned()];
+    // A run in which only the user's programs worked has no operations to count.
     if page.workload != PROGRAMS {
         sentences.push(recorded(page));
     }

@@ -106,6 +106,7 @@ impl Excerpt {
         if let Some((scene, window)) = excerpt.scene.as_ref().zip(window) {
             let faults = page.faults.iter().filter(|fault| fault.effective != Some(false));
             let starts = faults.map(|fault| nanos(fault.start)).filter(|start| *start <= scene.to);
+            // Rows before the opening are folded. It is the replicas' last agreement, or else the start of the last fault.
             let opening = scene.agreement.map(|(time, _)| time).or(starts.max());
             excerpt.opening = opening.unwrap_or_default().max(*window.start());
             excerpt.situation = situation(page, excerpt.opening);
@@ -205,7 +206,8 @@ fn sample(scans: &[(String, LogScan)]) -> Vec<LogRow> {
     rows
 }
 
-/// Returns the times in which a node started successfully. Its first restart logs much that is new but harmless.
+/// Returns the periods from a node's exit, or the start of the run, until the node was ready.
+/// A first restart logs many lines that are new but harmless.
 fn start_ups(observations: &[Observation]) -> Vec<(String, RangeInclusive<Nanos>)> {
     let mut exits = BTreeMap::new();
     let mut start_ups = Vec::new();
@@ -359,9 +361,9 @@ fn legend(inputs: &Inputs, end: Nanos) -> Option<String> {
         receipt.injected <= end && registry::needs(&receipt.fault, Capability::Membership)
     })?;
     let node = *last.nodes.first()?;
-    let [first, second] = [1, 2].map(|life| id(Member { node, life }));
+    let [first_id, second_id] = [1, 2].map(|life| id(Member { node, life }));
     Some(format!(
-        "A replaced node logs under a new number: {node} as node {first}, then as {second}, and so on."
+        "A replaced node logs under a new number: {node} as node {first_id}, then as {second_id}, and so on."
     ))
 }
 

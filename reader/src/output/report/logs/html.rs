@@ -116,6 +116,7 @@ impl Excerpt {
         }
     }
 
+    /// Renders a fold for each log's unstamped lines. The fold of the first node in the failure is open.
     fn without_times(&self, logs: &[&LogSummary]) -> Markup {
         let first =
             self.scene.as_ref().and_then(|scene| scene.nodes.first()).map(ToString::to_string);

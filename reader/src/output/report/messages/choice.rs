@@ -105,12 +105,12 @@ fn by_importance(messages: &[Message], proof: &[String], anchors: &[u64]) -> Vec
             *count += 1;
             has_proof_value |= *count <= REPEATS;
         }
-        let far = distance(anchors, sent.0);
+        let anchor_distance = distance(anchors, sent.0);
         let rank = match content.weight {
-            _ if has_proof_value => (0, far),
-            Weight::Notable => (1, far),
-            Weight::Ordinary => (2, far),
-            Weight::Routine => (2, far.saturating_mul(ROUTINE_PENALTY)),
+            _ if has_proof_value => (0, anchor_distance),
+            Weight::Notable => (1, anchor_distance),
+            Weight::Ordinary => (2, anchor_distance),
+            Weight::Routine => (2, anchor_distance.saturating_mul(ROUTINE_PENALTY)),
         };
         order.push((rank, at));
     }

@@ -67,6 +67,7 @@ pub fn write_window(
     let mut gaps = Vec::new();
     let since_start = |time: u64| time.saturating_sub(recording.origin);
     for node in 1..=recording.nodes {
+        // `read` calls the closure for each record, and returns the periods that the ring lacks.
         let missing = ring::read(&folder.node_ring(NodeId(node)), |record| {
             let time = since_start(record.time);
             if searched.contains(&time) {

@@ -25,7 +25,8 @@ pub(super) enum Condition {
 }
 
 impl Condition {
-    /// Returns the condition of a class. A crash of all nodes always needs a [`Self::Survivor`].
+    /// Returns what clients must have done around a fault of this class. The caller handles a crash of all nodes,
+    /// which always needs a [`Self::Survivor`].
     pub(super) fn of(class: &str) -> Self {
         match registry::by_name(class).map(|fault| (fault, fault.power())) {
             _ if class == OwnClass::WIPE || class == Upgrade.name() => Self::Survivor,
@@ -58,7 +59,7 @@ pub(in crate::verdicts) struct Conditions<'a> {
 }
 
 impl<'a> Conditions<'a> {
-    /// `is_refuted` says that the workload's check is invalid.
+    /// Collects what decides whether a fault was tested. `is_refuted` says that the workload's check is invalid.
     pub(in crate::verdicts) fn new(
         facts: &'a Facts<'a>,
         receipts: &'a [Receipt],
@@ -67,6 +68,7 @@ impl<'a> Conditions<'a> {
         is_refuted: bool,
     ) -> Self {
         let model = plan.and_then(|plan| Model::from_name(plan.consistency.as_deref()?));
+        // Under other consistency models, a read may miss an acknowledged write, so a loss would not show.
         properties.shows_lost_writes &= model
             .is_none_or(|model| model == Model::ReadAfterWrite || model.implies(Model::Causal));
         let writes = WriteTrace::new(facts, &properties, is_refuted);
@@ -196,7 +198,8 @@ impl<'a> Conditions<'a> {
         self.facts.requested.iter().find_map(of_class)
     }
 
-    /// The claim `survives_downgrade`: the old variant must meet data that the new one has written.
+    /// Returns a shortfall if nothing was written between the upgrade and the downgrade. The claim `survives_downgrade`
+    /// is tested only if the old variant meets data that the new variant has written.
     fn untested_downgrade(&self) -> Option<Shortfall> {
         let steps = self
             .receipts

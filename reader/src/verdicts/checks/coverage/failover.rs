@@ -45,6 +45,9 @@ pub(in crate::verdicts) fn required_classes(
 }
 
 /// Returns whether a class had an effect, or a fair attempt with a failed command, or two fair attempts in vain.
+///
+/// An attempt is not fair if it came after the planned time of a run that went on for optional classes, or if an
+/// exploring run made it too brief or overlapped it with another fault.
 fn had_its_turn(
     class: &str,
     plan: &PlanRecord,
@@ -162,6 +165,7 @@ fn warn_of_omitted(check: &mut Check, facts: &Facts<'_>, plan: &PlanRecord) {
 /// Says how to get a partition that outlasts a failover.
 fn hint(plan: &PlanRecord, failover: Option<Duration>) -> String {
     match failover {
+        // The harness cannot stretch these rounds, so only the user can lengthen the partition.
         _ if !plan.pacing.scales_rounds => {
             "let a partition of the `--schedule` last longer".to_owned()
         }

@@ -85,7 +85,7 @@ fn coverage_of_faults(facts: &Facts<'_>, missing: &[&str], work: &str) -> (Check
     let are_classes_tested = all.is_empty();
     all.extend(missing.iter().map(|text| (*text).to_owned()));
     let (mut check, coverage) = conclude(facts, coverage, &all, work);
-    // The advice is about faults and operations.
+    // The hints of `conclude` say how to test the classes of faults, so they do not help if only the work is lacking.
     if are_classes_tested {
         check.hints.clear();
     }

@@ -31,6 +31,7 @@ impl VerdictDocument {
 
 /// Returns an unknown part if a moment that the schedule names never came.
 pub(in crate::verdicts) fn missed(plan: &PlanRecord, receipts: &[Receipt]) -> Option<Check> {
+    // A moment has come if a receipt of the entry's fault and target records an aim at it.
     let has_come = |(entry, wanted): &(&Entry, Aim)| {
         let is_alike = |receipt: &&Receipt| {
             (&receipt.fault, receipt.target, receipt.kind())
@@ -52,6 +53,7 @@ pub(in crate::verdicts) fn missed(plan: &PlanRecord, receipts: &[Receipt]) -> Op
 
 /// Counts the moments that were seen and struck.
 pub(super) fn struck(log: &MomentLog) -> Check {
+    // The argument only dates the counts, and that time is not used here.
     let Growth { seen, struck, .. } = log.catalog.size(0);
     let never = log.catalog.iter().filter(|(_, record)| record.struck.is_empty());
     let never_struck = never.map(|(moment, _)| moment.clone()).take(NAMED_LIMIT).collect();

@@ -20,7 +20,7 @@ pub(in crate::verdicts) fn note_durability(
     let tested = tested_durability(conditions);
     let is_untested = tested == Durability::Untested;
     check.set(fact::DURABILITY, tested);
-    // The advice is for the authors of system files.
+    // The advice is for the authors of system files. A built-in system (`own_clients`) gets only a short remark.
     if !facts.own_clients {
         check.warnings.extend(durability_warning(tested, conditions, budget).map(str::to_owned));
     } else if is_untested && check.verdict == Verdict::Valid && !receipts.is_empty() {
@@ -67,7 +67,8 @@ fn durability_warning(
     Some(warning)
 }
 
-/// Says what would crash all nodes. A plan tells what `powers` allows only by the classes that it has or omits.
+/// Returns the warning for a run that never crashed all nodes at once, with advice. The plan does not record the
+/// system's `powers`, so the advice follows from the classes that it has or omits.
 fn never_crashed(plan: Option<&PlanRecord>) -> &'static str {
     let crashes = ["kill", "power-loss"];
     let planned = plan.map_or(&[][..], |plan| &plan.faults[..]);

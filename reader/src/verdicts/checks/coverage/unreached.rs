@@ -149,13 +149,13 @@ fn is_maintenance(class: &str) -> bool {
 
 /// Returns a gap if the nodes used their disks, but never created, renamed or removed a file.
 fn rotation(log: &MomentLog) -> Gap {
-    let running =
+    let seen_moments =
         || log.catalog.iter().filter(|(_, record)| record.seen > 0).map(|(moment, _)| moment);
     let changes_names = |moment: &Moment| {
         let Moment::Between(_, operation) = moment else { return false };
         matches!(operation.split_once(' '), Some(("create" | "rename" | "remove", _)))
     };
-    if !running().any(Moment::is_on_disk) || running().any(changes_names) {
+    if !seen_moments().any(Moment::is_on_disk) || seen_moments().any(changes_names) {
         return None;
     }
     Some(("a new or removed data file", "let the server use smaller files"))

@@ -133,9 +133,11 @@ impl<'a> WriteTrace<'a> {
         let slot: Slot<'a> = (transaction.key.as_deref(), &step[1]);
         let value = &step[2];
         match function {
+            // A read of a list depends on all earlier appends to it.
             Some("r") if value.is_array() => self.last_whole_read = Some(transaction.invoked),
             Some("r") => self.read(slot, value, transaction.invoked),
             Some("w") => self.write(slot, value, done),
+            // Other steps, such as appends, change the state without setting a single value.
             _ => self.acknowledged.push(done),
         }
     }

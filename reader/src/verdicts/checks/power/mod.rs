@@ -145,6 +145,7 @@ pub(super) fn shortfall(facts: &Facts<'_>) -> Option<Shortfall> {
         (None, Some(f)) if work.len() < ENOUGH_OPERATIONS => format!("no {f} was issued"),
         (None, _) => return None,
     };
+    // If operations began to succeed only after the last heal, further operations do not help without a new fault.
     let needs_fault = work.iter().copied().any(is_ok) && is_idle_until_last_heal(facts, &work);
     Some(Shortfall {
         remedy: if needs_fault { Remedy::Round(None) } else { Remedy::Operations },

@@ -86,6 +86,7 @@ fn node_answers<'a>(facts: &Facts<'a>, settle: Nanos) -> NodeAnswers<'a> {
             ever_answered.insert(node);
             ever_answered.extend(operation.node);
         }
+        // A function that may block in some state need not be answered, except on the keys that test the recovery.
         let is_of_recovery =
             operation.key.as_deref().is_some_and(|key| key.starts_with("recovery-"));
         let needs_answer =

@@ -36,6 +36,7 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
     for (statement, run) in runs(statements) {
         match &run.ending {
             Ending::Passed => {}
+            // A checking program must pass. A driver (`works`) may be stopped, and a fault may end any program.
             Ending::Failed { .. } if run.role.checks() => breaches.push(breach(statement, run)),
             Ending::Stopped if run.role.works() => {}
             _ if facts.injections.iter().any(|fault| stops(fault, statement, run)) => {}

@@ -56,6 +56,7 @@ pub(super) fn recovery_of(
 /// Returns the delays of the last calm period, including the services for which a client hung until the run ended.
 fn final_delays(facts: &Facts<'_>, machine: &Recovery) -> Vec<Delay> {
     // After the work, a node is asked until its limit has passed, even if its client then hangs.
+    // A run that ended during the work never asked. Without recorded phases, all of the time counts.
     let end = facts.end();
     let asked_since = match facts.phase(Phase::Settle) {
         Some(settle) => settle,
@@ -94,6 +95,7 @@ fn claim(facts: &Facts<'_>, properties: &Properties, kinds: &[KindProfile]) -> C
         reads: properties.reads,
         subscriptions: properties.subscriptions,
         waiting: facts.effects.map(|effects| effects.waiting.clone()),
+        // Client programs may follow redirects. Runs of old releases (`lacks_opening`) do not say which node was asked.
         may_redirect: !facts.own_clients && !facts.lacks_opening(),
     }
 }
@@ -136,6 +138,7 @@ fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> C
     };
     let limit = short(facts.recovery_limit);
     let mut message = format!("{} after the last heal, limit {limit}", short(took));
+    // An earlier recovery is mentioned if it was slower, and took more than half of the limit.
     if machine.longest_earlier > took.max(facts.recovery_limit / 2) {
         message += &format!(" · {} after an earlier one", short(machine.longest_earlier));
     }
@@ -161,6 +164,7 @@ fn gap_in_evidence(
         }
     }
     let mut untried = required.to_vec();
+    // If writes were tried, some node must also accept a change: a replica may serve read-only transactions alone.
     if streaks.contains_key(&Service::Anywhere(Access::Write)) {
         untried.push(Service::Change);
     }

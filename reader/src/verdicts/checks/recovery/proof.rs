@@ -97,10 +97,11 @@ pub(super) fn add_reasons(
     period: CalmPeriod,
     delays: &[Delay],
 ) {
+    // Each delay is judged alone.
     let judged = delays.chunks(1).filter_map(|delay| judge(facts, period, delay, &[]));
     let proven = judged.filter(|late| late.verdict == Verdict::Invalid);
     let mut reasons = Vec::from_iter(proven.filter_map(|late| late.reason()));
-    // An outage also stops the keys.
+    // If the system did not serve at all, a stuck key is only a consequence.
     if reasons.contains(&Reason::NotServed) {
         reasons.retain(|reason| *reason != Reason::StuckKey);
     }

@@ -67,7 +67,7 @@ struct DelayWords {
 
 /// Returns `None` unless the delayed duty is to rejoin or to catch up.
 fn words(facts: &Facts<'_>, delay: &Delay) -> Option<DelayWords> {
-    // The target is what the node owed. The others may have gone further, and the wait may outlast the limit.
+    // `target` is the position that the node had to reach. The others may have gone further, hence "at least".
     let end = delay.wait.to.as_seconds();
     let behind = |verb, position, index, target| {
         format!("{verb} {position} {index}, and others had reached at least {target} by {end:.1} s")

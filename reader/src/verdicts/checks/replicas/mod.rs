@@ -118,11 +118,14 @@ fn differences(
     // On a tie, pick the first group. `max_by_key` returns the last maximum, so iterate in
     // reverse.
     let groups = replicas.iter().rev().map(equal_to);
-    let Some(most) = groups.max_by_key(Vec::len) else { return Vec::new() };
-    let others = replicas.iter().filter(|replica| replica.digests != most[0].digests);
-    let nodes =
-        |first| Vec::from_iter([first].into_iter().chain(most.iter().map(|replica| replica.node)));
-    others.map(|replica| (nodes(replica.node), difference(facts, index, replica, &most))).collect()
+    let Some(largest_group) = groups.max_by_key(Vec::len) else { return Vec::new() };
+    let others = replicas.iter().filter(|replica| replica.digests != largest_group[0].digests);
+    let nodes = |first| {
+        Vec::from_iter([first].into_iter().chain(largest_group.iter().map(|replica| replica.node)))
+    };
+    others
+        .map(|replica| (nodes(replica.node), difference(facts, index, replica, &largest_group)))
+        .collect()
 }
 
 /// Returns a sentence such as "n3 has applied the same entries as n1 and n2 (up to index 9), but

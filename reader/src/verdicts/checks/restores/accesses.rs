@@ -78,6 +78,7 @@ pub(super) struct Accesses<'a> {
 }
 
 impl<'a> Accesses<'a> {
+    /// Groups the accesses by key, and notes the keys of each transaction that a backup could hold in part.
     pub(super) fn new(history: &'a History) -> Self {
         let has_lists = history.header.workload == "append";
         let mut all = Self { has_lists, by_key: BTreeMap::new(), transactions: BTreeMap::new() };
@@ -90,6 +91,7 @@ impl<'a> Accesses<'a> {
                 all.transactions.insert(operation.index, accesses.keys().cloned().collect());
             }
             for (key, access) in accesses {
+                // A failed operation adds no access, but its key is still listed, so that the key's restored value is checked.
                 all.by_key.entry(key).or_default().extend((!has_failed).then_some(access));
             }
         }

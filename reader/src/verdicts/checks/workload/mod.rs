@@ -75,6 +75,7 @@ fn judge_with_notation(
     let judged = judge(workload, history, options)?;
     let has_client_program = facts.nodes > 0 && !facts.own_clients;
     let notation = match judged.verdict() {
+        // Other clients may name a failed comparison differently, which could hide a violation.
         Some(checker::Verdict::Valid) if !facts.own_clients => {
             let hidden = workloads::misspelled_mismatches(workload, history, options);
             return Ok(hidden.map_or(judged, Judged::Undecided));

@@ -16,7 +16,7 @@ pub(super) fn add(
     is_loss: bool,
 ) -> Check {
     let history = facts.history;
-    // A verdict that depends on an assumption does not name its promise yet.
+    // Record the promise here, because a check that is undecided due to an assumption does not have it yet.
     let check =
         match workloads::weaker_register_promise(workload, history.header.consistency.as_deref()) {
             Some(promise) => check.with(fact::PROMISE, promise.to_owned()),
@@ -33,7 +33,7 @@ pub(super) fn add(
         return check;
     }
     let (mut levels, weakest) = registers.models(options);
-    // Linearizability implies the promise that is broken.
+    // The broken promise is linearizability or follows from it, so linearizability is broken too.
     levels.insert(
         0,
         LevelVerdict { level: "linearizable", ruling: checker::Verdict::Invalid, reason: None },
