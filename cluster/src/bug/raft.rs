@@ -25,7 +25,8 @@ pub(crate) fn rules(bugs: Bugs) -> Box<dyn Rules> {
     }
 }
 
-/// Implements the bug `ack-on-append`: acknowledges each proposal that this step has appended.
+/// Implements the bug `ack-on-append`: acknowledges each proposal that this step has appended. The
+/// effects of the step start at index `first`.
 fn acknowledge_appended(effects: &mut Vec<Effect>, first: usize) {
     let step = effects.split_off(first);
     for effect in step {
@@ -123,6 +124,7 @@ impl Rules for BuggyRules {
         self.replace(bug, false, |_| true)
     }
 
+    /// With a `…-before-fsync` bug, a vote or an acknowledgement never waits for the disk.
     fn waits_for_disk(&mut self, action: &DeferredAction, has_outstanding_writes: bool) -> bool {
         let bug = match action {
             DeferredAction::CountOwnVote => Bug::VoteBeforeFsync,
@@ -145,6 +147,7 @@ impl Rules for BuggyRules {
         let mut change = PaperRules.log_change(log, base, entries);
         let end = log.last().index;
         if self.bugs.has(Bug::AeTruncatesTail) {
+            // The bug cuts the log after the append's `last` entry, although nothing conflicts.
             let cuts = change.entries.is_empty() && last < end;
             self.mark(Bug::AeTruncatesTail, cuts);
             if cuts {
@@ -152,6 +155,7 @@ impl Rules for BuggyRules {
             }
         }
         if self.bugs.has(Bug::NoTruncateOnConflict) && change.truncate_from.is_some() {
+            // The bug appends the old entries beyond the append again, instead of losing them.
             let tail = log.between(last, end);
             self.mark(Bug::NoTruncateOnConflict, !tail.is_empty());
             change.entries.extend_from_slice(tail);
@@ -163,6 +167,9 @@ impl Rules for BuggyRules {
         self.replace(Bug::BacktrackStuck, is_current, |_| false)
     }
 
+    /// Returns the highest index that a quorum holds, or with `quorum-minus-one` one voter fewer.
+    /// `held` gives a voter's durable index, and `commits` whether an index would be newly
+    /// committed.
     fn held_by_quorum(
         &mut self,
         quorum: &Quorum,
@@ -203,6 +210,7 @@ impl Rules for BuggyRules {
         committed
     }
 
+    /// Returns whether a bug answers this number of reads without asking a quorum. Marks each read.
     fn answers_reads_unconfirmed(
         &mut self,
         reads: usize,
@@ -237,6 +245,8 @@ impl Rules for BuggyRules {
         self.replace(Bug::TransferKeepsLease, true, |_| false)
     }
 
+    /// Checks the lease from a heartbeat round that left at `sent` and was confirmed at `heard`.
+    /// `replace` uses the result of its closure only if that bug is enabled.
     fn is_lease_valid(
         &mut self,
         lease: Lease,
@@ -263,6 +273,8 @@ impl Rules for BuggyRules {
         self.replace(Bug::SnapshotNotRetried, true, |_| false)
     }
 
+    /// Returns the quorum of `configuration`. `replace` uses the result of its closure only if that
+    /// bug is enabled.
     fn quorum(&mut self, configuration: &Configuration) -> Quorum {
         let right = Quorum::of(configuration);
         let answer = self.replace(Bug::JointNewOnly, right, |_| {

@@ -35,7 +35,7 @@ impl Store {
     }
 
     /// Implements the bug `backup-torn`: takes the keys of one piece from a `later` state. Returns
-    /// whether that changed anything.
+    /// whether that changed anything. A hash divides the keys into `pieces` pieces.
     pub(crate) fn read_piece_from(&mut self, later: &Store, piece: u32, pieces: u32) -> bool {
         let all = self.keys.map.keys().chain(later.keys.map.keys());
         let changed: Vec<_> = all

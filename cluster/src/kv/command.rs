@@ -199,6 +199,7 @@ impl Action {
             | Action::OpenSession => {}
             Action::Transaction { transaction, decided } => {
                 transaction.encode(bytes);
+                // 0 is undecided, 1 is false, and 2 is true.
                 bytes.push(decided.map_or(0, |holds| 1 + u8::from(holds)));
             }
             Action::GrantLease { ttl_ms } => put_length(bytes, *ttl_ms as usize),

@@ -29,13 +29,13 @@ impl Default for Keys {
 }
 
 impl Keys {
-    /// Writes a value and records the change.
+    /// Writes a value and records the change. A `lease` of 0 means none.
     pub(super) fn write(&mut self, revision: Index, key: Bytes, value: Bytes, lease: u64) {
         let mut new = StoredValue { value, created: revision, revision, lease };
         let stored = self.map.get_mut(&key);
-        let before = stored.as_ref().map_or(0, |stored| stored.lease);
-        if before != lease {
-            self.leases.move_key(&key, before, lease);
+        let old_lease = stored.as_ref().map_or(0, |stored| stored.lease);
+        if old_lease != lease {
+            self.leases.move_key(&key, old_lease, lease);
         }
         if let Some(stored) = stored {
             new.created = stored.created;
@@ -61,9 +61,9 @@ impl Keys {
             Some(new) => self.map.insert(key.clone(), new),
             None => self.map.remove(key),
         };
-        let before = old.as_ref().map_or(0, |stored| stored.lease);
-        if before != lease {
-            self.leases.move_key(key, before, lease);
+        let old_lease = old.as_ref().map_or(0, |stored| stored.lease);
+        if old_lease != lease {
+            self.leases.move_key(key, old_lease, lease);
         }
         old
     }

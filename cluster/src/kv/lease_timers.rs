@@ -88,6 +88,7 @@ impl LeaseTimers {
         for (id, (renewed, deadline)) in &mut self.deadlines {
             if *deadline <= now {
                 due.push((*id, *renewed));
+                // The proposal that ends the lease may be lost, so the lease becomes due again.
                 *deadline = now + RETRY;
             }
         }

@@ -45,6 +45,7 @@ impl Store {
 
     /// Releases a lock if it is held with this token.
     pub(super) fn release(&mut self, index: Index, name: Bytes, token: u64) -> Answer {
+        // The holder's token, or 0 if the lock is free.
         let holder = self.keys.map.get(&name).map_or(0, |held| held.created);
         let mut is_allowed = holder != 0 && holder == token;
         // Implements the bug `release-ignores-token`: any client can release the lock.

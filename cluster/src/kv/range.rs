@@ -69,7 +69,8 @@ impl RangeRead {
 }
 
 impl Keys {
-    /// Returns the keys and values in a range.
+    /// Returns the keys and values in a range. An empty `end` means no upper bound. The result has
+    /// `more` set if a limit has cut it short.
     pub(super) fn range(&self, read: &RangeRead) -> RangeResult {
         let KeyRange { start, end } = &read.range;
         let limit = match read.limit as usize {

@@ -84,6 +84,7 @@ pub fn run_with(config: Config, options: Options) -> Result<(), NodeError> {
     });
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     if !was_ready.get() {
+        // A failed start leaves no new lock file or empty directory behind.
         directory.remove_created();
     }
     result

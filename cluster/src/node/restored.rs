@@ -30,6 +30,7 @@ pub(crate) fn found(
     let unlimited = RateLimiter { rate: u64::MAX, stop: Arc::default() };
     SnapshotFiles::new(Arc::clone(&disk), cluster, Bugs::NONE)
         .write(snapshot, store, &unlimited)?;
+    // Opening the log and the identities creates their files.
     drop(Wal::open(Arc::clone(&disk), id, SEGMENT_SIZE, Bugs::NONE)?);
     Identities::open(Arc::clone(&disk))?;
     Ok(founders::save(&*disk, cluster, &snapshot.configuration.voters)?)

@@ -87,6 +87,7 @@ pub(super) fn snapshot(step: Step, from: NodeId, to: NodeId, term: Term, last: P
     tap(step, from, to, &encode(SNAPSHOT, &offer));
 }
 
+/// Encodes a message for the tap. An append is shortened if it is large or has a configuration.
 fn encode_envelope(envelope: &Envelope) -> Vec<u8> {
     let is_plain = |append: &proto::Append| {
         append.entries.len() <= ENTRIES
@@ -105,6 +106,7 @@ fn encode_envelope(envelope: &Envelope) -> Vec<u8> {
 
 /// Cuts an append down to [`ENTRIES`] entries and [`COMMAND_BYTES`], and removes all addresses.
 fn shorten(append: &proto::Append) -> proto::Append {
+    // Keep the first entries and the very last entry.
     let (first, rest) = append.entries.split_at(append.entries.len().min(ENTRIES - 1));
     let mut entries: Vec<_> = first.iter().chain(rest.last()).cloned().collect();
     let mut bytes = 0;

@@ -34,6 +34,7 @@ impl Raft {
     pub(super) fn election_timeout(&mut self, effects: &mut Effects<'_>) {
         effects.push(Effect::SetTimer(Timer::Election));
         let durable = self.gate.durable_if_outstanding();
+        // Writes are outstanding, and none has become durable since the previous timeout.
         let stalled = durable.is_some() && durable == self.durable_at_last_timeout;
         self.durable_at_last_timeout = durable;
         match &self.role_state {
@@ -55,9 +56,10 @@ impl Raft {
             // A joining or removed node waits until a leader contacts it.
             Campaign::Wait => self.become_follower(self.hard_state.term, None, effects),
             Campaign::PreVote => self.request_pre_votes(effects),
+            // Only a deliberate bug skips the pre-vote here.
             Campaign::Immediately => {
                 self.leader = None;
-                self.campaign(false, effects);
+                self.campaign(/* forced */ false, effects);
             }
         }
     }
@@ -118,6 +120,7 @@ impl Raft {
 
     /// Starts an election: increments the term, votes for itself and requests votes. The requests
     /// are sent, and the node's own vote counts, once the term, the vote and the log are durable.
+    /// `forced` is set in a leadership transfer: voters then answer although they hear a leader.
     pub(super) fn campaign(&mut self, forced: bool, effects: &mut Effects<'_>) {
         self.gate.discard_held();
         let id = self.config.id;
@@ -215,13 +218,17 @@ impl Raft {
     pub(super) fn has_stalled_writes(&mut self) -> bool {
         let durable = self.gate.durable_if_outstanding();
         let beats = self.config.election_beats;
-        let (before, idle) = self.durable_at_last_heartbeat;
-        let idle = if durable.is_some() && durable == before { idle.saturating_add(1) } else { 0 };
-        self.durable_at_last_heartbeat = (durable, idle);
+        let (durable_before, stalled_beats) = self.durable_at_last_heartbeat;
+        let stalled_beats = if durable.is_some() && durable == durable_before {
+            stalled_beats.saturating_add(1)
+        } else {
+            0
+        };
+        self.durable_at_last_heartbeat = (durable, stalled_beats);
         let RoleState::Leader(leadership) = &self.role_state else { return false };
         let followers = &leadership.followers;
         let works = |id: NodeId| followers.get(&id).is_some_and(|f| !f.is_stalled(beats));
-        idle >= beats
+        stalled_beats >= beats
             || !self.membership.quorum.has_majority(|id| id == self.config.id || works(id))
     }
 

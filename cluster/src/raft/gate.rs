@@ -147,6 +147,7 @@ impl DurabilityGate {
             self.last_ticket
         );
         self.durable_ticket = self.durable_ticket.max(ticket);
+        // `pending` has the ticket and the last log index of each outstanding batch.
         let durable = self.pending.partition_point(|(written, _)| *written <= ticket);
         for (_, index) in self.pending.drain(..durable) {
             self.durable = self.durable.max(index);

@@ -144,6 +144,7 @@ impl Raft {
         if leadership.lease.ended {
             return false;
         }
+        // When the last confirmed timed round was sent, and when a quorum had answered it.
         let Some((sent, heard)) = leadership.lease.confirmed else { return false };
         effects.rules.is_lease_valid(lease, sent, heard, self.now)
     }

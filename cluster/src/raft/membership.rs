@@ -71,8 +71,8 @@ impl Membership {
             Some(snapshot) => Membership::from_snapshot(snapshot, rules),
             None => Membership::new(config.configuration.clone(), rules),
         };
-        let (known, _) = membership.newest();
-        for entry in log.iter().filter(|entry| entry.index > known) {
+        let (configured_at, _) = membership.newest();
+        for entry in log.iter().filter(|entry| entry.index > configured_at) {
             if let Payload::Configuration(configuration) = &entry.payload {
                 membership.appended(entry.index, configuration, rules);
             }

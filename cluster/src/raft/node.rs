@@ -136,12 +136,14 @@ impl Raft {
         effects: &mut Vec<Effect>,
         act: impl FnOnce(&mut Raft, &mut Effects<'_>),
     ) {
-        let first = effects.len();
+        let first_new_effect = effects.len();
         let mut rules = self.config.rules();
         act(self, &mut Effects { effects, rules: &mut *rules });
-        rules.end_step(effects, first);
+        rules.end_step(effects, first_new_effect);
     }
 
+    /// Starts the node: sets its timers, and reports its members and its role. The `recovered_…`
+    /// rules return the vote and the commit index unchanged, unless a deliberate bug is enabled.
     fn begin(&mut self, effects: &mut Effects<'_>) {
         self.hard_state.vote = effects.rules.recovered_vote(self.hard_state.vote);
         effects.push(Effect::SetTimer(Timer::Election));
@@ -323,7 +325,7 @@ impl Raft {
             .check_invariant(!leads, format_args!("n{leader} and n{id} both lead term {term}"));
         self.become_follower(self.hard_state.term, Some(leader), effects);
         self.has_contact = true;
-        self.end_transfer(true, effects);
+        self.end_transfer(/* moved */ true, effects);
         effects.push(Effect::SetTimer(Timer::Election));
         effects.push(Effect::SetTimer(Timer::Contact));
     }

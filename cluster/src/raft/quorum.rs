@@ -195,7 +195,8 @@ impl Quorum {
         })
     }
 
-    /// Counts the votes of an election.
+    /// Counts the votes of an election. It is pending while the voters that have not refused could
+    /// still form a majority.
     pub(super) fn tally(&self, votes: &BTreeMap<NodeId, bool>) -> VoteResult {
         let voted = |voter: NodeId, wanted| votes.get(&voter).copied() == Some(wanted);
         if self.has_majority(|voter| voted(voter, true)) {

@@ -57,6 +57,7 @@ impl Reads {
     pub(super) fn abandon(self, leader: Option<NodeId>, effects: &mut Effects<'_>) {
         let reason = Rejection::NotLeader { leader };
         for WaitingRead { tag, index, .. } in self.waiting {
+            // Always true, unless a deliberate bug is enabled.
             let fails = effects.rules.fails_unconfirmed_read();
             effects.push(match fails {
                 true => Effect::ReadFailed { tag, reason },

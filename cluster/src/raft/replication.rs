@@ -29,6 +29,7 @@ impl Raft {
                 effects.push(Effect::Rejected { tag, reason: Rejection::Transferring });
                 continue;
             }
+            // A command larger than the limit is accepted if no other bytes are uncommitted.
             let waiting = leadership.uncommitted_bytes;
             if waiting > 0 && waiting + command.len() > self.config.limits.uncommitted_bytes {
                 effects.push(Effect::Rejected { tag, reason: Rejection::Overloaded });
@@ -65,6 +66,7 @@ impl Raft {
         while follower.can_send(last, limits) {
             let before = follower.next - 1;
             let Some(base_term) = self.log.term_at(before) else {
+                // The entries that the follower needs were compacted away.
                 return self.send_snapshot(to, effects);
             };
             let entries = self.log.entries_for_append(follower.next, limits);
@@ -104,6 +106,7 @@ impl Raft {
         let Some(follower) = leadership.followers.get_mut(&from) else { return };
         follower.answered = true;
         follower.rejected();
+        // Ignore a stale rejection.
         if !effects.rules.retries_earlier(follower.is_current_rejection(base)) {
             return;
         }
@@ -270,6 +273,7 @@ impl Raft {
             "n{id}: the leader of term {term} lacks entry {index}, committed up to {commit}"
         );
         effects.rules.check_invariant(index > commit, broken);
+        // This lowers the commit index only if a deliberate bug has broken that invariant.
         self.commit = commit.min(index - 1);
         self.gate.write_truncation(index);
         self.log.truncate_from(index);

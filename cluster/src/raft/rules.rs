@@ -215,6 +215,7 @@ pub(crate) trait Rules {
         heard: ClockReading,
         now: ClockReading,
     ) -> bool {
+        // Only a deliberate bug counts from the time at which the round was confirmed.
         let _ = heard;
         now.steady.saturating_sub(sent.steady) < lease.length()
     }

@@ -63,8 +63,9 @@ impl Raft {
         let last = snapshot.last.index;
         self.snapshot = Some(snapshot);
         let limits = &self.config.limits;
-        let spare = self.log.last_before_tail(last, limits.tail_entries, limits.tail_bytes);
-        let index = spare.min(self.applied).min(self.lowest_snapshot_in_transfer());
+        let last_before_tail =
+            self.log.last_before_tail(last, limits.tail_entries, limits.tail_bytes);
+        let index = last_before_tail.min(self.applied).min(self.lowest_snapshot_in_transfer());
         if index > self.log.base().index {
             effects.push(Effect::Forgotten(self.log.discard_up_to(index)));
             self.gate.write_compaction(self.log.base());
@@ -160,6 +161,7 @@ impl Raft {
         self.applied = snapshot.last.index;
         self.gate.write_reset(snapshot.clone());
         effects.push(Effect::Restore(snapshot.clone()));
+        // Always true, unless a deliberate bug is enabled.
         if effects.rules.takes_configuration(self.configuration(), &snapshot.configuration) {
             self.membership = Membership::from_snapshot(&snapshot, effects.rules);
             self.configuration_changed(effects);

@@ -134,7 +134,7 @@ impl Raft {
         if waits && self.membership.may_campaign(self.config.id) {
             self.leader = None;
             self.has_contact = false;
-            self.campaign(true, effects);
+            self.campaign(/* forced */ true, effects);
         }
     }
 }

@@ -157,9 +157,11 @@ impl Relays {
             Effect::Role { role, term, .. } => {
                 self.forwarder.forget_before(term);
                 if role != Role::Leader {
+                    // Term 0 tells the router that this node does not lead.
                     self.router.start_term(0);
                 }
             }
+            // These reads stand for a learner's request for a read index.
             Effect::ReadReady { tag, index } if RemoteReads::owns(tag) => {
                 self.outputs.extend(self.remote_reads.answer(tag, Some(index)));
                 return None;
@@ -178,6 +180,7 @@ impl Relays {
         if matches!(message.body, Body::Append { .. }) {
             return self.router.route(message, self.now, &mut self.outputs);
         }
+        // The answer to a relayed append returns through the relay that brought the append.
         let path = self.return_path.filter(|path| path.leader == message.to);
         let path = path.filter(|path| match message.body {
             // A direct append or a snapshot is acknowledged directly, because its relay may have failed.

@@ -86,7 +86,7 @@ impl LearnerReads {
         outputs.push(Output::Send(leader, Packet::ReadIndexRequest { request }));
     }
 
-    /// Handles the leader's answer to a request.
+    /// Handles the leader's answer to a request. `index` is `None` if the leader has refused.
     pub(super) fn answered(
         &mut self,
         request: u64,

@@ -113,6 +113,7 @@ impl Router {
     fn form_groups(&mut self) {
         let mut known: BTreeMap<_, _> =
             self.groups.drain(..).flat_map(|group| group.followers).collect();
+        // The term is 0 while this node does not lead.
         let count = if self.term == 0 { 0 } else { self.relays.min(self.members.len()) };
         for first in 0..count {
             let members = self.members.iter().skip(first).step_by(count);
@@ -181,6 +182,7 @@ impl Router {
                 group.relay = None;
             } else if now >= group.tolerates_until && group.is_slow(now, self.election / 2) {
                 group.relay = None;
+                // The next relay is not replaced for slowness before this time.
                 group.tolerates_until = now + SLOW_TIMEOUTS * self.election;
             }
         }
@@ -266,7 +268,7 @@ impl Group {
         }
     }
 
-    /// Makes the next usable member the relay. The member `usable` is known to be one.
+    /// Makes the next usable member the relay. Falls back on the member `usable`.
     fn choose_relay(&mut self, usable: NodeId, now: Micros, outputs: &mut Vec<Output>) -> NodeId {
         let candidates = self.followers.iter().filter(|(_, follower)| follower.uses_relays(now));
         // Take the lowest ID above the last relay, or else start again from the lowest ID.

@@ -206,6 +206,7 @@ impl Calls {
         }
         for (id, task) in self.tasks.iter_mut().filter(|(_, task)| task.due <= context.now) {
             if let Some((group, node)) = task.awaited.take() {
+                // The node has not replied in time, so guess that the next node of the group leads.
                 task.silences += 1;
                 task.hindrance = Hindrance::NoLeader(group);
                 self.guesses.insert(group, Guess::After(node));
@@ -221,6 +222,7 @@ impl Calls {
         }
         match task.work {
             Work::Chain { duty, .. } => drop(duty.map(|duty| self.running.remove(&duty))),
+            // `doubts` are the attempts that may have committed the transaction.
             Work::Client { tag, coordinator } if task.doubts.is_empty() => {
                 coordinator.aborts().into_iter().for_each(|abort| self.start(None, abort, context));
                 context.output.outcomes.push((tag, Outcome::NotApplied(task.hindrance)));
@@ -245,6 +247,8 @@ impl Calls {
         let awaited = if call.number == task.latest_attempt { task.awaited } else { None };
         match reply {
             Ok(response) if call.number >= task.first_attempt => {
+                // The current request is answered. Remember the leader, and reset the task for its
+                // next request.
                 if let Some((group, _)) = awaited {
                     self.guesses.insert(group, Guess::Is(from));
                 }
@@ -309,6 +313,7 @@ impl Calls {
                     if let Some(duty) = duty.take() {
                         self.running.remove(&duty);
                         if matches!(duty, Duty::Fill(_) | Duty::Clear(_)) {
+                            // This tells `Host::direct` that the next map of the handover is due.
                             self.completed = Some(duty);
                         }
                     }

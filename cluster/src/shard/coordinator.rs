@@ -85,6 +85,7 @@ impl Coordinator {
     /// the read or commit that ends the transaction.
     fn cut(&self, range: &KeyRange) -> Request {
         let part = self.whole.within(range);
+        // The shard with the transaction's last key decides it.
         let decider = self.whole.end();
         let is_alone = self.participants.is_empty();
         if decider > End::of(range) {

@@ -25,7 +25,7 @@ pub(super) enum Duty {
 }
 
 impl Machine {
-    /// Returns the first request of each delivery.
+    /// Returns a request for each participant that has yet to learn of a commit decided here.
     pub(super) fn deliveries(&self) -> impl Iterator<Item = (Duty, Request)> {
         self.decisions.iter().flat_map(|(&id, decision)| {
             decision.participants.iter().map(move |at| {
@@ -47,6 +47,8 @@ impl Machine {
     ) -> Option<(Duty, Request)> {
         let prepared = self.prepared.get(&id)?;
         let own = prepared.part.end();
+        // A correct shard asks the deciding shard for the outcome. With the bug, it aborts by
+        // itself.
         let request = match bugs.apply(LayerBug::ShardAbortsAlone, true) {
             true => Request::Resolve { id, at: own.clone(), committed: None, decider: None },
             false => Request::Settle { id, at: prepared.decider.clone(), participant: own.clone() },
@@ -56,7 +58,8 @@ impl Machine {
 }
 
 impl Handover {
-    /// Returns the first request of what remains to be done.
+    /// Returns the handover's current duty with its first request: to fill the target until the map
+    /// has switched to it, and then to clear the source.
     pub(super) fn duty(&self, piece_bytes: usize) -> (Duty, Request) {
         let source = self.source.group;
         let target = self.target.group;

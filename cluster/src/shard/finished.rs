@@ -30,6 +30,8 @@ impl Finished {
         self.0.get(&node).is_some_and(|set| serial <= set.floor || set.above.contains(&serial))
     }
 
+    /// Records a transaction as finished. For each coordinator, all serial numbers up to `floor`
+    /// count as finished, and `above` holds the later finished numbers.
     pub(super) fn insert(&mut self, id: TransactionId) {
         if self.contains(id) {
             return;

@@ -221,6 +221,7 @@ impl Machine {
     /// Deletes some of the keys from `start` on, and ends the handover after the last one. A group
     /// that has moved deletes nothing, because its nodes discard it as a whole.
     fn clear(&mut self, start: &Bytes, bugs: &mut SeededBugs) -> Response {
+        // A group that has moved has no range left.
         if self.range.is_some() && !bugs.has(LayerBug::MovedRangeServes) {
             let keys = self.values.range(start.clone()..).take(CLEARED_AT_ONCE);
             let keys: Vec<Bytes> = keys.map(|(key, _)| key.clone()).collect();

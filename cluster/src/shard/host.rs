@@ -83,6 +83,7 @@ impl Host {
             .into_iter()
             .partition(|(group, _)| own.contains_key(group));
         self.replicas = kept;
+        // The driver frees the removed replicas, outside its event loop.
         self.context.output.garbage.push(Box::new(gone));
         for (group, shard) in own {
             let saved = saved.remove(&group).unwrap_or_default();
@@ -128,6 +129,7 @@ impl Host {
             }
             _ => {}
         }
+        // The next flush visits the touched replicas.
         self.touched.insert(group);
     }
 
@@ -165,6 +167,7 @@ impl Host {
                 self.calls.start(Some(duty), request, &self.context);
                 None
             }
+            // The duty is complete: the target is filled, or else the source is cleared.
             (Duty::Fill(_), _) => map.switched(),
             _ => Some(map.cleared()),
         }
@@ -184,6 +187,7 @@ impl Host {
                     self.touched.insert(group);
                 }
             }
+            // Transaction ids are unique only once the number of this start is durable.
             if let Some(map) = &self.map
                 && self.is_boot_durable
             {

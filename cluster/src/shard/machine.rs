@@ -217,6 +217,7 @@ impl Machine {
         votes.join(part.vote(&self.values, self.revision), part);
         let committed = votes.decision();
         let answer = votes.into_answer(committed.revision);
+        // There is no answer if a value or the result is too large. Nothing is written then.
         if answer.is_some() {
             self.write(part, committed);
             if let Some(id) = *id {

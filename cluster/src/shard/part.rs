@@ -262,8 +262,10 @@ impl Vote {
 
     /// Returns the answer for the client, once all parts have voted.
     pub(super) fn into_answer(mut self, revision: u64) -> Answer {
+        // The results of `otherwise` are at index 0, and those of `then` at index 1.
         let results = self.results[usize::from(self.holds)].take()?;
         let mut results: Vec<OperationResult> = results.into_values().collect();
+        // Values that this transaction wrote have a placeholder for its revision.
         let decide = |stored: &mut StoredValue| {
             for field in [&mut stored.created, &mut stored.revision] {
                 *field = if *field == UNDECIDED { revision } else { *field };

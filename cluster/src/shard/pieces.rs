@@ -37,15 +37,18 @@ pub(super) fn take_piece(items: &mut impl Iterator<Item = Item>, size: usize) ->
     while bytes < size
         && let Some(item) = items.next()
     {
-        let own = postcard::serialize_with_flavor(&item, postcard::ser_flavors::Size::default());
+        let encoded_size =
+            postcard::serialize_with_flavor(&item, postcard::ser_flavors::Size::default());
         // The constant limits the number of items, each of which costs the receiver an insertion.
-        bytes += 64 + own.unwrap_or(size);
+        bytes += 64 + encoded_size.unwrap_or(size);
         piece.push(item);
     }
     piece
 }
 
 impl Machine {
+    /// Splits the machine into items. The first is the machine itself, with its large tables
+    /// emptied.
     fn into_items(mut self) -> impl Iterator<Item = Item> + Send {
         use std::mem::take;
         let values = take(&mut self.values).into_iter().map(|(k, v)| Item::Value(k, Some(v)));

@@ -51,6 +51,7 @@ impl ShardMap {
     pub(crate) fn founding(shards: u32, voters: &Voters) -> ShardMap {
         let size = REPLICAS.min(voters.len());
         let mut ring = voters.iter().copied().cycle();
+        // For each node, the number of shards that list it first.
         let mut first_leaders = BTreeMap::<NodeId, usize>::new();
         let shard = |number| {
             let mut nodes: Vec<NodeId> = ring.by_ref().take(size).collect();

@@ -83,6 +83,7 @@ impl Request {
 
     /// Returns the group that is responsible according to `map`.
     pub(super) fn addressee<'a>(&self, map: &'a ShardMap) -> Option<&'a Shard> {
+        // An `End` is an exclusive upper bound, so its shard holds the keys right before it.
         let before = |end: &End| Some(map.shard_before(end));
         let numbered = |group: &GroupId| map.groups().find(|shard| shard.group == *group);
         match self {

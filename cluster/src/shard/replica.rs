@@ -172,7 +172,7 @@ impl Replica {
             call.reply(Err(Refusal::Blocked), context);
         }
         while let Some((&to, _)) = self.senders.iter().find(|(_, sender)| sender.until <= now) {
-            self.end_snapshot(to, false, context);
+            self.end_snapshot(to, /* arrived */ false, context);
         }
         self.overdue_inquiries(context)
     }
@@ -223,6 +223,7 @@ impl Replica {
             if call.request.is_read() {
                 reads.push(self.next_tag);
             } else {
+                // `vote_early` acts only for a deliberate bug.
                 self.vote_early(&call, &proposals, context);
                 claimed.extend(call.claim());
                 let command = postcard::to_stdvec(&call.request).unwrap_or_default().into();
@@ -382,6 +383,7 @@ impl Replica {
         if !self.leads() {
             self.step_down(context);
         }
+        // A new leader's no-op has no request. `inherit` acts only for a deliberate bug.
         let Some(request) = request_of(entry) else { return self.inherit(context) };
         let reply = self.machine.execute(&request, &mut context.bugs);
         if let (Request::Commit(commit), Ok(Response::Executed(Some(_)))) = (&request, &reply)
@@ -477,6 +479,7 @@ impl Replica {
 
     /// Reports that a checkpoint with this snapshot is durable.
     pub(super) fn saved(&mut self, saved: Snapshot, context: &mut Context) {
+        // A received snapshot is acknowledged and passed to the core only once it is durable.
         let is_covered = |receiver: &&SnapshotReceiver| {
             receiver.is_complete && receiver.snapshot.last.index <= saved.last.index
         };

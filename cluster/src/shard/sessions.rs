@@ -38,7 +38,8 @@ pub(super) fn size(answer: &Answer) -> usize {
 }
 
 impl Sessions {
-    /// Returns the response to an operation that must not be executed.
+    /// Returns the response to an operation that must not be executed. Returns `None` if the
+    /// operation is new, or has no session (0).
     pub(super) fn look_up(&self, tag: SessionTag) -> Option<Response> {
         let SessionTag { session, sequence, .. } = tag;
         if session == 0 {
@@ -115,8 +116,9 @@ impl Sessions {
         Sessions { answers: OrdMap::new(), ..self.clone() }
     }
 
-    /// Completes a handover. The source has read `later` after the answers that are here. Any answer
-    /// that it dropped in between is therefore below a floor of `later`.
+    /// Completes a handover. The source has read `later` after the answers that are here. It may
+    /// have dropped some of them in between. So this takes the sessions of `later`, and keeps only
+    /// the answers above each session's `floor`, the sequence number up to which answers are dropped.
     pub(super) fn adopt(&mut self, later: &Sessions) {
         let answers = std::mem::take(&mut self.answers);
         let floors = later

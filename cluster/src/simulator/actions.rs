@@ -331,6 +331,7 @@ impl ActionNumbers {
         }
     }
 
+    /// Chooses a change of members. A set of voters has one bit for each node.
     fn membership_request(&self) -> MembershipRequest {
         match self.numbers[Self::DETAIL] % 8 {
             0..=2 => MembershipRequest::Enroll,
@@ -375,7 +376,9 @@ impl ActionNumbers {
     /// Creates several candidates in one term. The votes for one of them may be delayed, and a node
     /// that has voted may crash.
     fn duel(&self) -> Vec<Timed> {
+        // The remainders of these random numbers choose the variant.
         let [_, kind, _, _, voter, candidates, ..] = self.numbers;
+        // The candidate that gets its votes late, if any.
         let waits = kind.is_multiple_of(2).then(|| self.node());
         let duel = Action::Duel { down: self.duration(300, 1500), waits };
         let down_us = 500 + voter % 6000;

@@ -242,7 +242,9 @@ impl Clients {
         queue: &mut EventQueue,
     ) {
         if self.clients[client].attempt == attempt {
-            self.attempt_failed(now, client, None, "timeout", true, queue);
+            self.attempt_failed(
+                now, client, None, "timeout", /* may_have_happened */ true, queue,
+            );
         }
     }
 
@@ -353,6 +355,8 @@ impl Clients {
         self.schedule_next(next, number, queue);
     }
 
+    /// Counts an unknown outcome for the call's key, or notes the value that the key has after a
+    /// success.
     fn update_key(&mut self, call: Call, kind: Kind, value: Option<i64>) {
         let Some(key) = self.keys.iter_mut().find(|key| key.name == call.key()) else { return };
         key.unknown += u64::from(kind == Kind::Info);

@@ -47,6 +47,7 @@ struct DelayedMessages {
 
 impl World {
     /// Crashes the leader and lets the election timers of all other nodes fire at the same time.
+    /// The leader stays down for `down`. The votes for the node `waits` are delayed.
     pub(super) fn duel(&mut self, leader: NodeId, down: Time, waits: Option<NodeId>) {
         self.crash(leader, down);
         if let Some(to) = waits {
@@ -85,6 +86,7 @@ impl World {
     /// Holds the message back if a fault delays it. Otherwise returns the message.
     pub(super) fn delay_if_selected(&mut self, message: Message) -> Option<Message> {
         let Some(delayed) = &mut self.event_faults.delayed else { return Some(message) };
+        // A fault that names a sender delays its acknowledgements. Any other delays granted votes.
         let is_selected = match (&message.body, delayed.from) {
             (Body::AppendAccepted { .. }, Some(from)) => message.from == from,
             (Body::VoteAnswer { granted: true }, None) => true,
@@ -125,6 +127,7 @@ impl World {
 
     /// Handles a new leader. Returns its downtime if an event fault crashes it.
     pub(super) fn crash_after_election(&mut self, id: NodeId, term: u64) -> Option<Time> {
+        // If this fault is armed, crash the other nodes that voted for the new leader.
         if let Some(down) = self.event_faults.electors.take() {
             for voter in 1..=self.nodes.len() as NodeId {
                 let voted = self.nodes[place(voter)].disk.hard_state;

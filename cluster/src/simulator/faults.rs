@@ -98,6 +98,7 @@ impl World {
                 let all = 1..=self.nodes.len() as NodeId;
                 all.filter(|id| term_led(id).is_some()).max_by_key(term_led)
             }
+            // The leader that the last `Fork` action cut off.
             Target::Former => self.event_faults.fork.map(|(leader, _)| leader),
         }
     }
@@ -132,6 +133,8 @@ impl World {
         self.queue.add(self.now.saturating_add(down), SimulationEvent::Start(id));
     }
 
+    /// Pauses a running node for `time`. Its events collect in `held_events`. Pauses are numbered,
+    /// so that a `Resume` ends only its own pause.
     fn pause(&mut self, id: NodeId, time: Time) {
         let until = self.now + time;
         let node = &mut self.nodes[place(id)];
@@ -145,7 +148,7 @@ impl World {
     }
 
     /// Resumes a paused node. Like a real process, it first handles expired timers and then the
-    /// messages that have arrived.
+    /// messages that have arrived. Does nothing unless `pause` is the number of the current pause.
     pub(super) fn resume(&mut self, id: NodeId, pause: u64) {
         let node = &mut self.nodes[place(id)];
         let Some(held) = node.held_events.take_if(|_| node.pause == pause) else { return };

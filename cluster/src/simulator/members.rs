@@ -48,6 +48,7 @@ impl World {
                 leaves_enough_voters.then_some(Change::Remove { id })
             }
             MembershipRequest::Voters(bits) => {
+                // `bits` has one bit for each node, starting with node 1.
                 let chosen = |id: &NodeId| bits >> (id - 1) & 1 == 1;
                 let voters: BTreeSet<NodeId> =
                     current.members().into_iter().filter(chosen).collect();

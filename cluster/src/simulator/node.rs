@@ -161,5 +161,6 @@ pub(super) fn timer_duration(
         Timer::Heartbeat => 100 * MS,
         Timer::Contact => ELECTION_TIMEOUT,
     };
+    // A clock's rate is in thousandths of the true rate.
     usual * 1000 / settings.rates[place(node)]
 }

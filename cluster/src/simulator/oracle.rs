@@ -240,6 +240,8 @@ impl Oracle {
         let kept = known.is_none_or(|term| term == position.term);
         self.check(kept, Promise::AcknowledgedWriteKept, text);
         if known.is_none() {
+            // Nothing is committed at this index yet. The check follows when an entry is applied
+            // there.
             self.early.insert(position.index, position.term);
         }
     }
@@ -403,6 +405,7 @@ impl Oracle {
         answer: Option<Applied>,
         state_hash: u64,
     ) {
+        // The term in which the entry is first seen to be committed.
         let seen = nodes[place(id)].raft.as_ref().map_or(0, crate::raft::Raft::term);
         self.facts.committed += 1;
         self.facts.committed_after_crash += u64::from(self.facts.crashes > 0);

@@ -99,6 +99,7 @@ fn to_reply(answer: &Answer) -> Reply {
         Answer::Mismatch => Reply::Mismatch,
         Answer::Opened(session) => Reply::Opened(session),
         Answer::SessionExpired => Reply::Refused("session-expired"),
+        // The command may have been applied, but its answer is no longer kept.
         Answer::SessionStale => Reply::Unknown,
         Answer::Malformed => Reply::Refused("malformed"),
         // These clients only write, compare-and-set and delete.
@@ -117,6 +118,8 @@ fn to_reply(answer: &Answer) -> Reply {
 pub(super) fn command(request: &Request, decided: bool) -> Arc<[u8]> {
     let value = |value: i64| Bytes::copy_from_slice(&value.to_le_bytes());
     let action = match request.kind {
+        // A read never gets here, because the caller serves it without a log entry. It is listed
+        // only to complete the match.
         RequestKind::OpenSession | RequestKind::Call(Call::Read { .. }) => Action::OpenSession,
         RequestKind::Call(Call::Write { key, value: to }) => {
             Action::Write { key: encode_key(key), value: value(to) }

@@ -54,6 +54,7 @@ impl World {
         let settings = RandomSettings::draw(plan);
         let all = plan.nodes + settings.spares;
         let random = |purpose| Random::new(plan.seed, plan.episode, purpose);
+        // Faults occur in the safety phase, which is the first three quarters of the episode.
         let drawn = || actions::draw(plan, &settings, plan.length * 3 / 4);
         World {
             now: 0,
@@ -125,6 +126,7 @@ impl World {
             };
             self.now = time;
             self.oracle.now = time;
+            // The digest is a fingerprint of the times and the order of all events.
             self.digest = (self.digest ^ time ^ (sequence << 40)).wrapping_mul(FNV_PRIME);
             self.handle(event);
         }

@@ -100,6 +100,7 @@ impl SnapshotFiles {
     }
 
     /// Removes all leftover files, and makes the newest snapshot durable. It must have been read.
+    /// `renew_parts` rewrites partially received snapshots, so that a later sync covers them.
     pub(crate) fn tidy(&self) -> Result<(), SnapshotError> {
         let names = self.disk.names().map_err(|e| self.failed("list", "the data directory", e))?;
         if names.iter().any(|name| name == TEMPORARY_NAME) {
@@ -164,6 +165,7 @@ impl SnapshotFiles {
         if newest.is_some_and(|newest| newest > last) {
             return self.disk.remove(temporary);
         }
+        // The names are equal only with the bug `snapshot-in-place`.
         if temporary != file::name(last) {
             self.disk.rename(temporary, &file::name(last))?;
         }

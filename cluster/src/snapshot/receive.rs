@@ -55,6 +55,7 @@ impl SnapshotFiles {
         Ok(())
     }
 
+    /// Overwrites a file with its own bytes, so that the next sync writes all of them to disk.
     fn renew(&self, name: &str) -> io::Result<()> {
         let mut reader = self.disk.reader(name, 0)?;
         let mut writer = FileWriter::resume(&*self.disk, name, 0)?;

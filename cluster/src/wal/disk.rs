@@ -185,7 +185,8 @@ impl Disk for Directory {
 
     fn reader(&self, name: &str, from: u64) -> io::Result<Box<dyn Read + Send>> {
         let mut file = File::open(self.path.join(name))?;
-        // The lock keeps the reaper from truncating the file. Where locks fail, so does the reaper's.
+        // The reaper thread truncates a removed file only if it can lock it, which this lock
+        // prevents. On a file system without locks, the reaper's attempt fails too.
         drop(file.try_lock_shared());
         if file.metadata()?.nlink() == 0 {
             // The file was removed before it was locked.

@@ -85,6 +85,7 @@ impl MemoryDisk {
             }
             file.now.clone_from(&file.durable);
         }
+        // The restart lifts the limit of `fail_after`.
         inner.left = None;
     }
 

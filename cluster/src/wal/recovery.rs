@@ -179,6 +179,7 @@ fn finish_scan(
         let message = format!("this segment is missing, but segment {oldest} exists");
         return Err(damage(disk, &segment_name(oldest - 1), 0, message));
     }
+    // The segments that the last compaction covers are left to be deleted.
     scan.stale.extend(oldest..replay.first_segment());
     let oldest = segment_name(oldest);
     let log = replay.finish().map_err(|message| damage(disk, &oldest, 0, message))?;

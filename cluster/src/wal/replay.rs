@@ -79,6 +79,7 @@ impl Replay {
                 self.known_base = KnownBase::IndexAndTerm;
                 self.highest = position.index;
                 self.reset = Some(position.index);
+                // The reset supersedes the start of the log that an earlier compaction gave.
                 if let Some(compact) = &mut self.compact {
                     compact.base = position;
                 }
@@ -104,6 +105,8 @@ impl Replay {
         Ok(())
     }
 
+    /// Removes the entries from `index` on. The base is the position before the first entry. While
+    /// nothing is known of it, there are no entries to remove.
     fn truncate_from(&mut self, index: u64) -> Result<(), String> {
         let base = self.contents.base.index;
         let last = self.last();
@@ -124,6 +127,7 @@ impl Replay {
 
     fn entry(&mut self, entry: Entry) -> Result<(), String> {
         if self.known_base == KnownBase::Nothing {
+            // Earlier segments are gone, so the log starts here. The preceding term is unknown.
             self.contents.base = Position { term: 0, index: entry.index.saturating_sub(1) };
             self.known_base = KnownBase::IndexOnly;
         }
@@ -165,12 +169,12 @@ impl Replay {
         if known_base == KnownBase::Nothing {
             contents.base = base;
         }
-        let begins = contents.base.index;
-        if known_base == KnownBase::IndexOnly && begins > base.index {
-            return Err(format!("entries {} to {begins} are missing", base.index + 1));
+        let replayed_base = contents.base.index;
+        if known_base == KnownBase::IndexOnly && replayed_base > base.index {
+            return Err(format!("entries {} to {replayed_base} are missing", base.index + 1));
         }
-        if begins <= base.index {
-            let forgotten = (base.index - begins) as usize;
+        if replayed_base <= base.index {
+            let forgotten = (base.index - replayed_base) as usize;
             contents.entries.drain(..forgotten.min(contents.entries.len()));
             contents.base = base;
         }

@@ -354,6 +354,7 @@ impl Segments {
             if policy::react(DiskOperation::Sync, error.kind(), self.bugs) != Reaction::Again {
                 return Err(error);
             }
+            // Implements the bug `fsync-retry`: a failed sync is repeated, and then trusted.
             let marks = [Mark::Reached, Mark::Triggered].map(|mark| (Bug::FsyncRetry, mark));
             self.marks.extend(marks);
             self.file.sync()?;

@@ -67,6 +67,7 @@ impl Identities {
         let (own, identities) = if let Some((own, pairs)) = FILE.read(&*disk)? {
             (own, pairs.as_chunks().0.iter().map(|[id, identity]| (*id, *identity)).collect())
         } else {
+            // A random number other than 0, which in a message means that there is no identity.
             let own = RandomState::new().hash_one(FILE.name).max(1);
             save(&*disk, own, &BTreeMap::new())?;
             (own, BTreeMap::new())

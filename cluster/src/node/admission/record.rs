@@ -56,6 +56,7 @@ impl RecordFile {
         disk.sync()
     }
 
+    /// Returns the bytes of the file. Each item consists of `self.width` of the `numbers`.
     fn encode(&self, head: u64, numbers: &[u64]) -> Vec<u8> {
         let mut bytes = self.magic.to_vec();
         bytes.extend_from_slice(&FORMAT.to_le_bytes());

@@ -157,6 +157,7 @@ impl Driver {
                 self.reach_layer(bug, is_triggered && !is_harmless);
             }
             BackupInput::LastSent(reply) => {
+                // Report how far the most advanced backup has read its feed.
                 let feeds = self.responder.backups.feeds.iter();
                 reply.send(feeds.map(|(after, feed)| feed.last_taken(*after)).max()).ok();
             }

@@ -408,7 +408,7 @@ impl Driver {
         match &mut command.action {
             Action::Cas { key, from, decided, .. } if bugs.has(Bug::CasAtLeader) => {
                 *decided = self.responder.store.matches(key, from.as_ref());
-                self.reach(Bug::CasAtLeader, false);
+                self.reach(Bug::CasAtLeader, /* is_triggered */ false);
             }
             Action::Transaction { transaction, decided }
                 if bugs.has(Bug::TransactionAtLeader) && !transaction.conditions.is_empty() =>
@@ -480,6 +480,8 @@ impl Driver {
                 Effect::SendSnapshot { to, snapshot } => self.snapshots.send(to, term, &snapshot),
                 Effect::Forgotten(entries) => self.snapshots.free(entries),
                 Effect::Restore(snapshot) => self.restore(&snapshot),
+                // The transfer of leadership before a shutdown is over, whether or not it
+                // succeeded.
                 Effect::TransferEnded { tag: SHUTDOWN_TAG, .. }
                 | Effect::Rejected { tag: SHUTDOWN_TAG, .. } => self.shutdown = Shutdown::Done,
                 Effect::TransferEnded { tag, moved: true } => {
@@ -506,6 +508,7 @@ impl Driver {
     fn role_changed(&mut self, role: Role, term: u64) {
         self.term.store(term, Ordering::Relaxed);
         self.admission.set_role(role, term);
+        // A candidate that campaigns again has seen its election end without a leader.
         let campaigns = matches!(role, Role::PreCandidate | Role::Candidate);
         self.counters.leaderless_elections += u64::from(self.role == Role::Candidate && campaigns);
         if self.role == Role::Leader && role != Role::Leader {

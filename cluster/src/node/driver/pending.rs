@@ -53,6 +53,7 @@ impl PendingRequests {
             self.slots.len() - 1
         });
         self.added += 1;
+        // The counter in the high bits tells apart the requests that reuse a slot.
         let tag = self.added << SLOT_BITS | slot as u64;
         self.deadlines.push(Reverse((request.deadline, tag)));
         self.slots[slot] = Some(WaitingRequest { tag, request, position: None });
@@ -104,6 +105,7 @@ impl PendingRequests {
         let WaitingRequest { request, position, .. } = self.slots[slot].take()?;
         self.free.push(slot);
         if let Some(Position { index, .. }) = position {
+            // `appended` holds pairs of log index and tag, sorted by index. An index may repeat.
             let first = self.appended.partition_point(|(other, _)| *other < index);
             let mut same = self.appended.range(first..).take_while(|(other, _)| *other == index);
             if let Some(place) = same.position(|(_, other)| *other == tag) {

@@ -69,6 +69,7 @@ impl RelayDriver {
     }
 
     /// Passes an effect through the layer. The tap shows a relayed message as if it went directly.
+    /// Returns the effect unless the layer has taken it over.
     pub(super) fn intercept(&mut self, effect: Effect) -> Option<Effect> {
         let tapped = match &effect {
             Effect::Send(message) if tap::is_installed() => Some(message.clone()),
@@ -119,6 +120,7 @@ impl Driver {
         for tag in tags {
             let left = self.responder.deadline(tag).map_or(Duration::ZERO, |end| end - now);
             let patience = micros(self.election.min(left / 2));
+            // Waiting times are similar if they round down to the same power of two.
             let magnitude = patience.checked_ilog2();
             let (least_patience, batch) =
                 batches.entry(magnitude).or_insert((patience, Vec::new()));

@@ -128,6 +128,7 @@ impl Responder {
         let applied = self.store.applied();
         let outcome = match query {
             Query::Key(key) => {
+                // For a single key, only a stale read reports the applied index.
                 let applied = if kind == ReadKind::Stale { applied } else { 0 };
                 Outcome::Value(self.store.read(key), kind, applied)
             }

@@ -108,6 +108,7 @@ impl Driver {
                 return None;
             }
             _ => {
+                // Any other request is checked only if it proposes a map.
                 let map = proposed_map(kind)?;
                 let refusal = refusal_of_map(&map, voters, &self.silent_voters());
                 if refusal.is_none() {
@@ -132,7 +133,8 @@ impl Driver {
     }
 }
 
-/// Refuses a map that was planned for other voters, or whose handover could not end.
+/// Refuses a map that was planned for other voters, or whose handover could not end. `silent` are
+/// the voters that do not answer.
 fn refusal_of_map(map: &ShardMap, voters: &Voters, silent: &Voters) -> Option<Error> {
     if map.group_lost_with(voters).is_some() {
         return Some(not_applied(Reason::ChangePending, "the members have just changed"));

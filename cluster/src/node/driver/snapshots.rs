@@ -145,6 +145,8 @@ impl Snapshots {
         self.since.bytes += entries.iter().map(|entry| entry.payload.size() as u64).sum::<u64>();
     }
 
+    /// Checks whether to start a snapshot: on request, after a failure at the time `retry`, and
+    /// otherwise when the log `since` the last snapshot has reached the size `every`.
     fn is_due(&self) -> bool {
         let is_time = match self.retry {
             Some(retry) => time::Instant::now() >= retry,
@@ -259,6 +261,7 @@ impl Driver {
         if !self.snapshots.is_due() {
             return;
         }
+        // Count the deliberate bugs that affect this snapshot.
         let bugs = self.responder.bugs;
         let has_sessions = self.responder.store.sessions().open_count() > 0;
         let has_leases = self.responder.store.lease_count() > 0;

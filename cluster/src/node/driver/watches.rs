@@ -83,6 +83,7 @@ impl Watches {
         self.seen = store.applied();
         let waiting = std::mem::take(&mut self.waiting);
         let answer = |request| Watches::answer(request, store, now);
+        // `answer` gives back the requests that must keep waiting.
         self.waiting = waiting.into_iter().filter_map(answer).collect();
     }
 }

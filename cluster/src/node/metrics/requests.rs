@@ -99,6 +99,7 @@ impl RequestMetrics {
     /// Records the answer to a request. A refusal is often immediate, so it has no duration: an
     /// overloaded node would otherwise look fast.
     pub(crate) fn record(&self, arrival: Arrival, answer: &impl Fallible) {
+        // Both are `None` if metrics are disabled.
         let (Some(metrics), Some(time)) = (&self.0, arrival.time) else { return };
         if let Some(error) = answer.error() {
             let name = match error.reason() {

@@ -170,6 +170,7 @@ impl BackupService {
             last: wire::encode_position(last),
             configuration: Some(wire::encode_configuration(&configuration)),
             keys: store.key_count() as u64,
+            // `encode` fills this in.
             size: 0,
         };
         let (sender, parts) = mpsc::channel(1);
@@ -201,6 +202,7 @@ impl BackupService {
 
     /// Returns a revision that includes everything that was acknowledged before this call.
     async fn current_revision(&self, deadline: Instant) -> Result<Index, Error> {
+        // An empty transaction is a linearizable read that returns the revision.
         let operation = Some(request::Operation::Transaction(Transaction::default()));
         let read = Request { operation, ..Request::default() };
         let reply = self.driver.execute(read.clone(), deadline).await;
@@ -235,6 +237,7 @@ impl BackupService {
         let mut is_torn = false;
         for piece in 1..PIECES {
             sleep(Duration::from_millis(50)).await;
+            // Copy whatever is applied now, with the default deadline.
             let live = self.state(0, None, super::deadline(0)).await?;
             is_torn |= store.read_piece_from(&live.store, piece, PIECES);
         }

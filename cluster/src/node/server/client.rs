@@ -47,7 +47,7 @@ impl Kv for ClientService {
     ) -> Result<Answer<OpenSessionResponse>, Status> {
         let request = call.into_inner();
         let deadline = super::deadline(request.deadline_ms);
-        let arrival = self.driver.metrics.arrive(false);
+        let arrival = self.driver.metrics.arrive(/* is_read */ false);
         let reply = self.driver.open_session(deadline).await;
         let leader = reply.other_leader();
         let local = reply.into_session(self.driver.id);

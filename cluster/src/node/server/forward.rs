@@ -120,7 +120,7 @@ impl Forwarder {
             Ok(_) => ForwardError::Broken("the leader answered another question".to_owned()),
             Err(failure) => failure,
         };
-        let error = failure.into_error(true);
+        let error = failure.into_error(/* has_effect */ true);
         let outcome = Some(open_session_response::Outcome::Error(error));
         OpenSessionResponse { outcome, ..local }
     }

@@ -91,7 +91,7 @@ async fn converse(endpoints: Arc<Endpoints>, stream: TcpStream) {
         .half_close(true)
         .max_buf_size(REQUEST_SIZE_MAX)
         .serve_connection(TokioIo::new(stream), service);
-    // A caller that is slow or does not speak HTTP is no event in the life of the node.
+    // A caller that is slow or does not speak HTTP is not worth a line in the log.
     drop(timeout(limit, connection).await);
 }
 

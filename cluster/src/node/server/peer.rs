@@ -112,7 +112,7 @@ impl Peer for PeerService {
         let (metadata, _, chunks) = call.into_parts();
         if let Some(greeting) = self.driver.admit(&metadata).await? {
             // Only a leader sends snapshots.
-            self.driver.admission.hear(&greeting, true).await?;
+            self.driver.admission.hear(&greeting, /* is_from_leader */ true).await?;
         }
         super::snapshot::install(&self.driver, chunks).await.map(Answer::new)
     }

@@ -94,6 +94,7 @@ impl OutboxState {
     fn poll_answer(&mut self, context: &mut Context<'_>) -> Poll<Option<SessionResponse>> {
         if let Some((weight, answer)) = self.answers.pop_front() {
             self.outstanding -= weight;
+            // The task that reads calls may be waiting for this capacity.
             if let Some(reader) = self.reader.take() {
                 reader.wake();
             }
@@ -183,7 +184,7 @@ fn has_large_answer(call: &SessionRequest) -> bool {
     matches!(operation, Some(request::Operation::Range(_) | request::Operation::Transaction(_)))
 }
 
-/// Passes a call to the driver, or answers it directly.
+/// Passes a call to the driver, or answers it directly. `weight` is how many calls it counts as.
 async fn start_call(
     outbox: &Arc<Outbox>,
     SessionRequest { id, call }: SessionRequest,
@@ -196,13 +197,13 @@ async fn start_call(
     let (checked, deadline, kind) = match call {
         Some(session_request::Call::Execute(request)) => {
             let deadline = super::deadline(request.deadline_ms);
-            let copy = request.forward.then(|| Box::new(request.clone()));
-            (super::validate::request_kind(request), deadline, CallKind::Execute(copy))
+            let to_forward = request.forward.then(|| Box::new(request.clone()));
+            (super::validate::request_kind(request), deadline, CallKind::Execute(to_forward))
         }
         Some(session_request::Call::OpenSession(request)) => {
             let deadline = super::deadline(request.deadline_ms);
-            let copy = request.forward.then_some(request);
-            (Ok(RequestKind::open_session()), deadline, CallKind::OpenSession(copy))
+            let to_forward = request.forward.then_some(request);
+            (Ok(RequestKind::open_session()), deadline, CallKind::OpenSession(to_forward))
         }
         None => {
             let error =

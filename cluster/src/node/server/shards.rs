@@ -124,6 +124,7 @@ impl Shards for ShardsService {
     async fn split(&self, call: Call<SplitRequest>) -> Result<Answer<HandoverResponse>, Status> {
         self.shards()?;
         let SplitRequest { at, nodes, deadline_ms } = call.into_inner();
+        // `key_range` only validates the key: `from.start` is `at`.
         Ok(self.response(match key_range(at, Default::default()) {
             Ok(from) => {
                 self.hand_over(deadline_ms, nodes, |map, nodes, voters| {

@@ -132,6 +132,7 @@ impl Shards {
                 () = sleep_until(driver.started + Duration::from_micros(next_tick_us)) => {}
                 Ok(()) = view.changed() => is_new_view = true,
                 Ok(()) = progress.changed() => {}
+                // `recv_many` returns 0 for a closed channel, which must not wake the loop.
                 1.. = self.requests.recv_many(&mut requests, REQUEST_QUEUE) => {}
                 1.. = self.frames.recv_many(&mut frames, FRAME_QUEUE) => {}
                 Some(reply) = self.listings.recv() => drop(reply.send(driver.listing())),
@@ -232,7 +233,8 @@ impl ShardDriver {
                 let message = "the disk of this node is full";
                 reply.send(Reply::error(0, not_applied(Reason::DiskFull, message)));
             }
-            // Invented numbers could make a shard evict, and then refuse, all real sessions.
+            // A shard evicts the lowest session numbers first, so invented high numbers could
+            // displace all real sessions.
             Ok((_, tag, _)) if tag.session > last_index => {
                 let message = "the session was never opened, or this node has not heard of it yet";
                 reply.send(Reply::error(0, not_applied(Reason::NotCaughtUp, message)));

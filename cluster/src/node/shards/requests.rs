@@ -31,6 +31,7 @@ pub(super) enum Shape {
 pub(crate) fn is_for_shards(kind: &RequestKind) -> bool {
     match kind {
         RequestKind::Read(Query::Range(read)) => {
+            // With this one empty range, a node asks the ordinary group for its read index.
             let KeyRange { start, end } = &read.range;
             start != READ_INDEX_KEY || end != READ_INDEX_KEY
         }

@@ -181,7 +181,8 @@ impl Storage {
     /// Returns the position up to which the journal is durable, if it has grown since the last call.
     pub(super) fn newly_durable(&mut self) -> Result<Option<u64>, NodeError> {
         let Progress { durable, failed, full } = &*self.progress.borrow();
-        match (std::mem::replace(&mut self.is_full, *full), full) {
+        let was_full = std::mem::replace(&mut self.is_full, *full);
+        match (was_full, full) {
             (false, true) => {
                 warning!("the disk is full: the journal of the shards cannot grow. {FREE_SPACE}");
             }
@@ -281,6 +282,7 @@ fn write(disk: &dyn Disk, checkpoint: &Checkpoint) -> io::Result<u64> {
     let mut file = disk.create_empty(TEMPORARY)?;
     for (offset, chunk) in (0..).step_by(CHUNK_BYTES).zip(bytes.chunks(CHUNK_BYTES)) {
         file.write(offset, chunk)?;
+        // Write each chunk back at once, so that little is left for the final sync.
         file.hand_over(offset, chunk.len() as u64)?;
     }
     file.sync()?;

@@ -164,6 +164,7 @@ impl<M: Streamed> Transport<M> {
             }
             keep
         });
+        // Discard the results of the tasks that have ended.
         while self.tasks.try_join_next().is_some() {}
     }
 
@@ -194,6 +195,7 @@ impl Transport {
     pub(crate) fn set_configuration(&mut self, configuration: &Configuration) {
         self.addresses.set_configuration(configuration);
         let members = configuration.members();
+        // Give every link an expiry time, and then clear it for the members.
         for link in self.links.values_mut() {
             link.until.get_or_insert(Instant::now() + LINGER);
         }
@@ -227,6 +229,7 @@ impl Transport {
     fn enqueue(&mut self, to: NodeId, weight: usize, envelope: Envelope) {
         if !self.links.contains_key(&to) {
             let Some(address) = self.addresses.get(to) else { return };
+            // Only a non-member's link has an expiry time. It is extended below.
             self.link(to, address).until = Some(Instant::now());
         }
         let Some(link) = self.links.get_mut(&to) else { return };
@@ -377,6 +380,7 @@ impl<M: Streamed> Stream for QueueStream<M> {
             return Poll::Ready(Some(hello));
         }
         let mut waiting = self.queue.waiting();
+        // This stream ends if a newer stream has taken over the queue.
         if waiting.stream != self.number {
             return Poll::Ready(None);
         }

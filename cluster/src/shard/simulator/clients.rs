@@ -86,6 +86,8 @@ impl Clients {
         }
     }
 
+    /// Draws a transaction, or reads all keys if `reads_everything` is set. Chances are per
+    /// thousand.
     fn transaction(&mut self) -> Transaction {
         if self.reads_everything {
             let range = KeyRange { start: Bytes::new(), end: Bytes::new() };
@@ -188,6 +190,7 @@ impl Clients {
             // 50 in 1000 answers are lost on their way to the client, and go to the next arm.
             Outcome::Executed { result, replayed } if !self.random.chance(50) => {
                 world.count(if replayed { "answers replayed" } else { "transactions" });
+                // With `reads_everything`, `transaction` always returns the read of all keys.
                 let is_full_read =
                     self.reads_everything && invocation.transaction == self.transaction();
                 self.full_reads += u64::from(is_full_read);

@@ -94,7 +94,8 @@ impl Episode {
         Ok(())
     }
 
-    /// Injects a random subset of the kinds of faults (swarm testing), a few at a time.
+    /// Injects a random subset of the kinds of faults (swarm testing), a few at a time. Chances are
+    /// per thousand.
     fn inject_faults(&mut self) -> Result<(), Broken> {
         let faults: Vec<Fault> = FAULTS.into_iter().filter(|_| self.random.chance(600)).collect();
         let longest = self.random.one_of(&[300, 1000, 3000]) * MS;
@@ -180,7 +181,8 @@ impl Episode {
         }
     }
 
-    /// Repairs all links, leaves one director that is a voter, and restarts the crashed voters.
+    /// Repairs all links, leaves one director that is a voter, and restarts the crashed voters. A
+    /// director is a node that believes that it leads the ordinary group.
     fn heal(&mut self) {
         let voter = self.voter();
         let world = &mut self.world;

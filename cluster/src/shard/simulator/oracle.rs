@@ -21,6 +21,8 @@ struct Returned {
 }
 
 impl Returned {
+    /// Reduces each result to its keys and values, and whether a range has more. Revisions are
+    /// dropped, and the value of a single read gets an empty key.
     fn of(succeeded: bool, results: &[OperationResult]) -> Returned {
         let pair = |(key, stored): &(Bytes, StoredValue)| (key.clone(), stored.value.clone());
         let plain = |result: &OperationResult| match result {
@@ -102,6 +104,7 @@ impl Oracle {
         let got = Returned::of(result.succeeded, &result.results);
         let Some((transaction, fate)) = self.operations.get(&number) else { return Ok(()) };
         let read = |state: &Values| Returned::by_executing(transaction, &mut state.clone());
+        // A read may have seen any state that existed while it was open.
         let right: Vec<Returned> = match fate {
             Fate::Reading(states) => states.iter().map(read).collect(),
             Fate::Committed(returned) => vec![returned.clone()],

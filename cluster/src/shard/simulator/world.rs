@@ -185,6 +185,7 @@ impl World {
             };
             let ((time, _), (id, incarnation, input)) = next.remove_entry();
             self.now = time;
+            // Drop an input that was scheduled before the node's last crash.
             let Some(node) = self.nodes.get_mut(&id).filter(|node| node.incarnation == incarnation)
             else {
                 continue;
