@@ -87,9 +87,10 @@ impl StateFailure {
             String::from_iter(all.filter(|word| !word.contains(char::is_numeric)))
         };
         // A long error is cut off, at a place that depends on the lengths of its numbers.
-        let begins =
+        let is_cut_from =
             |cut: &Self, whole| cut.what.ends_with('…') && words(whole).starts_with(&words(cut));
-        let is_same = words(self) == words(other) || begins(self, other) || begins(other, self);
+        let is_same =
+            words(self) == words(other) || is_cut_from(self, other) || is_cut_from(other, self);
         self.kind == other.kind && (self.kind != StateFailureKind::Exit || is_same)
     }
 

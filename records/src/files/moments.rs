@@ -72,6 +72,7 @@ pub fn read_shared(path: &Path, system: &str) -> Result<(Catalog, BTreeSet<Strin
 }
 
 /// Changes a system's catalog in the shared file. The file is replaced by a rename, so its folder carries the lock.
+/// `change` gets the catalog, and the themes and pairs of actions that were played on the system.
 pub fn update_shared(
     path: &Path,
     system: &str,

@@ -94,6 +94,7 @@ impl GroupHistory {
     /// Notes that `map` gave `shard` to this group at `time`. That may begin or end the group's handover.
     fn note_map(&mut self, shard: &Shard, map: &ShardMap, previous_map: &ShardMap, time: Nanos) {
         if !self.is_named() {
+            // This is the first map that names the group. Its keys come from their holder in the previous map.
             self.shard = shard.clone();
             self.handover = previous_map.shard_at(&shard.start).map(|source| HandoverSpan {
                 source: source.group,

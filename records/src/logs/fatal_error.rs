@@ -214,6 +214,7 @@ fn other_language(lines: &[&str], first: usize) -> Option<Found> {
     let is_caret_line = !line.is_empty() && line.chars().all(|c| matches!(c, ' ' | '^'));
     if is_caret_line && lines.get(first + 2).is_some_and(|next| next.starts_with("    at ")) {
         // Node.js prints the offending source line and a caret before the error.
+        // Its stack frames are read like those of Java.
         return Some(with_place(lines, first, lines[first + 1], java_place));
     }
     if line.starts_with("terminate called after throwing") {
@@ -265,7 +266,8 @@ fn python(lines: &[&str], first: usize) -> Option<Found> {
     Some((format!("{message}{place}"), first, last))
 }
 
-/// Returns a message together with the first source location in the trace that follows it.
+/// Returns a message together with the first source location in the trace that follows it. `place` finds a location in
+/// a line. The result also has the indexes `first` and of the location's line.
 fn with_place(
     lines: &[&str],
     first: usize,

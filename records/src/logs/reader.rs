@@ -69,6 +69,7 @@ impl LogReader {
 /// Reads the index up to its first damaged line, and returns the stamps newest first.
 fn stamps(log: &LogFile) -> Vec<(u64, u64)> {
     let Ok(file) = File::open(log.index()) else { return Vec::new() };
+    // After the header, each line is a stamp: a time, and the log's length at that time.
     let lines = BufReader::new(file).lines().map_while(Result::ok).skip(1);
     let mut stamps: Vec<(u64, u64)> = Vec::new();
     for (time, length) in lines.map_while(|line| serde_json::from_str(&line).ok()) {

@@ -64,6 +64,7 @@ impl FunctionDuties {
         let access =
             Access::new(attempt.only_reads(claim) || claim.subscriptions.contains(&attempt.f));
         if attempt.is_ok() && period.is_some() {
+            // A node that serves changes must also serve reads.
             self.serving.extend([(attempt.node, access), (attempt.node, Access::Read)]);
         }
         // An empty queue, a held lock or a mismatch is neither a success nor a failure.
@@ -188,6 +189,8 @@ fn least_failures((_, is_explained): &Subject) -> u64 {
 
 /// Returns whether a healthy system may fail like this.
 fn may_be_right(attempt: &Attempt<'_>, claim: &Claim) -> bool {
+    // A model lists the functions that cannot complete in some state. Without a model, only the functions that are
+    // known to complete must answer.
     let must_answer = match &claim.waiting {
         Some(waiting) => !waiting.contains(attempt.f),
         None => [claim.reads, &UNCONDITIONAL, &ALWAYS_ANSWERED]

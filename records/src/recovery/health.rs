@@ -104,8 +104,9 @@ impl Health {
 
     /// Returns whether clients are served as they were before the faults.
     fn serves_again(&self, claim: &Claim, service: &ServiceDuties) -> bool {
+        // `served` has reads and writes, if they ever succeeded, and says whether they did so in this period.
         let count = self.served.values().filter(|is_served| **is_served).count();
-        // Writes may queue behind the locks of reads for long, so the leaders of the shards stand in for them.
+        // With shards, either kind is enough, because writes may queue behind the locks of reads for long.
         let needed = if self.are_shards_settled.is_some() { 1 } else { self.served.len().max(1) };
         let serves = |node: &NodeId| {
             [Access::Write, Access::Read]

@@ -101,7 +101,7 @@ impl KeyDuties {
             && streak.wait().length() >= longest
             && !self.is_served(&subject, streak.from)
         {
-            streak.add(attempt, true);
+            streak.add(attempt, /* is_success */ true);
             self.served_late = Some(streak.delay(Duty::Key(subject.keys.clone(), subject.access)));
         }
         for key in subject.keys {
@@ -128,7 +128,7 @@ impl KeyDuties {
         let delays = stuck.map(|(Subject { keys, access }, (streak, _))| {
             streak.delay(Duty::Key(keys.clone(), *access))
         });
-        // A single attempt may hang on its connection.
+        // A delay needs several failures, because a single attempt may only have hung on its connection.
         let is_repeated = |streak: &Streak| streak.errors.values().sum::<u64>() > 1;
         delays
             .chain(self.served_late.clone())

@@ -355,7 +355,8 @@ impl Recovery {
 
     #[doc(hidden)]
     pub fn state(&self) -> RecoveryState {
-        // A replica or a shard that was late shows only by the health that it has caught up.
+        // The delay of a replica or a shard has no client attempts, so no success ends it. It counts as over once the
+        // cluster is healthy.
         let is_open = |delay: &Delay| {
             !delay.wait.has_ended && (delay.attempts.is_some() || !self.is_healthy())
         };

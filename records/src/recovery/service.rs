@@ -39,7 +39,7 @@ impl ServiceDuties {
     }
 
     /// Counts an attempt for the node that answered, and for a node that redirected it there. `is_outage` is the result
-    /// of [`Self::shows_outage`].
+    /// of [`Self::shows_outage`]. `is_working` says that the run is in its work phase, where not every failure counts.
     fn add_for_nodes(
         &mut self,
         attempt: &Attempt<'_>,
@@ -65,7 +65,8 @@ impl ServiceDuties {
         }
     }
 
-    /// Counts an attempt for the services that any node may provide. `is_outage` is the result of [`Self::shows_outage`].
+    /// Counts an attempt for the services that any node may provide. `is_outage` is the result of
+    /// [`Self::shows_outage`]. `is_working` says that the run is in its work phase, where not every failure counts.
     fn add_for_cluster(
         &mut self,
         attempt: &Attempt<'_>,
@@ -103,7 +104,7 @@ impl ServiceDuties {
         only_reads: bool,
         is_redirect: bool,
     ) -> bool {
-        // An error that plain writes get too is no answer to the condition of a change.
+        // A conditional change may rightly fail, but not with an error that is already in this node's streak of failures.
         let streak =
             attempt.node.and_then(|node| self.streaks.get(&Service::Through(node, access)));
         let is_known_error = streak.is_some_and(|streak| streak.errors.contains_key(attempt.error));

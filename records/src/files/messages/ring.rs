@@ -109,15 +109,15 @@ pub fn count(folder: &Path) -> Option<u64> {
 pub fn convert_times(folder: &Path, mut convert: impl FnMut(u64) -> u64) -> io::Result<()> {
     for path in numbers(folder).into_iter().map(|number| folder.join(number.to_string())) {
         let mut segment = fs::read(&path)?;
-        let all = Vec::from_iter(
+        let times_and_lengths = Vec::from_iter(
             records(&segment).map(|record| (record.time, RECORD_HEADER + record.content.len())),
         );
         let mut start = SEGMENT_HEADER;
-        for (time, length) in all {
+        for (time, length) in times_and_lengths {
             segment[start..][TIME_BYTES].copy_from_slice(&convert(time).to_le_bytes());
             start += length;
         }
-        Confined::new(&path, 2).write(segment)?;
+        Confined::new(&path, /* names */ 2).write(segment)?;
     }
     Ok(())
 }

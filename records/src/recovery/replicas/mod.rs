@@ -93,6 +93,7 @@ impl Node {
         self.is_moving = self.has_index && self.index > 0 && index != self.index;
         self.has_moved |= self.is_moving;
         self.has_led |= role == Some(Role::Leader);
+        // A retired node is a former leader that keeps its log, but is set up to follow no other node.
         self.is_retired = self.has_led && commit == 0 && last > 0;
         self.is_silent = false;
         if self.has_index {
@@ -168,7 +169,8 @@ impl Group {
         with(role).map(|node| node.index).max()
     }
 
-    /// Keeps `recent` up to date with [`Self::front`]. No index is added once the writes have ended.
+    /// Keeps in `recent` the latest values of the leading index ([`Self::front`]), oldest first.
+    /// No index is added once the writes have ended.
     fn follow_front(&mut self, have_writes_ended: bool) {
         let Some(front) = self.front() else { return self.recent.clear() };
         // A failover or a restore may set the index back.
@@ -184,6 +186,7 @@ impl Group {
     /// Returns what is wrong with the node's role. Nodes may swap roles, so only a role that more nodes have than
     /// before the faults can be wrong.
     fn role_deficit(&self, node: &Node) -> Option<Deficit> {
+        // `usual` means before the first fault. A silent node has no current role.
         let role = node.current_role();
         if node.usual.is_none() || self.count(role) <= self.usual_count(role) {
             return None;

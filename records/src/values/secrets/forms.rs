@@ -18,7 +18,8 @@ pub(super) fn first_bytes(own: u8) -> impl Iterator<Item = u8> {
     others.filter(move |byte| !own.is_ascii_alphanumeric() && *byte != own).chain([own])
 }
 
-/// Returns how many bytes at the start of `value` the `text` begins with, and their length there.
+/// Finds the longest prefix of `value` with which `text` begins, in any spelling. Returns its length in `value` and
+/// its length in `text`: `(3, 5)` for `a/b` and `a%2Fb`.
 pub(super) fn common_start(value: &str, text: &[u8]) -> (usize, usize) {
     if text.starts_with(value.as_bytes()) && !value.ends_with('\\') {
         return (value.len(), value.len());
@@ -27,7 +28,7 @@ pub(super) fn common_start(value: &str, text: &[u8]) -> (usize, usize) {
     for (offset, character) in value.char_indices() {
         match spelling(character, &text[length..]) {
             Some(bytes) => length += bytes,
-            // The backslash before this one has taken all that were there.
+            // The previous backslash of `value` has already matched the whole run of backslashes in `text`.
             None if character == '\\' && value[..offset].ends_with('\\') => {}
             None => return (offset, length),
         }
@@ -79,7 +80,8 @@ fn leading_backslashes(text: &[u8]) -> usize {
     text.iter().take(LIMIT).take_while(|byte| **byte == b'\\').count()
 }
 
-/// Returns the length of these numbers at the start of a text, each written as in `%2F`, `\x2f` or `\u002f`.
+/// Returns the length of these numbers at the start of a text, each written as in `%2F`, `\x2f` or `\u002f`. `mark` is
+/// the `%`, `x` or `u`, and `digits` is the number of hexadecimal digits after it.
 fn hexadecimal(
     mut numbers: impl Iterator<Item = u16>,
     mark: u8,

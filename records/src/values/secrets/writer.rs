@@ -20,6 +20,8 @@ impl<W: Write> MaskedWriter<W> {
         Self { output, secrets, held: Vec::new() }
     }
 
+    /// Masks and writes the complete lines, and holds back the rest. Of a very long line, only the end is held back,
+    /// because a secret may begin there.
     pub fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
         if self.secrets.is_empty() {
             return self.output.write_all(bytes);
