@@ -97,7 +97,7 @@ impl Tail {
         *self = Self::new(std::mem::take(&mut self.path));
     }
 
-    /// Passes on the assertions in the other `.jsonl` files of the folder. Their other lines are the writer's own affair.
+    /// Passes on the assertions in the other `.jsonl` files of the folder. Their other lines are ignored.
     fn read_neighbours(&self, on_line: &mut dyn FnMut(&[u8])) {
         let Some(folder) = self.path.parent() else { return };
         let Ok(entries) = folder.read_dir() else { return };

@@ -319,7 +319,9 @@ fn process_info(pid: i32) -> Option<ProcessInfo> {
     let mut fields = after_name.split_whitespace().skip(1);
     let parent = fields.next()?.parse().ok()?;
     let group = fields.next()?.parse().ok()?;
-    Some(ProcessInfo { pid, parent, group, started: fields.nth(16)?.parse().ok()? })
+    // Skip the 4th to the 19th field.
+    let started = fields.nth(16)?.parse().ok()?;
+    Some(ProcessInfo { pid, parent, group, started })
 }
 
 /// Returns the inodes of the sockets that a process holds. `None` if it has ended.
