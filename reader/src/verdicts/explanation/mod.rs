@@ -101,7 +101,7 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) -> bool {
     if is_new && !shorter.is_empty() {
         check.set(SHORTER_PROOFS, shorter);
     }
-    // A stall is explained only for the report, when it has its origin already.
+    // An existing origin is kept. A stall, for example, has its origin before the report explains it.
     if is_new && !recording.observations.is_empty() && !check.has(ORIGIN) {
         let first = &check.violations[0];
         let keys = keys_of_first(first, recording);

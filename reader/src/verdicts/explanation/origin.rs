@@ -76,9 +76,10 @@ impl Origin {
         Self::lines_beside(checks, false)
     }
 
-    /// Like [`Self::lines`]. Beside a drawing, the nodes are left out unless there is more to say about them.
+    /// Returns the labelled lines under the headline. Beside a drawing, the nodes are left out unless the request may
+    /// have been forwarded.
     pub(crate) fn lines_beside(checks: &[Check], has_drawing: bool) -> Vec<(&'static str, String)> {
-        // Only that failure is given a fault.
+        // Only the origin of the main failure names a fault, so prefer an origin that does.
         let failed = checks.iter().filter(|check| check.verdict == Verdict::Invalid);
         let origin =
             failed.map(Self::of).min_by_key(|origin| origin.fault.is_empty()).unwrap_or_default();
@@ -130,6 +131,7 @@ impl Origin {
         });
         let culprit = row_of(explanation.culprit);
         let contradicted = row_of(explanation.contradicted);
+        // If no operation is known to be contradicted, the last failed operation counts as the conflict.
         if let Some(row) = contradicted.or(failed)
             && let Some(completed) = row.completed
         {
@@ -219,6 +221,7 @@ impl Origin {
     ) {
         let rows = check.violations.first().map_or(&[][..], |first| &first.operations);
         let recent = Nanos(to.0.saturating_sub(AFTERMATH_NANOS));
+        // The proof begins at `from`. A failure without operations looks back for a fixed time.
         let from = contradicted(check).or(rows.first()).map_or(recent, |row| row.invoked);
         if self.groups.is_empty() && self.nodes.is_empty() && !self.is_forwarded {
             self.nodes.extend(
@@ -305,6 +308,8 @@ impl Origin {
         receipts: &[Receipt],
     ) {
         let involved_nodes = [self.nodes.as_slice(), leaders].concat();
+        // For a handover between shards: whether it moved keys into the group that held the failed key. Otherwise
+        // `None`.
         let moves_key = |fault: &Injection| self.moves_key(receipt_of(fault, receipts)?);
         let is_near = |fault: &&Injection| {
             if let Some(has_moved_key) = moves_key(fault) {
@@ -410,6 +415,7 @@ impl Origin {
             more if files.len() >= RECORDED_FILES => format!("{named}, and at least {more} more"),
             more => and_more(&named, more),
         };
+        // With several nodes, the text reads "n1 and n2 lost unsynced data, n1 in FILES".
         let example = if losers.len() > 1 { format!(", {node}") } else { String::new() };
         Some(format!("; {} lost unsynced data{example} in {named}", listed(losers)))
     }

@@ -11,6 +11,7 @@ use std::collections::HashMap;
 /// This applies only if the answer is wrong by itself, whatever the other operations on its key did.
 pub(super) fn diagnose(proof: &Proof<'_>, history: &[Operation]) -> Option<Diagnosis> {
     let Proof { culprit, violation, others } = proof;
+    // `earlier` is set if the proof also rests on operations that the counterexample leaves out.
     let is_wrong_by_itself =
         others.iter().all(|other| other.key != culprit.key) && violation.earlier.is_none();
     if !is_wrong_by_itself || !matches!(culprit.f.as_str(), "read" | "dequeue") {

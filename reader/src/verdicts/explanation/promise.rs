@@ -59,6 +59,7 @@ pub fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
     sentence.to_owned()
 }
 
+/// Returns what a consistency model of registers promises. Any other name is taken for an isolation level.
 fn registers(model: &str) -> String {
     let meaning = match model {
         "ordered-sequential" => {

@@ -81,6 +81,7 @@ impl<'a> Proof<'a> {
 
     /// Says that `earlier` had ended before the culprit began.
     pub(super) fn precedence(&self, earlier: &Operation) -> String {
+        // Rows have a `place` only if the history has an order of events but no times.
         let has_clock = self.violation.operations.iter().all(|row| row.place.is_none());
         let gap = match earlier.end {
             Some(end) if has_clock => {

@@ -18,6 +18,7 @@ pub(super) fn diagnose(proof: &Proof<'_>, recording: &Recording<'_>) -> Option<D
     let (failed, sources): (Vec<_>, Vec<_>) = writers.partition(|writer| has_failed(writer));
     let initial = proof.violation.steps.first().map(|step| step.before.as_str());
     let is_initial = seen.is_null() || initial == Some(&history::value_text(seen));
+    // How often the key may have got the value: by a write that did not fail, or as its initial value.
     let origins = sources.len() + usize::from(is_initial);
     if origins == 0 {
         let why = match failed.is_empty() {
@@ -116,6 +117,7 @@ fn refusal(proof: &Proof<'_>, recording: &Recording<'_>) -> Option<Diagnosis> {
         return None;
     }
     let expected = culprit.input.get(0)?;
+    // `write` is the only other operation, so `before` yields it if it succeeded before the cas began.
     let had_to_match =
         written(write) == Some(expected) && !expected.is_null() && proof.before().next().is_some();
     if !had_to_match {

@@ -91,6 +91,7 @@ fn add_involved_nodes(
 /// Returns the scene of the first counterexample. It ends with the wrong answer, or else with the last one.
 fn of_operations(check: &Check) -> Option<Scene> {
     let violation = check.violations.first()?;
+    // A row with a `place` is from a history without a clock, so its times mean nothing.
     let rows = violation.operations.iter().filter(|row| row.place.is_none());
     let culprit = violation.explanation.as_ref().and_then(|explanation| explanation.culprit);
     let last = rows.clone().max_by_key(|row| (Some(row.operation) == culprit, row.completed))?;

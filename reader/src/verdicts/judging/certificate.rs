@@ -69,6 +69,7 @@ enum ExistingFile {
     Other,
 }
 
+/// Says what writing to `path` would destroy. An empty file, a pipe and a device count as nothing.
 fn existing_file(path: &Path) -> ExistingFile {
     match std::fs::metadata(path) {
         Err(_) => return ExistingFile::Nothing,

@@ -41,6 +41,7 @@ pub(super) fn read(path: &Path, limits: &ReadLimits<'_>) -> Result<History, Fail
     if input.beginning.is_empty() {
         return Err(malformed(path, &HistoryError::Empty));
     }
+    // An input that is not plain text is converted as a whole, and `beginning` then holds all of it.
     if !history::is_plain(&input.beginning) {
         let bytes = read_rest(path, &mut input, None)?;
         let plain = history::to_plain_until(bytes.into(), &stop);
@@ -212,6 +213,7 @@ pub(super) fn override_with(history: &mut History, options: &CheckOptions) {
     if options.consistency.is_some() {
         history.header.consistency.clone_from(&options.consistency);
     }
+    // With this option, every failed cas counts as having seen another value than it expected.
     if options.cas_fail_observes {
         for operation in &mut history.operations {
             if operation.f.as_str() == "cas"
@@ -229,6 +231,7 @@ pub(super) fn malformed(path: &Path, error: &HistoryError) -> Failure {
         HistoryError::Workload { .. } => failure.hint(
             "name the workload with `--workload`; `harness list workloads` shows all workloads",
         ),
+        // A line that is too long is reported at this column.
         HistoryError::Event { column: LONGEST_LINE_BYTES, .. } => failure.hint(format!(
             "a line may have {} MiB; `harness help run-folder` lists all limits",
             LONGEST_LINE_BYTES >> 20

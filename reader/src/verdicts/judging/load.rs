@@ -64,7 +64,7 @@ impl CheckInput {
         let limits = ReadLimits::new(options);
         let history = input::read(path, &limits);
         if let Some(halt) = limits.halt() {
-            // Other commands than `check` take the same flags.
+            // The hint names no command, because several commands take these flags.
             let (message, hint) = super::why_unread(options, halt, "");
             let failure = Failure::usage(message).within(&input::name(path)).hint(hint);
             return Err(Failure { exit: Exit::Unknown, ..failure });

@@ -17,7 +17,7 @@ fn remaining_after(limit: u64, used: u64) -> u64 {
 /// Returns whether this process needs more than `limit` bytes.
 pub(super) fn exceeds(limit: u64) -> bool {
     let is_above = || resident().is_some_and(|used| used > limit);
-    // The allocator may hold on to the memory of a history that was checked earlier.
+    // The allocator may hold on to the memory of a history that was checked earlier. Release it, and measure again.
     #[cfg(target_env = "gnu")]
     if is_above() {
         // SAFETY: `malloc_trim` has no preconditions, and only releases memory that is free.

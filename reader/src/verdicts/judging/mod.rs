@@ -336,6 +336,7 @@ fn judge_since(
 
     let effects = model::effects(recorded, workload_check.as_ref(), options);
     let facts = Facts { effects: effects.as_ref(), ..facts };
+    // With several kinds of node, `watched` has only the roles and indexes of the kind that faults aim at.
     let watched_kind = recorded.plan.as_ref().and_then(|plan| plan.watched_kind());
     let observations = &records::Observation::of_kind(facts.observations, watched_kind);
     let evidence = Evidence {
@@ -408,6 +409,7 @@ fn judge_workload(
     };
 
     model::review(&mut check, recorded, options);
+    // `--prove` plants violations in a valid history, to see whether the check finds them.
     let planted = (options.prove && check.verdict == Verdict::Valid).then(|| {
         let stop = stop(options, Instant::now());
         verdicts::planted(workload, facts.history, &judge_options(options, &stop))

@@ -14,7 +14,8 @@ use records::{NO_PEER_TRAFFIC, Observation, Observed, RunFolder};
 
 /// Returns what the run has yet to test. Empty if it has tested enough, or if it cannot become valid.
 ///
-/// The files do not say yet since when the next round has waited, and whether the nodes never talk to each other.
+/// The caller adds two facts that are not in the files yet: `waiting_since` is when the next round began to wait for a
+/// recovery, and `are_links_unused` says that the nodes never talk to each other.
 pub fn find(
     folder: &RunFolder,
     own_workload: OwnWorkload,

@@ -23,6 +23,7 @@ pub(super) struct LoadedRecords(Vec<(PathBuf, Dependents, Record<u64>)>);
 
 impl LoadedRecords {
     /// Notes the state of a record, and returns its content if it is present.
+    /// `count` returns its number of entries, and `dependents` are the checks that rely on it.
     pub(super) fn take<T>(
         &mut self,
         path: PathBuf,
@@ -150,6 +151,7 @@ fn lacks_observations(recorded: &CheckInput, verdict: &VerdictDocument) -> bool 
             && (check.is(CheckName::Crashes) || check.is(CheckName::Protocol))
     });
     let last_phase = if needs_stop { Phase::Check } else { Phase::Stop };
+    // A valid `coverage` is taken as the sign that the run reached its end.
     let was_complete = verdict
         .checks
         .iter()

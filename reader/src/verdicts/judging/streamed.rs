@@ -63,7 +63,7 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
             stop_reason(options)
         });
     check.warnings.extend(judged.warnings);
-    // A weaker level would hide the loss.
+    // Do not advise a weaker isolation level if writes may be lost, because that level would hide the loss.
     if judged.lost_writes > 0 || judged.is_durability_in_doubt {
         check.remove(fact::ADVISED_LEVEL);
     }
