@@ -83,6 +83,7 @@ fn relative_links_resolve() {
     });
 }
 
+/// Checks that a command line parses, and that the files under `examples/` that it names exist.
 fn check_command(words: &[String]) -> Result<(), String> {
     super::parse(words.iter().map(Into::into)).map(drop).map_err(|failure| failure.message)?;
     let paths = words

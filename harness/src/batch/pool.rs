@@ -100,6 +100,7 @@ impl<T: Send + 'static> RunPool<T> {
     }
 
     /// Like [`Self::wait`], but also returns `None` after `limit`.
+    /// The first Ctrl-C or SIGTERM ends the wait with `None` too.
     pub(crate) fn wait_within(&mut self, limit: Duration) -> Option<(T, VerdictDocument)> {
         self.runtime.block_on(async {
             tokio::select! {

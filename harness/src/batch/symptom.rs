@@ -35,6 +35,7 @@ pub(crate) struct Symptom {
 }
 
 impl Symptom {
+    /// Describes the failure of a check. Only an invalid check has a broken promise and a reason.
     fn new(check: &Check, workload: &str) -> Self {
         let (promise, (kind, released_kind)) = match check.verdict {
             Verdict::Invalid => (promise(check, workloads::by_name(workload)), kinds(check)),
@@ -57,6 +58,7 @@ impl Symptom {
     /// Returns whether both are the same failure. With equal reasons they are, however their messages are worded.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let has_same_reason = self.reason.is_some() && self.reason == other.reason;
+        // Either symptom may be from an earlier release, which worded the kind as in `released_kind`.
         let has_same_kind = self.kind == other.kind
             || self.released_kind.as_ref() == Some(&other.kind)
             || other.released_kind.as_ref() == Some(&self.kind);
@@ -120,7 +122,8 @@ fn later_failures(first: &Check) -> impl Iterator<Item = Check> {
     })
 }
 
-/// Returns the `kind` and the `released_kind` of an invalid check.
+/// Says what happened in an invalid check, without details. The second text is how earlier releases worded it, if that
+/// differs.
 fn kinds(check: &Check) -> (String, Option<String>) {
     if let Some(kind) = lasting_kind(check) {
         return (kind.to_owned(), None);
@@ -239,7 +242,7 @@ pub(crate) fn failure_time(
                 | Observed::Exit { cause: ExitCause::Unexplained, .. }
         )
     });
-    // A check runs at the end, long after the failure that it shows.
+    // The user's final checks are left out, because they run long after the failure that they show.
     let assertion_checks = document.checks.iter().filter(|check| check.is(CheckName::Assertions));
     last_answers
         .chain(observed_failures.map(|observation| observation.time))

@@ -30,7 +30,8 @@ impl Throttle {
         self.limit
     }
 
-    /// Takes in that a process of `running` runs has waited for `lost` out of `time`. Returns whether the limit fell.
+    /// Adjusts the limit to a measurement: with `running` runs in progress, a process has waited for the machine for
+    /// `lost` out of `time`. Returns whether the limit fell.
     pub(crate) fn measure(&mut self, lost: Duration, time: Duration, running: usize) -> bool {
         let share = lost.div_duration_f64(time).min(1.0);
         let before = self.limit;

@@ -39,7 +39,7 @@ pub fn main() -> Exit {
     main_with_code().0
 }
 
-/// Like [`main`], but also returns the exit code. That of `retest` may be one that [`Exit`] lacks.
+/// Like [`main`], but also returns the exit code as a number. An undecided `retest` has a code that [`Exit`] lacks.
 #[doc(hidden)]
 #[must_use]
 pub fn main_with_code() -> (Exit, u8) {

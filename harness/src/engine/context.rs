@@ -134,6 +134,7 @@ pub(super) fn record_node_events(
             NodeEvent::Exit(exit) => {
                 let NodeExit { node, at, status, cause, log, .. } = exit;
                 collector.finish_node(node);
+                // A system may list exit codes with which a node asks to be restarted.
                 let mut codes = restart_codes.get(&node).into_iter().flatten();
                 let is_listed = codes.any(|code| status == ExitStatus::Code(*code));
                 let mut status = status.to_string();

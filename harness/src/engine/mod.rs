@@ -191,7 +191,7 @@ fn execute_in(
     let system = plan.load_system().inspect_err(|failure| write_error(folder, failure))?;
     let mounts = mounts(&*system, plan.host_setup().as_ref());
     let mounts = if plan.has_disk_faults() { mounts } else { None };
-    // The project's own store prints no secrets, so its logs are spared the way through the supervisor.
+    // The supervisor masks secrets in logs. The project's own store prints none, so its logs need no masking.
     let runs_only_own_code = plan.system == "reference" && plan.programs.is_empty();
     let secrets = if runs_only_own_code { Default::default() } else { system.secrets() };
     let supervisor = Supervisor::start_own(host.is_test(), mounts)
@@ -284,7 +284,9 @@ async fn final_audit(
     run: &RunContext<'_>,
     ended: Result<EndReason, Failure>,
 ) -> Result<EndReason, Failure> {
-    let audit = run.audits.audit(ended.is_err());
+    // After a failure the audit itself may fail, and then only a bypass counts.
+    let may_be_impossible = ended.is_err();
+    let audit = run.audits.audit(may_be_impossible);
     match unless_interrupted(audit, run.signals.reached(1)).await {
         Some(audited) => audits::with_final_audit(ended, audited),
         None => {

@@ -52,6 +52,7 @@ pub(super) fn unpack(archive: impl Read, folder: &RunFolder) -> io::Result<()> {
     let host_files = [folder.plan_json(), folder.exact_json(), folder.console()];
     for entry in tar::Archive::new(archive).entries()? {
         let mut entry = entry?;
+        // The path of the run folder is trusted. Only the names that are joined to it are confined.
         let mut target = Confined::new(folder.root(), 0);
         for part in entry.path()?.components() {
             match part {

@@ -173,6 +173,7 @@ impl Channel {
         write: impl FnOnce(&mut dyn Write) -> io::Result<T>,
     ) -> io::Result<T> {
         let mut area = self.area(ARCHIVE, SIZE - ARCHIVE, SIZE)?;
+        // Writing advances this slice, so it ends up as the unused part of the area.
         let mut rest = &mut area[..];
         let written = write(&mut rest)?;
         self.set(Word::ArchiveBytes, SIZE - ARCHIVE - rest.len() as u64);

@@ -236,6 +236,7 @@ fn watch(
         } else if channel.is_done() {
             return Ok(Ending::Done);
         } else if let Some(status) = exit {
+            // The machine is not done, so even a clean exit of QEMU means that it has crashed.
             let why = if status.success() {
                 "has crashed".to_owned()
             } else {

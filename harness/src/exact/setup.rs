@@ -129,7 +129,7 @@ fn show_changes(
         .into_iter()
         .chain(record::changes(&original.files, files));
     let mut changed: Vec<String> = all.map(|change| change.replace(INIT, "the harness")).collect();
-    // These are taken anew only because a file has changed.
+    // Changed search paths come last, because they are only the result of a changed file.
     changed.sort_by_key(|change| change.starts_with(SEARCH_PATHS));
     if !changed.is_empty() {
         let shown = changed[..changed.len().min(SHOWN_CHANGES)].join(", ");

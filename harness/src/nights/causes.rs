@@ -47,6 +47,7 @@ impl<'a> Cause<'a> {
         mut runs: Vec<&'a RunRecord>,
     ) -> Self {
         // A short run that failed directly after the fault is the easiest to read.
+        // It comes first, as the example. The sorts are stable, so the first sort breaks the ties of the second.
         runs.sort_by(|a, b| a.seconds.total_cmp(&b.seconds).then(a.id.cmp(&b.id)));
         runs.sort_by_key(|run| distance(run, fault));
         let symptoms = runs.iter().flat_map(|run| &run.symptoms);

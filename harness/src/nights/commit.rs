@@ -11,6 +11,7 @@ const DIRTY: &str = "-dirty";
 /// repository, returns the commit that the CI service names.
 pub(super) fn current() -> Option<String> {
     let mut git = Command::new("git");
+    // With all tags excluded, `describe` prints the full hash.
     git.args(["describe", "--always", "--dirty", "--abbrev=64", "--exclude=*"]);
     // A thread waits for Git, because `output` has no time limit.
     let (sender, receiver) = mpsc::sync_channel(1);

@@ -21,7 +21,7 @@ fn omitted(summary: &NightSummary<'_>) -> Option<String> {
 /// Returns the labelled lines under the title of a cause.
 fn details(row: &CauseRow<'_>) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
-    if row.status < CauseStatus::Known {
+    if matches!(row.status, CauseStatus::New | CauseStatus::Back | CauseStatus::Old) {
         let (headline, proof) = row.cause.runs[0].proof(row.cause.symptom);
         lines.push(("Example", headline.to_owned()));
         lines.extend(proof.iter().map(|line| ("", line.clone())));

@@ -82,13 +82,14 @@ fn cause(summary: &NightSummary<'_>, row: &CauseRow<'_>) -> Markup {
     }
 }
 
+/// Renders how many runs of one night had a cause, with the date.
 fn strip_cell(night: &NightCounts<'_>) -> Markup {
     let colour = match night {
         NightCounts { failed: 1.., .. } => "invalid",
         NightCounts { passed: 1.., .. } => "valid",
         _ => "unknown",
     };
-    let month_and_day = night.day().get(5..).unwrap_or_default();
+    let month_and_day = night.day().get("YYYY-".len()..).unwrap_or_default();
     html! {
         span class=(colour) title=(printable(&night.label())) {
             (night.failed) "/" (night.runs) small { (printable(month_and_day)) }

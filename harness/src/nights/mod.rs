@@ -52,7 +52,8 @@ pub(crate) fn page(journal: &NightJournal) -> String {
 /// Returns the verdict of a night, its findings in one line, and the counts of its runs.
 pub(crate) fn overview(journal: &NightJournal) -> (Verdict, String, String) {
     let mut summary = NightSummary::new(journal, &[]);
-    // A listed cause may be back. The published verdict says so without reading 30 journals for each night of a list.
+    // A cause that the plan accepts still fails the night if it had been gone. Only the earlier journals show that,
+    // so take it from the published verdict instead of reading them all.
     let published = read_json::<Value>(&journal.folder.join(JSON), "format", journal::FORMAT);
     if published.present().is_some_and(|night| night["verdict"] == "invalid") {
         summary.verdict = Verdict::Invalid;

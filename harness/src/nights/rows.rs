@@ -105,6 +105,7 @@ impl Episode {
             } else if night.failed > 0 {
                 episode.last = index;
             } else if episode.chance(nights, &nights[episode.last + 1..=index]) <= GONE_CHANCE {
+                // So many runs have passed since the last failure that chance is unlikely to explain it.
                 episode.gone.get_or_insert(index);
             }
         }
@@ -245,6 +246,8 @@ impl<'a> CauseRow<'a> {
         Some(format!("{runs} may have missed another failure: {why}"))
     }
 
+    /// Says how many runs had the cause tonight or, if none did, how many had it earlier and how many have passed
+    /// since.
     fn frequency(&self) -> String {
         let last = &self.nights[self.episode.last];
         if self.occurs() {
@@ -259,8 +262,10 @@ impl<'a> CauseRow<'a> {
 }
 
 /// Returns whether the failures no longer come directly after their fault, and chance is unlikely to explain that.
-/// Doubtful runs alone prove nothing, because many bugs show only after further faults.
+/// A run is doubtful if another fault came closer to its failure. Such runs alone prove nothing, because many bugs show
+/// only after further faults.
 fn has_changed_fault(id: &str, causes: &[Causes<'_>]) -> bool {
+    // `direct` is the share of direct failures up to the last night that had any. `runs_since` counts the later runs.
     let mut direct = FailureRate { failures: 0, runs: 0 };
     let mut runs_since = 0;
     for cause in causes.iter().filter_map(|night| night.get(id)) {
@@ -336,6 +341,7 @@ pub(super) fn rows<'a>(
     for night in &journals {
         causes.push(group(night, &causes, &current));
     }
+    // For each id, the cause of the latest night overwrites the earlier ones.
     let latest: BTreeMap<_, _> = causes.iter().flatten().collect();
     let rows = latest.into_values().map(|cause| CauseRow::new(cause, &journals, &causes));
     let mut rows: Vec<_> = rows.filter(CauseRow::is_shown).collect();

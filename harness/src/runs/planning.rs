@@ -31,7 +31,8 @@ pub(crate) fn moments_file(args: &RunArgs) -> Option<std::path::PathBuf> {
 /// Returns the plan of the only run, or of the first run of a series.
 pub(crate) fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
     if let Some(path) = &args.replay {
-        return replay_plan(args, path, false);
+        let needs_checkout = false;
+        return replay_plan(args, path, needs_checkout);
     }
     if starts_containers(&args.request.system) {
         terminal::announce(args.output.quiet, "Reading", &args.request.system);

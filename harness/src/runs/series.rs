@@ -26,7 +26,7 @@ const SIGNAL_DELAY: Duration = Duration::from_millis(200);
 
 /// Runs until `--count` is reached or, with `--until-failure`, until a run fails.
 pub(crate) fn run_series(args: &RunArgs, first: &Plan, signals: &Signals) -> Result<Exit, Failure> {
-    // The first run changes where the link `latest` leads.
+    // Open the replayed run now, because its path may be the link `latest`, which the first run changes.
     let original = args.replay.as_deref().map(RunFolder::open).transpose()?;
     let mut series = Series {
         args,
@@ -230,6 +230,7 @@ impl Series<'_> {
     /// Prints and counts the run of a child process. Returns whether it ends the series.
     fn add_child(&mut self, number: u64, end: &RunEnd) -> bool {
         let RunEnd { document, exit, errors } = end;
+        // A child that was interrupted before it could name its run is neither shown nor counted.
         if *exit == Exit::Interrupted && document.run.is_empty() {
             self.worst = self.worst.worse(*exit);
             return false;

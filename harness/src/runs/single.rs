@@ -32,6 +32,7 @@ pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Resu
     Ok(terminal::print(&text, finished.exit))
 }
 
+/// Returns what the summary of a run shows beside the verdict: its subject, its files and its seed.
 pub(super) fn context(plan: &Plan, folder: &RunFolder) -> summary::Context {
     let if_written = |path: &Path| path.is_file().then(|| path.display().to_string());
     summary::Context {
@@ -39,7 +40,7 @@ pub(super) fn context(plan: &Plan, folder: &RunFolder) -> summary::Context {
         counterexample: if_written(&folder.counterexample()),
         report: if_written(&folder.report()),
         replay: Some(folder.root().display().to_string()),
-        // The summary says that a seed does not fix the timing.
+        // An exact run shows no seed, because the summary would add that a seed does not fix the timing.
         seed: (!plan.subject.is_emulated).then(|| plan.seed.to_string()),
         report_arguments: None,
     }

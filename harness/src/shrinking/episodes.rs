@@ -61,7 +61,8 @@ fn due(receipt: &Receipt) -> Nanos {
     Nanos(receipt.injected.0.saturating_sub(waited))
 }
 
-/// Returns the ranges of faults to try. The last one has all faults.
+/// Returns the ranges of faults to try: each of the last episodes alone, and the last 2, 4, 8, … episodes together. The
+/// last range has all faults. `starts` has the position of each episode's first fault, and `faults` counts all faults.
 fn ranges(starts: &[usize], faults: usize) -> Vec<Range<usize>> {
     let mut ranges = Vec::new();
     let mut end = faults;
@@ -204,6 +205,7 @@ fn replayed_trigger(
     let first = &receipts[0];
     let time = between(due(first), due(receipt)) + waits;
     match receipt.event_seen {
+        // The fault was triggered by a change of leader that came after the first replayed fault.
         Some(seen) if seen > first.injected => {
             // The last fault before the change of leader counts as its cause.
             let cause = receipts.iter().rfind(|earlier| earlier.injected < seen).unwrap_or(receipt);

@@ -53,7 +53,8 @@ pub(crate) fn shrink(folder: &RunFolder, args: &ShrinkArgs) -> Result<Exit, Fail
     let schedules = episodes::schedules(&plan, receipts, &observations);
     let mut starts: Vec<Candidate> =
         schedules.into_iter().map(|faults| original.with_faults(faults)).collect();
-    // The stretch comes right after the first candidate, which has no faults either.
+    // The first candidate has no faults. Right after it, try a heavy load without faults, if the plan had such
+    // stretches.
     starts.splice(1..1, original.stretch(&plan));
     let mut trials = RealTrials::new(folder, symptoms(&document, &plan.workload), args)?;
     let shrunk = search::shrink(&starts, &mut trials)?.ok_or_else(|| {

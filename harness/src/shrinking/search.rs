@@ -88,6 +88,7 @@ pub(super) fn shrink(
     let Some(mut best) = reproduce(starts, trials)? else { return Ok(None) };
     let mut accepted = vec![best.clone()];
     let mut tried = Vec::new();
+    // Each stage is a function that returns smaller variants of a candidate.
     for stage in STAGES {
         while let Some(mut variant) =
             stage(&best).into_iter().find(|variant| trials.has_time() && !tried.contains(variant))

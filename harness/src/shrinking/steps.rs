@@ -172,6 +172,7 @@ pub(super) fn fault(entry: &Entry, nodes: usize) -> String {
     )
 }
 
+/// Describes how the clients change their work during a fault.
 fn load(load: faults::LoadChange) -> String {
     let operations = match load.mix {
         faults::LoadMix::Contention => "operations on few keys",
@@ -232,6 +233,7 @@ fn option(name: &str, value: &serde_json::Value) -> Option<String> {
 fn target(entry: &Entry, nodes: usize) -> String {
     let size = entry.target.size(nodes) as u64;
     match (entry.same_as, entry.target) {
+        // The faults are numbered from 1, and their steps follow `WAIT_STEP`.
         (Some(id), _) => {
             format!("the node{} of step {}", if size == 1 { "" } else { "s" }, WAIT_STEP + id)
         }

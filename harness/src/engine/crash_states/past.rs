@@ -70,6 +70,7 @@ impl Past {
     pub(super) fn follow(&mut self, history: &mut impl BufRead) -> io::Result<()> {
         while history.read_line(&mut self.line)? > 0 && self.line.ends_with('\n') {
             let line = std::mem::take(&mut self.line);
+            // Without `properties`, no answers are judged, so only the lines of faults are parsed.
             if self.properties.is_some() || line.contains("nemesis") {
                 match serde_json::from_str::<Event>(&line)? {
                     event if event.process == Process::Nemesis => self.add_fault(&event),
@@ -88,6 +89,7 @@ impl Past {
         if class.damages_files() {
             self.damaged.extend(nodes);
         } else if class.power() == Capability::Membership && !class.is_own() {
+            // The harness itself replaces the member, so its earlier states stay usable.
             self.note_replacement(nodes, event.time, is_start);
         } else if (class.is_own() && class.takes_down())
             || class.power() == Capability::Membership

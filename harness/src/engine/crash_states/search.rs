@@ -155,6 +155,7 @@ impl<'a> Search<'a> {
             ended = sandbox.and_then(|sandbox| {
                 self.sandbox = sandbox;
                 self.links.stage.send_replace(SearchStage::Trying);
+                // The baselines are kept, but their servers must now start in the new sandbox.
                 for (node, baseline) in &mut self.baselines {
                     baseline.spec.host = self.sandbox.spec(*node)?.host;
                 }
@@ -295,6 +296,7 @@ impl<'a> Search<'a> {
             let patience = self.first_patience(node);
             let began = Instant::now();
             let mut result = self.attempt(&mut case, patience)?;
+            // A result that arrives after the end of the search is discarded.
             if result.is_some() && self.is_over() {
                 result = None;
             }
@@ -345,6 +347,7 @@ impl<'a> Search<'a> {
         let is_confirmed = matches!(result, TrialResult::Invalid(_));
         match &result {
             TrialResult::Invalid(confirmed) => self.failures.push(confirmed.clone()),
+            // A failure that the sandbox may explain is remembered too, so that similar failures are passed over.
             TrialResult::Unconfirmed(_) if case.doubt.is_some() => self.failures.push(failure),
             _ => {}
         }
@@ -355,7 +358,7 @@ impl<'a> Search<'a> {
             SearchStage::Trying
         });
         if is_confirmed {
-            // The server has changed the files.
+            // The server has changed the files, so write the state again for the user.
             let is_baseline = false;
             self.sandbox.write_state(&case.spec, is_baseline, case.state.form)?;
             self.sandbox.copy_surroundings(&case.spec, SystemTime::now())?;

@@ -165,6 +165,7 @@ impl<'a> Trial<'a> {
         let reads_began = self.settings.recorder.now();
         for mut read in reads.iter().cloned() {
             if self.settings.has_weak_registers() && shows_write {
+                // This mark means that the read must see every acknowledged write.
                 read.value = "final".into();
             }
             self.insist(&mut client, |_| read.clone())?;
@@ -206,6 +207,7 @@ impl<'a> Trial<'a> {
             Vec::from_iter(all.filter(|step| functions.contains(&step.f)))
         };
         let mut has_value = false;
+        // The operations are built anew for each attempt. Those of the first attempt give their number.
         for step in 0..steps(1).len() {
             let answer = self.insist(client, |attempt| steps(attempt).swap_remove(step))?;
             has_value = !answer.is_null();
@@ -341,6 +343,7 @@ impl<'a> Trial<'a> {
         let panic = self.server.panic();
         let has_panicked = panic.is_some();
         let status = match exit_status {
+            // A server that has panicked gets some time to exit.
             None if has_panicked => self.server.exit(PANIC_TIME).map_err(unknown)?,
             status => status,
         };

@@ -59,8 +59,10 @@ pub(in crate::engine) async fn final_reads(
     let mut counts = ReadCounts::default();
     for key in keys.iter() {
         let ok = key.ok.load(Ordering::Relaxed);
+        // A node that redirected the read owes no answer, provided that another node has served it.
         let excused = if ok > 0 { key.redirected.load(Ordering::Relaxed) } else { 0 };
         counts.ok += ok;
+        // A read that the state of its key may block is never counted as unanswered.
         counts.asked += if key.may_wait { ok } else { nodes.len() as u64 - excused };
     }
     Ok(counts)
@@ -117,6 +119,7 @@ pub(in crate::engine) async fn await_agreement(
     Ok(())
 }
 
+/// Runs [`read_through`] for all `nodes` at the same time, and returns the results for each key.
 async fn read_everywhere(
     context: &WorkerContext,
     nodes: &[NodeId],
@@ -248,6 +251,7 @@ async fn read_all(mut session: Session, reads: Arc<NodeReads>) -> Result<(), Rec
                 count_answer(read, answer);
                 break;
             }
+            // A redirect is final at the last attempt, or once another node has served the key.
             let accepts_redirect = attempt == ATTEMPTS || read.ok.load(Ordering::Relaxed) > 0;
             if accepts_redirect && session.was_redirected(&completion) {
                 read.redirected.fetch_add(1, Ordering::Relaxed);

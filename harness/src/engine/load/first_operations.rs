@@ -103,6 +103,7 @@ impl Refusals {
 /// Sets up the clients if they need that, and repeats their first operations until these succeed.
 pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> Result<(), Failure> {
     if let Some(step) = &run.deployment.tested_system().profile().clients.set_up {
+        // Report the lack of a connection as the last error, so that `denied` looks for a TLS problem meanwhile.
         let unconnected = || Some((access::NO_CONNECTION.to_owned(), Duration::ZERO));
         tokio::select! {
             done = set_up_clients(run, step, limit) => done?,

@@ -125,9 +125,11 @@ impl Load for ClientLoad {
         let serving = run.deployment.serving(run.nodes.clone());
         let roles = roles(plan.clients, &serving);
         let context = &run.worker_context;
+        // If the system claims to recover, the nemesis gets a context in which to try keys that may be stuck.
         let prober = (!plan.recovery_unclaimed).then(|| context.clone());
         let nodes = Arc::new(run.deployment.clone());
         let journal = Arc::clone(&run.journal);
+        // In a break, the clients are held back while the replicas of the main kind of node are compared.
         let takes_breaks = plan.pacing.explores && plan.has_client_program();
         let breaks =
             if takes_breaks { Breaks::new(&run.observer.kinds[0], nodes, journal) } else { None };
@@ -190,15 +192,18 @@ impl Load for ClientLoad {
             let time = if must_converge { CONVERGENCE_TIME } else { run.workload.quiet() };
             tracing::debug!(?time, "waiting for the nodes to agree");
             tokio::time::sleep(time).await;
-            // For a Maelstrom program, that time is a part of the exercise. A server has its whole recovery limit.
+            // A Maelstrom program must have converged by now. A server with a client program may use its whole
+            // recovery limit.
             let may_lag = run.workload.properties().is_eventual && run.plan.has_client_program();
             if may_lag && let Some(generator) = self.generator.get() {
                 let mut reads =
                     generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads();
+                // Remove the mark "final", because these reads may still see old values.
                 reads.iter_mut().for_each(|read| read.value = serde_json::Value::Null);
                 let left = limit.saturating_sub(time);
                 final_reads::await_agreement(&run.worker_context, &live, reads, left).await?;
             }
+            // The clients have waited for the recovery, so the user's checks need no further wait.
             Ok(Duration::ZERO)
         })
     }

@@ -28,8 +28,10 @@ pub(super) async fn retry_functions(
     plan: &Plan,
     nodes: &[NodeId],
 ) -> Result<(), RecordError> {
+    // It can take `LEAST_EXPLAINED` failures in a row to rule out chance, and each may last a whole deadline.
     let patience = plan.recovery_limit * 2 + plan.deadline * LEAST_EXPLAINED;
     let retry = |node: &NodeId| {
+        // These callers get numbers above those of the ordinary workers.
         let worker = plan.clients.total() + usize::from(node.0);
         retry_through(context.clone(), Arc::clone(generator), *node, worker, patience)
     };

@@ -49,7 +49,8 @@ impl Audits {
             loop {
                 healed.notified().await;
                 // The result of the audit is in `found`.
-                let _ = repeated.audit(false).await;
+                let may_be_impossible = false;
+                let _ = repeated.audit(may_be_impossible).await;
             }
         });
         Self { auditor, task }

@@ -43,6 +43,7 @@ pub(in crate::engine) async fn watch(
     let mut watch = OnlineWatch { recorder, judge, seen: 0 };
     loop {
         tokio::time::sleep(PAUSE).await;
+        // The watch moves to a blocking thread, and comes back with whether it has found a violation.
         let checked = clock.spawn_blocking(move || {
             let checked = watch.check();
             (watch, checked)
@@ -103,6 +104,7 @@ impl OnlineWatch {
         for event in &fresh {
             self.judge.push(event)?;
         }
+        // `wait` does not block. It advances the judge's clock, which must not go back behind an event.
         if fresh.last().is_none_or(|last| last.time < now) {
             self.judge.wait(now)?;
         }

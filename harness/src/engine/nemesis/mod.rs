@@ -173,6 +173,7 @@ impl NemesisHooks {
     }
 
     /// Names the clients and their pace. Only nodes with clients of their own are sure to be asked after a fault.
+    /// Between rounds, `prober` serves to try keys that may be stuck, and `breaks` to compare the replicas.
     pub(super) fn set_clients(
         &self,
         clients: Vec<ClientRole>,
@@ -309,7 +310,7 @@ impl NemesisHooks {
         let list = |name: &str| value.get(name).cloned().unwrap_or_default();
         let nodes: Vec<NodeId> = serde_json::from_value(list("nodes")).unwrap_or_default();
         let cut: Vec<(NodeId, NodeId)> = serde_json::from_value(list("cut")).unwrap_or_default();
-        // The check `coverage` also counts a small form under its own name.
+        // A fault with a `form` is shown under the name of that form, as the check `coverage` counts it.
         let name = value["form"].as_str().unwrap_or(fault);
         let detail = detail(&nodes, &cut, value["shape"].as_str().unwrap_or_default());
         self.state.lock().active.insert(id, (name.to_owned(), detail.clone()));
@@ -326,8 +327,9 @@ impl NemesisHooks {
         if let Some(time) = receipt.healed {
             self.recorder.recovery().step(time, Input::Healed { id: receipt.id });
         }
-        // In a run with rounds, the focus changes only between rounds.
-        let can_refocus = state.next_announcement.is_none() && state.active.is_empty();
+        // The focus is the shard that faults aim at. In a run with rounds, it changes only between rounds.
+        let has_rounds = state.next_announcement.is_some();
+        let can_refocus = !has_rounds && state.active.is_empty();
         drop(state);
         let event = match receipt.healed {
             Some(_) => Event::Healed { fault, detail },
@@ -356,6 +358,8 @@ impl RunObserver for NemesisHooks {
         self.recorder.now()
     }
 
+    /// Returns the node that a fault aimed at the leader hits. With shards, that is the leader of the group in focus.
+    /// If no node claims to lead, it is the only node that has accepted writes lately.
     fn leader(&self) -> Option<NodeId> {
         if let Some(leader) = self.groups.focused_leader() {
             return Some(leader);
@@ -401,7 +405,9 @@ impl RunObserver for NemesisHooks {
         self.groups.shards()
     }
 
+    /// Completes when the next round may begin. May first take a break to compare the replicas.
     fn recovered(&self, _nodes: Vec<NodeId>) -> BoxFuture<'_, ()> {
+        // Setting this time also marks the run as having rounds.
         self.state.lock().next_announcement.get_or_insert_with(Instant::now);
         Box::pin(async move {
             tracing::debug!("waiting for the cluster to recover before the next round");
@@ -422,6 +428,8 @@ impl RunObserver for NemesisHooks {
         })
     }
 
+    /// Reports the nemesis as idle, and waits until the run asks for another round. Returns the class of faults for
+    /// that round, and the time within which it must end.
     fn further_round(&self) -> BoxFuture<'_, Option<(String, Duration)>> {
         Box::pin(async move {
             self.activity.send_replace(Activity::Idle);
@@ -439,6 +447,7 @@ impl RunObserver for NemesisHooks {
         })
     }
 
+    /// Writes the start or the end of a fault to the history.
     fn record(&self, fault: &str, value: Value) {
         let is_round = self.state.lock().next_announcement.is_some();
         if is_round
@@ -447,6 +456,7 @@ impl RunObserver for NemesisHooks {
                 || faults::registry::needs(fault, faults::Capability::Transfer))
         {
             // An election is likely, and `worker::handover` must learn of the new leader at once.
+            // This call makes the observer poll faster for a while.
             let _ = self.view.watch_leader_changes();
         }
         // Only the receipt, which follows the end event, says whether the heal has worked.
@@ -458,6 +468,8 @@ impl RunObserver for NemesisHooks {
         }
     }
 
+    /// Records the receipt of a fault that has ended, and announces the heal, which starts an audit. A run with
+    /// rounds announces at most one heal in each [`ANNOUNCEMENT_PAUSE`].
     fn receipt(&self, receipt: &Receipt) {
         self.end(receipt);
         let mut receipt = receipt.clone();

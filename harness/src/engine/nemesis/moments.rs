@@ -27,6 +27,7 @@ struct SharedCatalog {
 }
 
 impl SharedCatalog {
+    /// Reads what earlier runs have learned about `system` from the file at `path` into `log`.
     fn open(
         path: PathBuf,
         system: String,
@@ -44,6 +45,7 @@ impl SharedCatalog {
     fn exchange(&self) -> Result<(), ResultsError> {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let log = || self.log.lock().unwrap_or_else(PoisonError::into_inner);
+        // `known` is the file after the last exchange. This run has added `own - known`, and others `merged - own`.
         let own = log().catalog.clone();
         let mut merged = Catalog::default();
         moments::update_shared(&self.path, &self.system, |shared, played| {

@@ -214,12 +214,15 @@ impl ClusterView {
             let period = self.period();
             let late_ns = (asked - self.started).as_nanos() % period.as_nanos();
             let due = asked + period - Duration::from_nanos(late_ns as u64);
+            // `hurried` fires when the period becomes shorter, and the due time is then computed again.
             if tokio::time::timeout_at(due, hurried).await.is_err() {
                 return;
             }
         }
     }
 
+    /// Returns the poll interval. It is shorter while a fault waits for a change of leader, while the nodes report
+    /// their exact Raft state, and while a leader is awaited.
     fn period(&self) -> Duration {
         let is_watched =
             self.last_watched.lock().is_some_and(|time| time.elapsed() < WATCH_DURATION);
@@ -298,7 +301,8 @@ impl Observer {
         Self::of_kinds([(ids.to_vec(), true)], &nodes, &journal)
     }
 
-    /// Like [`Self::start`], for the nodes of each kind, and whether they report their status.
+    /// Starts to poll, with a view for each kind of node. Each item of `kinds` has the nodes of a kind, and whether
+    /// they report their status.
     pub(super) fn of_kinds(
         kinds: impl IntoIterator<Item = (Vec<NodeId>, bool)>,
         nodes: &Arc<dyn Nodes>,
@@ -390,7 +394,8 @@ impl NodePoller {
         }
     }
 
-    /// Asks the node, and updates the view.
+    /// Asks the node, and updates the view. If the answer has looked stuck for long, drops the probe, so that the next
+    /// poll uses a new connection.
     async fn poll(&mut self) -> Option<NodeStatus> {
         let status = self.ask().await;
         if status != self.view.status(self.node) {

@@ -44,13 +44,14 @@ pub(super) fn schedule_wait(plan: &Plan) -> Duration {
 /// Completes when the work that began at `start` should end.
 pub(super) async fn await_end(run: &RunContext<'_>, start: Instant) {
     let planned = start + run.plan.time;
+    // Only a run that may be extended has a `min_time`.
     let Some(least) = run.plan.pacing.min_time else { return sleep_until(planned).await };
     sleep_until(planned.min(start + least)).await;
-    // The plan allows for the longest waits of a written schedule.
+    // Wait for the planned time, or less if the nemesis ends sooner. A written schedule may have started late.
     let mut activity = run.nemesis_hooks.activity.subscribe();
     let ended = activity.wait_for(|activity| *activity == Activity::Ended);
     drop(timeout_at(planned + schedule_wait(run.plan), ended).await);
-    // At the bound, the verdict says what is missing.
+    // If the extension runs out of time, the verdict says what is still untested.
     let _ = timeout(Plan::LONGEST_EXTENSION, extend_work(run)).await;
 }
 
@@ -111,6 +112,7 @@ fn next_shortfall(
 ) -> Option<Shortfall> {
     let turns_of = |remedy: &Remedy| turns.get(remedy).copied().unwrap_or(0);
     let curable = lacks.into_iter().filter(|lack| match &lack.remedy {
+        // Patience means waiting for the planned faults, which helps only while the nemesis still plays them.
         Remedy::Patience => !is_nemesis_resting,
         Remedy::Round(_) if has_nemesis_ended => false,
         Remedy::OptionalRound(_) => {

@@ -190,6 +190,7 @@ async fn write_messages(run: &RunContext<'_>, recorded: &CheckInput, verdict: &V
     let (Some(format), Some(scene)) = (nodes.messages, scene) else { return };
     let recording = Recording {
         nodes: run.plan.nodes,
+        // The start of the run on the machine's clock.
         origin: ring::machine_time() - run.worker_context.recorder.now().0,
         now: run.worker_context.recorder.now(),
         describe: format.describe,

@@ -68,7 +68,8 @@ pub(in crate::engine) async fn open(run: &mut RunContext<'_>) -> Result<Programs
         let written = written.map_err(|error| Failure::environment(error.to_string()))?;
         written.map_err(|error| Failure::environment(error.to_string()))?;
     }
-    run.audits.audit(false).await?;
+    let may_be_impossible = false;
+    run.audits.audit(may_be_impossible).await?;
     Ok(programs)
 }
 

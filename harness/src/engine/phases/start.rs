@@ -150,6 +150,8 @@ fn deployed(nodes: &[NodeId]) -> Event {
 /// Starts to ask the nodes for their status, except those that have neither leaders nor replicas.
 fn observer(plan: &Plan, deployment: &Deployment, journal: &Arc<Journal>) -> Observer {
     let profile = &plan.system().profile().nodes;
+    // The first kind of node is the main kind, and is polled if it has leaders. Any other is polled if it has a
+    // probe.
     let further = profile.kinds.iter().skip(1).map(|kind| kind.has_probe);
     let are_polled = [profile.has_leaders].into_iter().chain(further);
     let kinds = plan.system().kinds(plan.nodes).into_iter().map(|kind| kind.nodes);

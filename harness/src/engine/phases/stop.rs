@@ -203,6 +203,7 @@ fn write_protocol_reports(run: &RunContext<'_>) {
     }
 }
 
+/// Records how often each node reached the code of a seeded bug, and how often the bug changed what it did.
 fn write_marks(run: &RunContext<'_>) {
     for (node, count) in run.deployment.marks() {
         run.journal.observe(Observed::Mark {

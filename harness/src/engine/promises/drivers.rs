@@ -95,6 +95,7 @@ impl Lane {
     /// Runs randomly chosen programs until the work ends. A singleton driver runs only once.
     async fn run(mut self) {
         while let Some(program) = pick(self.programs.iter().collect(), &mut self.rng) {
+            // A program that asks for quiet periods waits until the faults have had their turn.
             if self.runner.holds_back(program) && *self.stage.borrow() == Stage::Working {
                 tokio::time::sleep(PAUSE).await;
                 continue;

@@ -40,6 +40,7 @@ impl EntryPoints {
                 return;
             }
             if running.iter().any(|entry_point| self.collector.has_evaluated(&entry_point.name)) {
+                // A workload has begun, but it gets a little more time to say `setup_complete`.
                 return tokio::time::sleep(SETUP_PATIENCE).await;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -75,6 +76,7 @@ impl EntryPoints {
 
     /// Records how an execution ended, if its container counts as a driver.
     fn record(&self, EntryPoint { name, is_driver, exit }: EntryPoint, began: Nanos) {
+        // `exit` is `None` while the container runs, and `Some(None)` if it has ended in an unknown way.
         let ending = match exit {
             None => Ending::Stopped,
             Some(Some(status)) if status.is_success() => Ending::Passed,
@@ -86,7 +88,8 @@ impl EntryPoints {
         };
         let source = Source { name, node: None };
         if ending != Ending::Stopped {
-            self.collector.finish_source(&source, !matches!(ending, Ending::Broken { .. }));
+            let is_output_whole = !matches!(ending, Ending::Broken { .. });
+            self.collector.finish_source(&source, is_output_whole);
         }
         if is_driver || self.collector.has_evaluated(&source.name) {
             let run = ProgramRun { role: ProgramRole::SingletonDriver, began, ending };

@@ -132,6 +132,7 @@ impl Programs {
             let ran = self.runner.run(program, tokio::time::sleep(limit));
             shown(run, &format!("for {}", program.name), ran).await;
         }
+        // If no check of the template could run because a driver was cut short, record that as a gap.
         let left_out = self.all.iter().find(|program| program.role.checks() && last.is_none());
         if let Some((program, why)) = left_out.zip(self.runner.cut_short.lock().clone()) {
             let text = format!(

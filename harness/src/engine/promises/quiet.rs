@@ -90,11 +90,13 @@ impl QuietPeriods {
         if *self.is_quiet.borrow() && !has_faults {
             for (ticket, length) in waiting.drain(..) {
                 *end = (*end).max(Some(now + length));
-                // The program may have ended.
+                // Removing the ticket grants the request, and may fail if the program has ended. The last two names
+                // of its path are confined.
                 let _ = Confined::new(&ticket, 2).remove();
             }
         }
         let is_quiet = !waiting.is_empty() || end.is_some_and(|end| now < end);
+        // Clearing `end` says that the faults have resumed. That is also assumed if none comes within the limit.
         end.take_if(|end| !is_quiet && (has_faults || now >= *end + RESUME_LIMIT));
         self.is_quiet.send_if_modified(|flag| std::mem::replace(flag, is_quiet) != is_quiet);
     }

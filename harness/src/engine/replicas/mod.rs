@@ -56,6 +56,7 @@ pub(super) fn compare(
     journal: Arc<Journal>,
     rate_per_second: u32,
 ) -> JoinSet<()> {
+    // States are compared at every `step`-th log index, which is about `STEP_PART` times a second.
     let step = u64::from(rate_per_second) / STEP_PART + 1;
     let shared = Arc::new(Comparer {
         nodes,
@@ -91,6 +92,7 @@ impl Comparer {
             let mut probe = self.nodes.probe(address);
             let mut index = status.applied;
             loop {
+                // Ask for the next multiple of `step`, so that all nodes answer for the same indexes.
                 index = (index / self.step + 1) * self.step;
                 match probe.state_at(index, REACH_LIMIT).await {
                     Ok(Some(state)) => self.add(id, state),

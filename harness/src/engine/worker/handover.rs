@@ -35,6 +35,7 @@ pub(crate) async fn follow(
         if let Some(old) = last.replace(new)
             && old.node != new.node
         {
+            // Without a stale session, `write_stale_value` does nothing.
             if !repeats_values {
                 writer = None;
             }
@@ -57,6 +58,7 @@ async fn write_stale_value(
     let Some(mut stale) = stale else { return Ok(()) };
     let on_key = |f, value| Invocation { f, key: Some(format!("term-{old_term}")), value };
     let mut fresh = Session::open(context.clone(), Some(new));
+    // The key has held 1 since `write_and_read` wrote it at the start of the old term.
     if let Completion::Ok(_) = fresh.perform(&on_key("write", 2.into())).await?
         && let Completion::Ok(_) = stale.perform(&on_key("write", 1.into())).await?
     {

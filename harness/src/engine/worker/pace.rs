@@ -84,7 +84,7 @@ impl Pace {
     /// Changes the load until the next call.
     pub(crate) fn change(&self, mut load: LoadChange) {
         let mut state = self.state.lock();
-        // A few spare operations would not last for a round.
+        // `fast_operations` is the budget for a raised rate. If too little is left for a round, keep the normal rate.
         if state.fast_operations < FAST_OPERATIONS / 10 {
             load.speedup = LoadChange::default().speedup;
         }
@@ -130,6 +130,7 @@ impl Pace {
     /// Waits until the caller's next operation starts.
     pub(super) async fn await_turn(&self, reads_only: bool) {
         let load = self.state.lock().load;
+        // A fast `Growth` load is meant to be mostly writes, so the readers are slowed down.
         if reads_only && load.mix == LoadMix::Growth && load.speedup.get() > 1 {
             tokio::time::sleep(READER_PAUSE).await;
         }

@@ -174,6 +174,8 @@ impl Session {
     }
 
     /// Returns the process under which `invocation` is recorded.
+    /// If sessions are judged, operations that the client sends to another node belong to a separate process for that
+    /// node.
     fn process_of(&mut self, invocation: &Invocation) -> Process {
         if self.context.clients.session_nodes().is_empty() {
             return self.process;

@@ -25,7 +25,7 @@ const DATA_LIMIT: Duration = Duration::from_secs(10);
 /// folder is sent without the nodes' data and rings. After `--stop-at`, their data and core files are appended
 /// separately.
 pub(super) fn execute(channel: &Channel, mut outcome: Outcome, nodes: u16) -> io::Result<()> {
-    // This fails if no other process is left.
+    // Process -1 stands for all other processes. The call fails if none is left.
     let _ = kill(Pid::from_raw(-1), Signal::SIGSTOP);
     let folder = RunFolder::at(Path::new(channel::RUN));
     let nodes = Vec::from_iter((1..=nodes).map(NodeId));
@@ -59,7 +59,7 @@ fn append_nodes(
     let processes = processes();
     let is_disk_server = |pid: &i32| read(*pid, "cmdline").split('\0').nth(1) == Some("disk");
     let disk_server = processes.iter().copied().find(is_disk_server);
-    // A thread that waits for its disk stops only after the answer.
+    // Let the disk server go on, because a thread that waits for its disk stops only after the answer.
     if let Some(pid) = disk_server {
         kill(Pid::from_raw(pid), Signal::SIGCONT)?;
     }
@@ -92,6 +92,7 @@ fn append_nodes(
 }
 
 /// Returns the entries of an archive of one folder, without the archive's end.
+/// A stalled disk never answers, so another thread reads it, for at most [`DATA_LIMIT`].
 fn read_data(root: PathBuf, name: PathBuf) -> io::Result<Vec<u8>> {
     let (sender, receiver) = mpsc::channel();
     thread::Builder::new().spawn(move || {

@@ -77,6 +77,7 @@ impl Entry {
             Ok(Self::folder(0o755))
         } else if about.is_file() && about.len() <= MAX_BYTES {
             let mode = about.permissions().mode();
+            // Of the host's permissions, keep only whether the file is executable, and whether it is private.
             let permissions = if mode & 0o111 == 0 { 0o644 } else { 0o755 };
             // Some servers refuse a key that others can read.
             let mask = if mode & 0o044 == 0 { 0o700 } else { 0o777 };

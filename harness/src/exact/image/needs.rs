@@ -90,6 +90,7 @@ impl Needs {
         }
         match (&selection.program, selection.name.as_str()) {
             (Some(program), _) => {
+                // A bare name may mean a program on the PATH or a file in the working directory, so try both.
                 self.add_program(&program.to_string_lossy());
                 self.add_program(&self.directory.join(program).to_string_lossy());
             }
@@ -146,7 +147,9 @@ impl Needs {
     fn add_value(&mut self, value: &Value) {
         match value {
             Value::String(text) => {
-                self.add_text(text, text.contains(' '));
+                let is_script = text.contains(' ');
+                self.add_text(text, is_script);
+                // The machine inherits each environment variable of the host that the text mentions.
                 let names = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
                 let is_set = |name: &&str| name.len() > 1 && env::var_os(name).is_some();
                 self.inherited.extend(names.filter(is_set).map(str::to_owned));
@@ -234,6 +237,7 @@ impl Needs {
             Some("postgres")
                 if SHARED_PREFIXES.iter().any(|shared| prefix == Path::new(shared)) =>
             {
+                // A prefix such as `/usr` also holds other software, so take only the parts of PostgreSQL.
                 ["bin/initdb", "bin/pg_basebackup", "lib/postgresql", "share/postgresql"]
                     .map(|part| prefix.join(part))
                     .into()
@@ -297,7 +301,7 @@ impl Needs {
         let is_shell_script = ending == "sh" || words(shebang).any(|word| word.ends_with("sh"));
         if is_shell_script {
             let commands = text.lines().filter(|line| !line.trim_start().starts_with('#'));
-            // The space keeps a command without arguments from being the whole text.
+            // `add_text` does not take a text of a single word for a program. The added space makes it do so.
             commands.for_each(|line| self.add_text(&format!("{line} "), is_shell_script));
         }
         if SCRIPT_ENDINGS.contains(&ending) && path.starts_with(&self.here) {

@@ -41,6 +41,7 @@ impl Python {
         let answer =
             call::capture(Command::new(program).args(["-c", QUESTION]), CALL_LIMIT).ok()?.stdout;
         let mut paths = answer.lines().map(PathBuf::from).filter(|path| path.is_absolute());
+        // `QUESTION` prints the interpreter, its prefix, its standard library, and then the search path for modules.
         let executable = paths.next()?;
         let prefix = paths.next()?;
         let standard = paths.next()?;

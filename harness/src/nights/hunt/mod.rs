@@ -130,6 +130,8 @@ impl<'a> HuntRow<'a> {
         let invalid = with(Verdict::Invalid).count();
         let errors = with(Verdict::Error).count();
         let unknown = with(Verdict::Unknown).count();
+        // With a bug, an unknown verdict counts as a miss. Without a bug it says nothing about false alarms, and is
+        // left out.
         let runs = records.len() - errors - if bug.is_none() { unknown } else { 0 };
         Self {
             bug,

@@ -42,7 +42,7 @@ const OPERATIONS: [(&str, BenchOperation); 3] = [
 ];
 
 impl BenchOperation {
-    /// Returns whether the operation succeeded.
+    /// Performs the operation, and returns whether it succeeded. `number` chooses its keys, and is the value to write.
     async fn perform(self, client: &mut dyn KvClient, number: u64, timeout: Duration) -> bool {
         let key = |offset| format!("bench/{}", (number + offset) % KEYS);
         let operation = match self {
@@ -101,6 +101,7 @@ impl BenchTarget {
         let timeout = self.leader.timeout;
         let shared = Arc::new(Mutex::new(BenchRound::default()));
         let mut tasks = JoinSet::new();
+        // The clients start two keys apart. A transaction uses two neighbouring keys.
         for (mut number, mut client) in (0..).step_by(2).zip(self.clients.drain(..)) {
             let shared = Arc::clone(&shared);
             tasks.spawn(async move {

@@ -56,6 +56,7 @@ impl Endpoints {
     }
 
     /// Creates a client. If there is only one address, that node forwards requests to the leader.
+    /// The real IDs of the nodes are unknown, so each address gets a placeholder.
     pub(super) fn client(&self) -> Box<dyn KvClient> {
         let settings = ClientSettings {
             route: if self.addresses.len() == 1 {

@@ -202,6 +202,7 @@ impl Listings {
         let limit = endpoints.attempt();
         let addresses = survey.views.iter().map(|(address, _): &(SocketAddr, _)| *address);
         let calls: JoinSet<_> = addresses.map(|address| calls::list(address, limit)).collect();
+        // Failed calls are dropped. An answer is `None` if its node runs without shards.
         let answers: Vec<_> = calls.join_all().await.into_iter().flatten().collect();
         if answers.is_empty() {
             return Err(endpoints.failure("no node answered").details(survey.errors.clone()));

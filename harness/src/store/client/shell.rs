@@ -32,6 +32,7 @@ impl<'a> ShellClient<'a> {
     ) -> Result<T, Failure> {
         let error = match call(self.store()).await {
             Ok(answer) => return Ok(answer),
+            // A read changes nothing, so its outcome is never in doubt.
             Err(error) => ClientError { class: ErrorClass::Definite, ..error },
         };
         let failure = failure(self.endpoints, &error).await;

@@ -86,6 +86,7 @@ impl SafetyMonitor {
     /// Records that a leader claims to have won an election or committed an entry. Skips a claim whose quorum may
     /// have come from another set of voters.
     fn add_claims(&mut self, before: &RaftState, leader: &RaftState) {
+        // `configured` is the log index at which the set of voters is known to apply.
         let same_voters =
             (before.configured, &before.voters) == (leader.configured, &leader.voters);
         let is_new = before.term < leader.term || !before.leads();
@@ -212,6 +213,7 @@ fn change_within_term(before: &RaftState, now: &RaftState) -> Option<String> {
     if before.term != term {
         return None;
     }
+    // A `commit_term` of 0 means that the term is unknown.
     let has_committed_old_entry = commit > before.commit && (1..term).contains(&commit_term);
     if before.leads() && now.leads() && has_committed_old_entry {
         return Some(format!(

@@ -44,7 +44,7 @@ impl ShardObserver {
             };
             match answer {
                 Ok(group) => return Ok(group),
-                // Another fault may have removed one of the nodes.
+                // Another fault may have removed one of the nodes, so ask again without naming any.
                 Err(HandoverError::Refused(_)) if !request.members.is_empty() => {
                     request.members.clear();
                 }
@@ -111,7 +111,8 @@ impl Shards for ShardObserver {
             }
             let narrow = || EnvironmentError(format!("{} are too few to split", shard.keys()));
             let key = (self.calls.split_key)(shard, seed).ok_or_else(narrow)?;
-            self.hand_over(true, key, nodes).await
+            let is_split = true;
+            self.hand_over(is_split, key, nodes).await
         })
     }
 

@@ -85,7 +85,9 @@ impl ShardObserver {
         let mut next_digests = start;
         loop {
             let asked = Instant::now();
-            self.poll(node, &mut connection, next_digests <= asked).await;
+            let with_digests = next_digests <= asked;
+            self.poll(node, &mut connection, with_digests).await;
+            // A digest reads all data, which grows, so digests become rarer as the run gets older.
             while next_digests <= asked {
                 next_digests += DIGEST_PERIOD.max((next_digests - start) / DIGEST_AGE_DIVISOR);
             }

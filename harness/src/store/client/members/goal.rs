@@ -59,6 +59,7 @@ pub(super) struct LeaderView<'a> {
 }
 
 impl Goal {
+    /// Returns what to do next to reach this goal. If a precondition fails, that is a step that refuses or waits.
     pub(super) fn next_step(self, leader: LeaderView<'_>) -> Step {
         // A leader that is cut off may not know of later changes, so even `Done` needs a majority.
         if !leader.view.is_settled || !leader.is_confirmed() {
@@ -139,6 +140,7 @@ impl<'a> LeaderView<'a> {
         Ok(Step::Finish(LeaderRequest::AddLearner(id, address)))
     }
 
+    /// Returns the next step towards making `id` a voter. `Err` is a step that refuses or delays the change.
     fn promote(&self, id: u64) -> Result<Step, Step> {
         let member = self.member(id)?;
         if member.kind == MemberKind::Voter {
@@ -150,6 +152,7 @@ impl<'a> LeaderView<'a> {
         Ok(Step::Finish(LeaderRequest::Promote(id)))
     }
 
+    /// Returns the next step towards removing `id`. `Err` is a step that refuses or delays the change.
     fn remove(&self, id: u64) -> Result<Step, Step> {
         if self.view.member(id).is_none() {
             return Ok(Step::Done);
@@ -203,6 +206,7 @@ impl<'a> LeaderView<'a> {
         Ok(Step::Finish(LeaderRequest::SetVoters(future_voters().map(|voter| voter.id).collect())))
     }
 
+    /// Returns the next step towards making `id` the leader. It is an `Err` if `id` is not a member.
     fn transfer_to(&self, id: u64) -> Result<Step, Step> {
         let member = self.member(id)?;
         Ok(if id == self.view.id {

@@ -56,6 +56,7 @@ pub(super) async fn execute(endpoints: &Endpoints, printer: Printer) -> Result<E
 fn best_view<'a>(survey: &'a Survey, endpoints: &Endpoints) -> Result<&'a NodeView, Failure> {
     let (_, view) = match survey.leader(endpoints) {
         Ok(leader) => leader,
+        // The leaders of two different clusters have answered.
         Err(failure) if failure.exit == Exit::Usage => return Err(failure),
         Err(_) => {
             let newest = survey.views.iter().max_by_key(|(_, view)| (view.last_term, view.last));

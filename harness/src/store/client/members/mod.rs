@@ -106,6 +106,7 @@ pub(super) async fn transfer(
         }
     };
     let leader = match procedure.complete(goal, Duration::ZERO).await? {
+        // The view is from before the last request, so after a transfer it is that of the old leader.
         (_, Some(LeaderRequest::Transfer(id))) => id,
         (view, _) => view.id,
     };
