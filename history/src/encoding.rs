@@ -35,6 +35,7 @@ impl<'a> StopCheck<'a> {
     /// Fails if the caller wants to stop. `at` is the offset that the pass has reached.
     #[inline]
     pub(crate) fn proceed(&self, at: usize) -> Result<(), HistoryError> {
+        // `due` is the offset at which `stop` is called next.
         if at < self.due.get() {
             return Ok(());
         }
@@ -79,8 +80,8 @@ pub fn to_plain_until<'a>(
     let preamble = Preamble::until(&text, &StopCheck::new(stop))?;
     // Blank the preamble instead of removing it, so that line numbers stay the same.
     if preamble.length > 0 {
-        let start = text.len() - without_mark(&text).len();
-        blank(&mut text.to_mut()[start..preamble.length]);
+        let after_byte_order_mark = text.len() - without_mark(&text).len();
+        blank(&mut text.to_mut()[after_byte_order_mark..preamble.length]);
     }
     if preamble.opens_fence {
         close_fence(text.to_mut(), preamble.length, &StopCheck::new(stop))?;
@@ -230,6 +231,7 @@ fn to_utf8<'a>(bytes: Cow<'a, [u8]>, stop: &StopCheck<'_>) -> Result<Cow<'a, [u8
             Err(_) => return Err(not_utf16(&text)),
         }
     }
+    // An odd length means that the last code unit is cut off.
     match bytes.len() % 2 {
         0 => Ok(Cow::Owned(text.into_bytes())),
         _ => Err(not_utf16(&text)),

@@ -152,6 +152,8 @@ impl Decimal {
         let significant = all.trim_start_matches('0');
         let leading_zeros = (all.len() - significant.len()) as i64;
         let digits = significant.trim_end_matches('0').to_owned();
+        // The number is `0.digits` times ten to the `exponent`: 12.5 has the digits 125 and the
+        // exponent 2.
         let exponent = match digits.is_empty() {
             true => 0,
             false => {
@@ -177,6 +179,8 @@ impl Decimal {
         let sign = if self.negative { "-" } else { "" };
         let digits = &self.digits;
         let length = self.digits.len() as i64;
+        // The decimal point belongs after `point` digits. With the digits 125, a `point` of 2 gives
+        // 12.5, and -1 gives 0.0125.
         match self.exponent {
             _ if digits.is_empty() => format!("{sign}0.0"),
             point @ 1..=40 if point < length => {

@@ -189,6 +189,7 @@ impl ParsedHeader {
 impl TryFrom<ParsedHeader> for Header {
     type Error = String;
 
+    /// Validates and normalises a parsed header. Its field `history` is the version of the format.
     fn try_from(parsed: ParsedHeader) -> Result<Self, Self::Error> {
         let ParsedHeader {
             history,

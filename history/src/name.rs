@@ -48,6 +48,7 @@ fn last_bytes(text: &[u8]) -> u64 {
     if let Some(last) = text.last_chunk() {
         return u64::from_le_bytes(*last);
     }
+    // A text of four to seven bytes is covered by its first four and its last four.
     match (text.first_chunk(), text.last_chunk()) {
         (Some(first), Some(last)) => {
             u64::from(u32::from_le_bytes(*first)) | u64::from(u32::from_le_bytes(*last)) << 32

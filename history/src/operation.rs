@@ -99,6 +99,7 @@ impl Operation {
             f: self.f.to_string(),
             key: self.key.as_deref().map(str::to_owned),
             value: self.input.clone(),
+            // `unusual`, if present, holds the node and the error that the invocation itself had.
             node: unusual.map_or(self.node, |unusual| unusual.asked),
             error: unusual.and_then(|unusual| unusual.asked_error.as_deref()).map(str::to_owned),
         }

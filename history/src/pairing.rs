@@ -281,6 +281,7 @@ fn record_completion(operation: &mut Operation, line: BorrowedEvent<'_>, names: 
         }
         // The value of an info is not an answer. As in a fail, the value usually repeats the
         // argument, and is stored only if it differs.
+        // An invocation never gets here.
         Kind::Info | Kind::Invoke => {
             keep_if_different(line.value);
             Outcome::Info { index: Some(index), time: Some(time), error }

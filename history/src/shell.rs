@@ -45,6 +45,7 @@ fn printed(text: &str) -> String {
     let body = text.trim_end_matches('\n');
     let mut format = String::new();
     for (at, c) in body.char_indices() {
+        // `printf` would take a leading hyphen for an option. Unsafe bytes become octal escapes.
         if c.is_alphanumeric() || "/._+:,=@".contains(c) || (c == '-' && at > 0) {
             format.push(c);
         } else {

@@ -48,7 +48,7 @@ pub(super) fn assemble(
     let final_reads: Vec<usize> = (0..raw.len()).filter(|at| raw[*at].is_final).collect();
     let (mut events, has_reused_process) = convert_events(raw, options, &mut warnings)?;
     if options.has_model() {
-        // Only answers keep their marked sets.
+        // For a user's model, the reader has marked each set (see `sets`). Only answers keep the marks.
         for event in events.iter_mut().filter(|event| event.kind != Kind::Ok) {
             sets::to_lists(&mut event.value);
         }
@@ -299,6 +299,7 @@ struct ClientProcesses<'a> {
 }
 
 impl<'a> ClientProcesses<'a> {
+    /// Prepares the conversion. New process numbers begin above all recorded numbers.
     fn new(events: &[RawEvent], options: &'a ForeignOptions) -> Self {
         let clients = || events.iter().filter(|event| event.process != RecordedProcess::Nemesis);
         let highest = clients().map(|event| match event.process {
@@ -328,6 +329,7 @@ impl<'a> ClientProcesses<'a> {
 
     /// Assigns a process number to a transaction that was recorded without one.
     fn unnamed_process(&mut self, kind: Kind) -> Result<u64, String> {
+        // The invocation leaves its new number in `unnamed`, and the completion takes it out.
         let open = self.unnamed.take();
         match (kind, open) {
             (Kind::Invoke, None) => {

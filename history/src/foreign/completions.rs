@@ -36,7 +36,7 @@ pub(super) fn can_be_judged(events: &[RawEvent]) -> bool {
 
 /// Puts an invocation before each completion.
 pub(super) fn add_invocations(events: &mut Vec<RawEvent>) {
-    // An excerpt may list its operations in the order of a cycle.
+    // Restore the recorded order: an excerpt may follow a dependency cycle instead.
     if events.iter().all(|event| event.index.is_some()) {
         events.sort_by_key(|event| event.index);
     } else if events.iter().all(|event| event.time.is_some()) {
@@ -58,6 +58,7 @@ fn argument(completion: &RawEvent) -> Value {
     let mut value = completion.value.clone();
     match (completion.f.as_deref(), value.as_array_mut()) {
         (_, Some(steps)) if raw::has_micro_operations(&completion.value) => {
+            // A step is `[function key value]`. In an invocation, a read has no value yet.
             let reads = steps.iter_mut().filter(|step| step[0] == "r" || step[0] == "read");
             reads.filter_map(|read| read.get_mut(2)).for_each(|result| *result = Value::Null);
             value

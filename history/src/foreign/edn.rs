@@ -181,7 +181,9 @@ impl<'a> Reader<'a> {
     /// Reads the key of a map, and converts it to the key of a JSON object.
     fn key(&mut self) -> Read<String> {
         let at = self.at;
-        let nested = self.collections_as_keys;
+        // If this count grows while the key is read, the key contains a map with a collection as a
+        // key.
+        let count_before = self.collections_as_keys;
         let mut key = self.value()?;
         normalize_numbers(&mut key);
         sets::to_lists(&mut key);
@@ -195,7 +197,7 @@ impl<'a> Reader<'a> {
         self.collections_as_keys += 1;
         // A collection used as a key is converted to text. With nested keys, the quote escapes
         // would double at each level, so the source text is used instead.
-        let is_flat = self.collections_as_keys == nested + 1;
+        let is_flat = self.collections_as_keys == count_before + 1;
         Ok(if is_flat { value_text(&key) } else { self.text[at..self.at].to_owned() })
     }
 
@@ -267,6 +269,7 @@ impl<'a> Reader<'a> {
         // too.
         self.at += first.len_utf8();
         self.token();
+        // `token` has skipped the rest of a name such as `newline`.
         scalar::character(&self.text[start + 1..self.at])
             .map(|found| Value::String(found.to_string()))
             .ok_or_else(|| {
@@ -280,16 +283,16 @@ impl<'a> Reader<'a> {
         let mut found = String::new();
         loop {
             let rest = &self.text[self.at..];
-            let Some(plain) = rest.find(['"', '\\']) else {
+            let Some(plain_length) = rest.find(['"', '\\']) else {
                 return Err(SyntaxError::new(open, "this string is never closed: expected `\"`"));
             };
-            found.push_str(&rest[..plain]);
-            self.at += plain;
-            if rest.as_bytes()[plain] == b'"' {
+            found.push_str(&rest[..plain_length]);
+            self.at += plain_length;
+            if rest.as_bytes()[plain_length] == b'"' {
                 self.advance();
                 return Ok(found);
             }
-            let (escaped, length) = scalar::escape(&rest[plain..]).ok_or_else(|| {
+            let (escaped, length) = scalar::escape(&rest[plain_length..]).ok_or_else(|| {
                 SyntaxError::new(self.at, "this is not an escape such as \\n or \\u263a")
             })?;
             found.push(escaped);

@@ -110,6 +110,7 @@ fn event(mut map: Map<String, Value>, line: u64, has_pairs: bool) -> Result<Even
         value = inner.take();
     }
     restore_marks(&mut value, &marks);
+    // Restore the argument of a final read. An ok holds the answer instead.
     if is_final && kind != Kind::Ok {
         value = FINAL.into();
     }

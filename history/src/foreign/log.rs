@@ -39,7 +39,8 @@ pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
         // A last line without a newline is kept only if nothing can be missing from it. That is never certain in logs of
         // early versions, where a failed compare-and-set without its error would look like a mismatch.
         let is_whole = || {
-            !line.text.contains(FIRST_LOGGER)
+            let is_early_version = line.text.contains(FIRST_LOGGER);
+            !is_early_version
                 && event.as_ref().is_ok_and(|event| txt::is_whole(event, operation_text, &events))
         };
         if !line.terminated && !is_whole() {

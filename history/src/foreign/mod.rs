@@ -131,7 +131,7 @@ fn read_plain(
     }
     text.marks_sets = options.has_model();
     let recorded = reader(&text)?;
-    // The lines of a text end early if the caller stopped.
+    // If the caller stopped the reading, the events may be incomplete, so fail here.
     text.proceed(text.as_str().len())?;
     if recorded.events.is_empty() {
         let problem = format!("there is no operation in this history of format {}", options.format);
@@ -150,6 +150,7 @@ fn read_plain(
 pub fn line_of_event(bytes: &[u8], format: Format, index: u64) -> Option<u64> {
     let bytes = to_plain(bytes).ok()?;
     let text = Text::new(&bytes).ok()?;
+    // Only the native format has no reader. Each of its events is a line of JSON.
     let Some(reader) = reader(format) else {
         let is_event =
             |line| serde_json::from_str(line).is_ok_and(|event: Event| event.index == index);

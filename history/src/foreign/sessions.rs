@@ -168,6 +168,7 @@ fn isovista_access(line: &str) -> Option<Access> {
     let session = numbers.next()??;
     let transaction = numbers.next()??;
     let is_access = matches!(function, "r" | "w") && numbers.next().is_none();
+    // `ABORTED`, which is -1, is the only negative number that a transaction may have.
     let is_access = is_access && transaction >= ABORTED;
     // An aborted transaction has no place in the order of its session, so it may have no session.
     let session =

@@ -63,6 +63,7 @@ impl<'a> Text<'a> {
                 problem: "this is not UTF-8 text".to_owned(),
             }
         })?;
+        // The cursor begins at offset 0, on line 1.
         Ok(Self { text, cursor: Cell::new((0, 1)), stop: StopCheck::new(stop), marks_sets: false })
     }
 
@@ -80,6 +81,7 @@ impl<'a> Text<'a> {
     pub(super) fn line(&self, at: usize) -> u64 {
         let bytes = self.text.as_bytes();
         let at = at.min(self.text.len());
+        // The cursor holds the previous offset and its line.
         let line = match self.cursor.get() {
             (from, line) if from <= at => line + newlines(&bytes[from..at]),
             (from, line) => line - newlines(&bytes[at..from]),

@@ -41,6 +41,7 @@ pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
             return Ok(RecordedEvents { events, left_out: true });
         }
         let event = event.map_err(|syntax_error| text.refuse(syntax_error))?;
+        // A trailing tab opens the cell of the error, so its text may begin on the next line.
         in_error = event.error.is_some() || line.text.ends_with('\t');
         events.push(event);
     }
@@ -124,6 +125,7 @@ fn counter_limit(earlier: &[RawEvent]) -> Option<u128> {
     if added == 0 {
         return None;
     }
+    // The limit assumes that all adds came on top of the largest number seen so far.
     let largest_seen = earlier.iter().flat_map(items).map(magnitude).max().unwrap_or(0);
     Some(added + largest_seen)
 }
@@ -240,6 +242,7 @@ fn value(rest: &str, kind: Kind, marks_sets: bool) -> Result<(Value, &str), Synt
     let may_fail = matches!(kind, Kind::Fail | Kind::Info);
     match after_tab {
         Some(error) => Ok((value, error)),
+        // Either no error follows, or spaces replace the tab before the error of a fail or info.
         None if behind.trim().is_empty() || may_fail && behind.starts_with(' ') => {
             Ok((value, behind))
         }

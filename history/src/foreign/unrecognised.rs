@@ -75,6 +75,7 @@ impl Unrecognised {
             let start = start_to_utf8(start);
             let text = Text::new(valid_text(&start).as_bytes()).ok()?;
             let whole = text.as_str();
+            // The offset of the first text after any leading comments and code fence.
             let at = whole.len() - without_preamble(whole.as_bytes()).trim_ascii_start().len();
             markup(&whole[at..])
                 .or_else(|| json(&text, at))
@@ -221,6 +222,7 @@ fn lines(text: &Text<'_>, at: usize) -> Option<Unrecognised> {
 
 /// Explains a damaged operation of `history.txt`, or one with other separators or quotes.
 fn operation(text: &Text<'_>, line: &Line<'_>) -> Option<Unrecognised> {
+    // A line that is recognised as it stands needs no explanation.
     if txt::looks_like(line.text) {
         return None;
     }

@@ -176,6 +176,7 @@ fn unclear(events: &[Event], invoked: &BTreeSet<&str>, mut possible: Vec<&str>) 
         let problem = format!("no workload has the function `{strange}`");
         return UnclearWorkload { position, problem };
     }
+    // `WORKLOADS` lists kafka twice, with different functions.
     possible.dedup();
     let candidates =
         if possible.is_empty() { String::new() } else { format!(" ({})", possible.join(", ")) };

@@ -58,6 +58,7 @@ impl<R: Read> LineBlocks<R> {
         let Some(Block { mut bytes, whole, end, .. }) = self.next(buffer.into_bytes()) else {
             return Some((String::new(), true));
         };
+        // `whole` is the length of the complete lines, and `end` says why no block follows.
         bytes.truncate(whole);
         match &end {
             None => {}
@@ -86,6 +87,7 @@ impl<R: Read> LineBlocks<R> {
 
     /// Returns the next block, or `None` at the end. The block reuses the buffer `bytes`.
     pub(super) fn next(&mut self, mut bytes: Vec<u8>) -> Option<Block> {
+        // A block that was handed to `put_back` comes first.
         if let Some(block) = self.returned.take() {
             return Some(block);
         }

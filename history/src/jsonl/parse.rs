@@ -15,6 +15,7 @@ pub(super) fn header(line: &[u8]) -> Result<(Header, bool), HistoryError> {
         history: u64,
     }
     let refuse = |(column, problem)| HistoryError::Header { column, problem };
+    // Check the version alone first, because the other fields depend on it.
     let probe: Probe = parse(line).map_err(refuse)?;
     if !(1..=u64::from(VERSION)).contains(&probe.history) {
         return Err(HistoryError::Version { found: probe.history });
@@ -45,7 +46,7 @@ where
     };
     match parse(wrapped.as_bytes()) {
         Ok(parsed) => Ok(parsed),
-        // Use the column of the first attempt, because it refers to the original line.
+        // Wrapping shifts the columns, so prefer the error of the original line, if it has an error.
         Err((_, problem)) => plain.and(Err((1, problem))),
     }
 }
@@ -61,6 +62,7 @@ fn parse<'a, T: Deserialize<'a>>(line: &'a [u8]) -> Result<T, (u64, String)> {
         Some(_) => {}
     }
     serde_json::from_slice(line).map_err(|error| {
+        // An error on serde's second line lies after the newline, so report the end of the line.
         let column = if error.line() > 1 { line.len() } else { error.column() };
         let problem = if error.is_eof() {
             "the line ends in the middle of a value".to_owned()

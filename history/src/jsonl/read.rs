@@ -121,6 +121,7 @@ fn take_header(
             parse::header(&first.bytes[line])
         }
         None => {
+            // The header has no newline, so it is the unterminated rest of the input.
             let line = last_line(first.end.take(), 1)?;
             let line = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&line);
             if line.is_empty() && blank_lines == 0 {
@@ -128,6 +129,7 @@ fn take_header(
             }
             let warning = "line 1 has no newline: the history was cut after its header";
             warnings.push(warning.to_owned());
+            // The input still ends with this block, but its rest is consumed.
             first.end = Some(InputEnd::Input(Vec::new()));
             parse::header(line)
         }

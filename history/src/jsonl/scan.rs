@@ -36,6 +36,7 @@ pub fn scan_event<'a>(
     let value = |cursor: &mut Cursor<'a>| {
         let text = value(cursor.text.get(cursor.at..)?)?;
         cursor.at += text.len();
+        // The outer `Some` means that parsing succeeded, and the inner that the field is present.
         Some(Some(text))
     };
     parse_usual(line, value).or_else(|| parse_any(line, value)).map(|(event, _)| event)
