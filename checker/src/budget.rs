@@ -150,6 +150,7 @@ impl<'a> Budget<'a> {
             } else if self.spent > STEPS_AFTER_VIOLATION
                 && self.violated.is_some_and(|violated| violated.load(Ordering::Relaxed))
             {
+                // Another key is illegal, so the verdict no longer depends on this key.
                 self.halted = Some(Halt::Violated);
             } else {
                 self.steps_until_check = STEPS_BETWEEN_CHECKS;

@@ -126,9 +126,10 @@ fn confirm_all(
     // limit was reached.
     let budget = &mut Budget::new(Limits { steps: u64::MAX, ..options.limits }, &|| false);
     let counterexample = Counterexample { calls: conflict.places(), exact };
+    let certify = false;
     // A conflict that is too large for a search is checked again by the algorithm that found it.
     if conflict.calls.len() > MOST_CONFIRMED
-        && !matches!(conflict.calls.specialised(false, budget), Ok(Finding::Illegal { .. }))
+        && !matches!(conflict.calls.specialised(certify, budget), Ok(Finding::Illegal { .. }))
     {
         return disagreement(&conflict, by, &counterexample, "the same algorithm", 0);
     }

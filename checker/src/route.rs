@@ -203,7 +203,8 @@ fn run_algorithm(
         return Ok(legal);
     }
     // The order is required even without a certificate, because it may violate process order.
-    Ok(match algorithm(history, true, budget)? {
+    let certify = true;
+    Ok(match algorithm(history, certify, budget)? {
         Finding::Legal { by, order } => match history.calls.repair(successors, order, budget)? {
             Some(order) => Finding::Legal { by, order },
             None => Finding::Declined(NO_ORDER_BY_PROCESS),

@@ -51,6 +51,7 @@ pub(crate) fn longest_order(
         let complete = orders.seen.len() < MOST_VISITS;
         return LongestOrder { complete, ..orders.best };
     }
+    // There are too many calls to try all orders, so search the part before the last answer.
     let steps = options.limits.steps.min(MOST_STEPS);
     let mut budget = Budget::new(Limits { steps, ..options.limits }, options.stop);
     let problem = Problem::new(history, calls, history.last_end(calls).saturating_sub(1));
@@ -79,6 +80,7 @@ struct OrderSearch<'a> {
 
 impl<'a> OrderSearch<'a> {
     fn new(history: &'a KeyHistory<'a>, space: &'a mut dyn StateSpace, calls: &'a [u32]) -> Self {
+        // For each call, the calls that must precede it, as a bit set of indexes into `calls`.
         let before = calls
             .iter()
             .map(|call| {
@@ -93,6 +95,7 @@ impl<'a> OrderSearch<'a> {
             calls,
             before,
             seen: Table::default(),
+            // The worst score: no answered calls, and the greatest length.
             score: (0, std::cmp::Reverse(usize::MAX)),
             best: LongestOrder::default(),
         }

@@ -31,6 +31,7 @@ pub(crate) fn explain(
     let indexes = |places: &[u32]| places.iter().map(|place| history.calls.index(*place)).collect();
     let mut operations: Vec<u64> = indexes(&counterexample.calls);
     operations.sort_unstable();
+    // An excerpt replaces its earlier operations by the state that they left.
     let earlier = (history.calls.earlier() > 0).then(|| Earlier {
         operations: history.calls.earlier(),
         state: history.calls.describe_state(0),
@@ -51,6 +52,7 @@ pub(crate) fn explain(
         return violation;
     }
     let calls = &counterexample.calls;
+    // The space begins with a single state: the initial state, which has the number 0.
     let mut space = history.calls.state_space(1);
     let found = longest_order(history, &mut *space, calls, options);
     violation.steps = steps(history, &*space, &found);

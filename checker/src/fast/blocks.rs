@@ -130,6 +130,7 @@ pub(crate) fn decide_with(
         }
         outcome
     });
+    // The name under which the algorithm is reported.
     let by = if has_cas { BLOCKS } else { ZONES };
     match settled {
         Ok(order) => Ok(Finding::Legal { by, order }),
@@ -165,7 +166,8 @@ fn put_in_order(
         return Err(NoOrder::Declined(SEVERAL_SOURCES));
     }
     // A conflict may now be due to a wrong guess, so it proves nothing.
-    arrange_all(history, sources, true, budget).map_err(|error| match error {
+    let certify = true;
+    arrange_all(history, sources, certify, budget).map_err(|error| match error {
         NoOrder::Halted(halt) => NoOrder::Halted(halt),
         NoOrder::Illegal(_) | NoOrder::Declined(_) => NoOrder::Declined(SEVERAL_SOURCES),
     })
@@ -185,6 +187,7 @@ fn arrange_all(
     if !mismatches_always_fit && sources.policy == AmbiguityPolicy::Decline {
         return Err(NoOrder::Declined(order::SEVERAL_ORDERS));
     }
+    // The history is known to be legal, and the order is built only if `certify` asks for it.
     if mismatches_always_fit && !certify {
         return Ok(Vec::new());
     }

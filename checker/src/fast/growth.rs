@@ -285,12 +285,14 @@ impl Sweep<'_> {
 
     /// Gives an append a position in the list when the append ends, unless it already has one.
     fn place_append(&mut self, append: u32) -> Result<(), Conflict> {
+        // For the proof: the first append that finds no position among those that the reads show.
         let unshown = self.unshown.or(Some(append));
         while !self.is_placed[append as usize] {
             if self.order.len() < self.shown.len() {
                 self.fill_position().map_err(|_| Conflict { missing: None, unshown })?;
                 continue;
             }
+            // All shown positions are filled, so the append goes after them.
             self.unshown = unshown;
             self.is_placed[append as usize] = true;
             self.order.push(append);

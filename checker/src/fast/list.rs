@@ -45,6 +45,7 @@ pub(crate) fn list<T: Ord>(
     // An error here holds reads that fit no common list. Their proof depends on whether elements
     // repeat, so it is built further down.
     let longest = longest_read(initial, &reads, budget)?;
+    // The lookup fails, and hands the appends back, if an element repeats.
     let appends = match AddLookup::new(appends, |element| {
         initial_elements.binary_search(&element).is_ok()
     }) {
@@ -197,6 +198,7 @@ impl<'a, T: Ord> ListHistory<'a, T> {
         if shown.is_empty() {
             // If both calls are appends, a read proves their order: the shortest one that shows
             // `early`.
+            // A read of n elements is in layer 2n.
             let shows = |(_, list): &&Read<'a, T>| 2 * list.len() as u64 > early.layer;
             shown.extend(self.reads.iter().filter(shows).min_by_key(|(_, list)| list.len()));
         }

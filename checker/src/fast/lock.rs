@@ -103,6 +103,7 @@ fn pair_holds(calls: &[OwnerCall], holds: &mut Vec<Hold>) -> Result<(), Finding>
             }
             (Action::Release, Some(Hold { release: release @ None, .. })) => *release = Some(*span),
             (Action::Release, _) if !span.answered => {}
+            // The owner released a lock that it did not hold.
             (Action::Release, last) => {
                 let before = last.iter().flat_map(|hold| hold.spans());
                 return Err(illegal("lock", before.chain([*span])));

@@ -79,6 +79,7 @@ pub(crate) fn set<T: Ord>(
             if proving_reads.is_empty() {
                 // If both calls are adds, a read proves their order: it shows `early`, but not
                 // `late`.
+                // An add in layer 2n first appears in read n of the chain.
                 proving_reads.extend(chain.values().nth((early.layer / 2) as usize));
             }
             Ok(history.proof(&proving_reads, &pair))

@@ -199,6 +199,7 @@ impl<S: Spec> DynCalls for TypedCalls<S> {
         // In a busy register about half of the calls lead to a new state. Unused capacity costs
         // almost nothing.
         let mut known = Interner::with_capacity(self.calls.len() / 2);
+        // The initial state is number 0, and states that were interned before keep their numbers.
         known.intern(self.initial.clone());
         for state in std::mem::take(&mut self.states) {
             known.intern(state);

@@ -89,6 +89,8 @@ pub fn refine_times(
     let mut ends = ends.into_iter().peekable();
     let mut next = 0;
     for (place, span) in (0_u32..).zip(spans) {
+        // At equal times, an end comes right before the start of its successor, or else after all
+        // starts.
         let comes_first = |end: &OperationEnd| (end.time, end.successor) <= (span.start, place);
         while let Some(ended) = ends.next_if(comes_first) {
             let (_, end) = &mut refined[ended.place as usize];

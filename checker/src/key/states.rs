@@ -24,6 +24,8 @@ impl Effect {
     /// The exclusive upper bound on state IDs.
     const MOST_STATES: u32 = Self::ANYTHING_BUT - 2;
 
+    /// Packs each condition into a `u32`: a state's number, that number with the flag
+    /// `ANYTHING_BUT`, or a marker.
     fn new(needs: Precondition<StateId>, leaves: Postcondition<StateId>) -> Self {
         let needs = match needs {
             Precondition::Nothing => Self::NOTHING,
@@ -149,6 +151,7 @@ impl<S: Spec> StateSpace for TypedStates<'_, S> {
     fn successors(&mut self, state: StateId, place: u32, use_answer: bool) -> (Vec<StateId>, u64) {
         let call = &self.calls[place as usize];
         let mut state = self.known.states[state as usize].clone();
+        // Returned with the states, so that the caller can charge its budget for the copying.
         let mut copied_bytes = state.heap_bytes();
         let mut numbers = Vec::new();
         let mut record = |after: S| {

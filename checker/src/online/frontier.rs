@@ -68,6 +68,8 @@ impl<S: Clone + PartialEq> Frontier<S> {
 
     /// Grows the bit sets of every configuration to make room for more calls.
     pub(super) fn widen(&mut self, (words, used): (usize, usize)) {
+        // Both are lengths in words: `words` of the done and hidden sets, and `used` of the used
+        // set.
         let words = words.max(self.words);
         let used = used.max(self.used);
         if (words, used) == (self.words, self.used) {
@@ -101,6 +103,7 @@ impl<S: Clone + PartialEq> Frontier<S> {
         self.masks.clear();
         self.states.append(&mut by.states);
         self.masks.append(&mut by.masks);
+        // Give memory back if the frontier has become much smaller.
         let most = KEPT_CAPACITY + 2 * self.states.len();
         let width = self.width();
         if self.states.capacity() > 2 * most {

@@ -63,6 +63,7 @@ impl<S: Spec> Key<S> {
     /// Opens a call. A pure answered call takes effect at once wherever it is possible. A call of
     /// unknown outcome that changes nothing is dropped.
     fn add_call(&mut self, id: CallId, pending: PendingCall<S>) {
+        // The bit of the process's previous call, if that call ended just as this call started.
         let previous = pending.previous.and_then(|previous| self.timeline.bit(previous));
         let ret = match pending.outcome {
             Outcome::Answered(ret) => Some(ret),

@@ -100,6 +100,7 @@ impl<S: Spec> Linearizer<'_, S> {
             let was_hidden = has(hidden, self.bit);
             clear(hidden, self.bit);
             if !was_hidden {
+                // Only configurations after `place`, which are not expanded yet, may be replaced.
                 compared = work.add(state, masks, pure, self.place + 1);
                 return self.charge(compared);
             }
@@ -152,6 +153,7 @@ impl<S: Spec> Linearizer<'_, S> {
         self.allowance.spend(1)?;
         let mut successors = std::mem::take(&mut self.scratch.successors);
         call.successors(state, &mut successors);
+        // Calls of a process touch if the first ends at the time at which the second starts.
         let touches = call.followed || revealed.is_some();
         // The rule "nobody looks": a blind call goes before the returning one only if it is seen.
         let needs_observer = bit != self.bit && call.kind == CallKind::Blind && !touches;

@@ -266,7 +266,8 @@ impl<S: Spec> Checker<S> {
         }
         let place = self.find_or_add_key(S::key(&op))?;
         self.now = time;
-        let mut call = 0; // if the key is already dropped, the value is not used
+        // The closure below sets `call`, unless the key is violated or undecided and needs no ID.
+        let mut call = 0;
         if let Some(entry) = &mut self.entries[place as usize] {
             entry.open += 1;
         }
@@ -398,6 +399,7 @@ impl<S: Spec> Checker<S> {
             self.advance(place);
         }
         let Some(entry) = self.entries[place as usize].take() else { return };
+        // A violated or undecided key has lost its state already.
         self.summary.valid += u64::from(entry.key.is_some());
         self.bytes -= entry.bytes;
         self.places.remove(&entry.name);

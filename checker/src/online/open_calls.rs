@@ -82,6 +82,7 @@ impl<S: Spec> OpenCall<S> {
             (Some(false), ..) => {}
             (Some(true), Postcondition::Unchanged, _) => into.push(state.clone()),
             (Some(true), Postcondition::Always(after), _) => into.push(after.clone()),
+            // The precondition or the postcondition is unclear, so the spec runs the operation.
             (_, _, None) => into.extend(state.successors(&self.op)),
             (_, _, Some(ret)) => {
                 let mut tried = state.clone();

@@ -81,6 +81,7 @@ impl<S: SequentialSpec> Timeline<S> {
     /// Adds the start of a call.
     pub(super) fn invoke(&mut self, index: u64, process: u64, time: u64, op: S::Op) -> CallId {
         self.advance_time(time);
+        // A call of this process that returned at this very time must still precede the new call.
         let mut returns = self.latest_returns.iter().rev();
         let previous = returns.find(|(returned, _)| *returned == process).map(|(_, call)| *call);
         let id = self.free.pop().unwrap_or_else(|| {

@@ -39,6 +39,7 @@ impl ShapeNumbers {
         leave: Postcondition<StateId>,
         next: u32,
     ) -> u32 {
+        // `few` is the array, and `many` is the hash table.
         let index = self.index(need, leave);
         let number = match index.and_then(|index| self.few.get_mut(index)) {
             Some(number) => number,
@@ -53,6 +54,7 @@ impl ShapeNumbers {
     /// Returns the index of a shape in the array. Returns `None` if the shape is [`Precondition::Unclear`]
     /// or [`Postcondition::Unclear`].
     fn index(&self, need: Precondition<StateId>, leave: Postcondition<StateId>) -> Option<usize> {
+        // The array has a row for each precondition, and a column for each postcondition.
         let need = match need {
             Precondition::Nothing => 0,
             Precondition::Exactly(state) => 1 + state as usize,

@@ -70,6 +70,8 @@ pub struct Anomaly {
 }
 
 impl Anomaly {
+    /// Creates an anomaly in which `read` contradicts the operation `other`. `path` is the only
+    /// case of its proof.
     pub(super) fn of_read(
         kind: AnomalyKind,
         read: u32,

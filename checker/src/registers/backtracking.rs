@@ -31,10 +31,12 @@ impl Exclusion {
             let [first, second] = [write, self.source].map(|index| &operations[index as usize]);
             let has_real_time = matches!(model, Model::ReadAfterWrite | Model::OrderedSequential);
             match first.session == second.session {
+                // Writes-follow-reads alone does not order two writes of a session.
                 true => write < self.source && model != Model::WritesFollowReads,
                 false => first.end < second.start && has_real_time,
             }
         };
+        // The markers `INITIAL` and `NONE` are greater than every index.
         let are_operations = write.max(self.source) < INITIAL;
         write == self.source || self.is_too_old && are_operations && is_older()
     }
@@ -50,10 +52,11 @@ fn is_too_old(anomaly: &Anomaly, read: u32) -> bool {
                 && steps.clone().any(|step| (step.from, step.link) == (read, Link::Overwrite))
         }
     };
-    let is_plain = |link| matches!(link, Link::Session | Link::RealTime);
+    // These links hold whichever write the read saw.
+    let is_independent_of_source = |link| matches!(link, Link::Session | Link::RealTime);
     is_blamed
         && !anomaly.has_other_sources
-        && steps.all(|step| step.to != read || is_plain(step.link))
+        && steps.all(|step| step.to != read || is_independent_of_source(step.link))
 }
 
 /// Returns an anomaly if every choice of the sources has one. The search begins with `sources`, and

@@ -55,7 +55,8 @@ impl Dependencies {
         let mut writes = Table::<(u32, u32), u32>::default();
         for (place, access) in execution.places() {
             let read = &mut reads[access.session as usize];
-            if access.source < UNWRITTEN {
+            let reads_a_write = access.source < UNWRITTEN;
+            if reads_a_write {
                 edges[read_vertex(place) as usize] = [write_vertex(access.source), *read];
                 *read = read_vertex(place);
             }

@@ -127,6 +127,7 @@ impl<'a> Execution<'a> {
                 if places[from as usize] == OPEN {
                     return Some(Anomaly::of_cycles(vec![cycle(&stack)]));
                 }
+                // A proof needs `to` as the evidence that this operation happened.
                 if operations[from as usize].is_unknown {
                     self.witnesses[from as usize] = to;
                 }

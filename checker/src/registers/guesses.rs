@@ -44,6 +44,7 @@ pub(super) fn search(
 ) -> Result<Option<Anomaly>, Halt> {
     let is_regular = model == Model::ReadAfterWrite;
     let mut guess = if is_regular { candidates.freshest() } else { candidates.latest() };
+    // Only the unambiguous reads have a source here.
     let certain = guess_only(candidates, &guess, &|_| false);
     let mut found = judge(candidates.operations, &certain, model, budget)?;
     let suits_walk = model.has_sessions() && guess.len() > SHORT;
@@ -107,6 +108,7 @@ fn next_certain_sources(operations: &[Operation], certain: &[u32]) -> Vec<u32> {
     let mut versions = Table::<(u32, u32), u32>::default();
     for (source, operation) in next.iter_mut().zip(operations).rev() {
         let version = versions.entry((operation.session, operation.key)).or_insert(NONE);
+        // Going backwards, a certain read sets the version, and a plain write resets it to `NONE`.
         if *source != NONE || operation.write.is_some() {
             *version = *source;
         }
@@ -145,7 +147,8 @@ fn oldest(candidates: &Candidates<'_>, certain: &[u32]) -> Vec<u32> {
                 *source = next_certain;
             }
         }
-        if *source < UNWRITTEN {
+        let reads_a_write = *source < UNWRITTEN;
+        if reads_a_write {
             *floor = (*floor).max(*source);
         }
         let is_write = operation.write.is_some();
@@ -216,6 +219,8 @@ enum ReadRole {
 }
 
 impl ReadRole {
+    /// Returns the part that `read` plays: a stale read saw a replaced value, and a relay only
+    /// passed on what it saw.
     fn of(read: u32, anomaly: &Anomaly) -> Self {
         let steps = || anomaly.cases.iter().flatten();
         let is_replaced = |link| matches!(link, Link::Overwrite | Link::AssumedOverwrite);
@@ -255,6 +260,7 @@ impl Walk<'_> {
     /// Returns whether the walk found sources for which the model holds.
     fn repair_all(&mut self, budget: &mut Budget<'_>) -> Result<bool, Halt> {
         let count = self.sources.len() as u32;
+        // Each round repairs overlapping windows. They grow until they span the whole history.
         let mut radius = SMALLEST_RADIUS;
         self.moves = vec![0; self.sources.len()];
         while judge(self.candidates.operations, &self.sources, self.model, budget)?.is_some() {

@@ -67,6 +67,8 @@ struct WriteIndex {
 }
 
 impl WriteIndex {
+    /// Indexes the writes of each key by end, and links each access to the neighbouring writes of
+    /// its session on that key.
     fn new(execution: &Execution<'_>) -> Self {
         let mut ended: Vec<Vec<(u64, u32)>> = vec![Vec::new(); execution.keys];
         let mut own_write_before = vec![NONE; execution.accesses.len()];
@@ -144,6 +146,7 @@ impl Writes {
         if versions == 0 {
             return None;
         }
+        // `missed` is the newer write that ended first, and `versions` counts all that have ended.
         Some(StaleRead { read, missed: self.earliest[first_newer(&self.earliest)], versions })
     }
 }

@@ -179,6 +179,7 @@ impl<'a> Search<'a> {
             // For an overwrite, `from` reads the current value of the key that `to` writes.
             let current = self.execution.at(from).source;
             if link == Link::AssumedOverwrite && self.seems_older(to, current) {
+                // Guess that `to` precedes the current write, which must therefore leave the order.
                 self.orders.find_or_guess((to, current));
                 self.take_back(current);
                 break;
@@ -195,6 +196,7 @@ impl<'a> Search<'a> {
         let access = self.execution.at(place);
         let mut register = self.registers[access.key as usize];
         self.positions[place as usize] = self.order.len() as u32;
+        // The old state of the key is saved for `take_back`.
         self.order.push((place, register));
         if access.is_write {
             register = Register { write: place, reader: self.first_reader[place as usize] };
@@ -269,6 +271,7 @@ impl<'a> Search<'a> {
             let rank = self.end_ranks[place as usize] as usize;
             self.positions[place as usize] = NONE;
             self.registers[access.key as usize] = register;
+            // Move the two cursors into `by_end` back, so that the access is appended again.
             self.done = self.done.min(rank);
             if access.source != NONE {
                 self.reads_done = self.reads_done.min(rank);

@@ -83,6 +83,7 @@ pub(super) fn check(
         if read_only_current_values {
             continue;
         }
+        // The first event of this session, and the oldest vertex that it needs to mark.
         checker.began = checker.events.len() as u32;
         checker.floor = write_vertex(session.oldest_relevant_write);
         for place in session.accesses {
@@ -137,11 +138,13 @@ impl Checker<'_> {
             if let Some(anomaly) = self.went_back(place, budget)? {
                 return Ok(Some(anomaly));
             }
+            // Read-your-writes alone lets a session miss the writes of other sessions.
             if !self.binds_only_own_writes()
                 && let Some(anomaly) = self.missed(place, event, budget)?
             {
                 return Ok(Some(anomaly));
             }
+            // After the event `last`, the session must not go back to a value that it had seen.
             if self.has_monotonic_reads {
                 self.view(place).last = Some(event);
             }
@@ -198,6 +201,7 @@ impl Checker<'_> {
                 }
                 if is_new {
                     view.newest = view.newest.max(place);
+                    // The new write may depend on the source that `missed` last accepted.
                     view.confirmed = None;
                 }
             }
@@ -221,6 +225,7 @@ impl Checker<'_> {
     ) -> Result<Vec<Step>, Halt> {
         let (place, root) = self.event(event);
         let mut path = self.dependencies.path(write, [root], budget)?.unwrap_or_default();
+        // `root` is the write that the access at `place` read, or that access itself if it wrote.
         path.extend((root != place).then_some(Step {
             from: root,
             to: place,

@@ -44,6 +44,7 @@ pub(super) fn simplest(
     if best.kind != AnomalyKind::NoOrder {
         return best;
     }
+    // A copy of the history in which no read is marked as final.
     let mut rest = Vec::from_iter(candidates.operations.iter().map(unmarked));
     let mut last_proof = best.operations.clone();
     budget.at_most(COMPARING_STEPS, |budget| {

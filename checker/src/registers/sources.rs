@@ -128,7 +128,9 @@ impl<'a> Candidates<'a> {
         let fits = move |source: &u32| {
             let write = self.operations.get(*source as usize);
             let value = write.map_or(Some(Operation::INITIAL), |operation| operation.write);
-            *source != read && reader.refused.map_or(value == reader.read, |not| value != Some(not))
+            // A refused compare-and-set saw any value but the value that it expected.
+            *source != read
+                && reader.refused.map_or(value == reader.read, |expected| value != Some(expected))
         };
         (
             early.iter().rev().copied().chain([INITIAL]).filter(fits),

@@ -332,6 +332,7 @@ impl<'a> Search<'a> {
                 Event::Return(place) => {
                     let bit = self.row(place).bit;
                     let optional = self.row(place).optional;
+                    // An optional call has an unknown outcome, so it may be left out.
                     if !optional && !self.is_done(place) {
                         break;
                     }
@@ -480,6 +481,7 @@ impl<'a> Search<'a> {
             self.moment -= 1;
             self.undo_moment();
         }
+        // The undone calls count again as needing and leaving their states.
         for (place, _) in self.path.drain(path..) {
             if self.problem.shaped {
                 self.state_uses.count(&self.problem.rows[place as usize], u32::wrapping_add, 1);
@@ -529,6 +531,8 @@ impl<'a> Search<'a> {
         previous == NONE || self.is_done(previous)
     }
 
+    /// Sets an answered call's linearized bit and clears its absorbable mark, or counts a call of
+    /// unknown outcome as used. `masks` holds these three parts in this order.
     fn mark_done(&mut self, place: u32) {
         let row = self.row(place);
         if row.answered {

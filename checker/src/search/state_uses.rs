@@ -24,6 +24,8 @@ pub(super) struct UseCounts {
 }
 
 impl StateUses {
+    /// Counts all calls of `problem`, reusing this allocation. Nothing is counted unless the effect
+    /// of every call is known (`shaped`).
     pub(super) fn renew(self, problem: &Problem) -> Self {
         let states = if problem.shaped { problem.states } else { 0 };
         let mut uses = Self(filled(self.0, states, UseCounts::default()));

@@ -151,6 +151,8 @@ impl Sweeps {
         self.at = moment as u32;
         self.heads.clear();
         self.taken.clear();
+        // A group is the configurations that share a quota. Its best member sorts first, and
+        // becomes its head.
         let mut from = Deferred::first_at(moment, 0);
         while let Some((&head, _)) = self.deferred.range(from..).next()
             && head.moment == self.at
@@ -161,7 +163,8 @@ impl Sweeps {
         self.heads.len() as u64
     }
 
-    /// Removes and returns the best configuration at this moment whose group has quota left.
+    /// Removes and returns the best configuration at this moment among the groups with quota left.
+    /// Also returns how many of its moves were tried already.
     fn take_best(&mut self) -> Option<(Deferred, u32)> {
         while let Some((used, node, group)) = self.heads.pop_first() {
             let taken = self.taken.entry(group).or_default();
@@ -419,6 +422,7 @@ impl Search<'_> {
         let mut node = self.last.parent;
         while node != NONE {
             let origin = self.origins[node as usize];
+            // No move led to the first configuration.
             if origin.parent != NONE {
                 chosen.push(origin.chosen);
             }

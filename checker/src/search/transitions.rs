@@ -78,6 +78,8 @@ impl<'a> Transitions<'a> {
         }
     }
 
+    /// Asks the spec for the next states, and caches them. The cost of copying states accumulates
+    /// in `uncharged` until the search charges it to the budget.
     fn run_operation(&mut self, place: u32, row: &CallRow, state: StateId) -> NextStates {
         if let Some(known) = self.cache.get(&(state, place)) {
             return *known;

@@ -39,6 +39,7 @@ impl EarlierCalls {
         let mut settled = LeftOutCalls::default();
         let mut others = Vec::new();
         for (place, call) in history.spans().take(len).enumerate() {
+            // A later window may include this answer, so the call cannot be summarised yet.
             if call.end.is_some_and(|end| end > horizon) {
                 others.push(place);
             } else if let Some(item) = CallSummary::new(history, place, horizon) {
@@ -62,10 +63,12 @@ impl EarlierCalls {
         let between = self.others.iter().copied().chain(self.len..first);
         between.filter_map(item).for_each(|item| before.add(&item));
         let mut items: Vec<CallSummary> = (first..started).filter_map(item).collect();
+        // Each call records the latest end among its possible dependencies before the window.
         for item in &mut items {
             item.before = self.settled.latest_for(item).max(before.latest_for(item));
         }
-        CallDependencies::of(items, horizon, first > 0)
+        let is_window = first > 0;
+        CallDependencies::of(items, horizon, is_window)
     }
 
     /// Returns how many steps [`Self::window`] takes.

@@ -74,7 +74,8 @@ impl LeftOutCalls<Vec<Option<u64>>> {
 }
 
 impl<E: EndsByState> LeftOutCalls<E> {
-    /// Records a call that is left out. The two entries of `latest` keep different states.
+    /// Records a call that is left out. `latest` holds `(end, state)` for the two different
+    /// states with the latest ends, the latest first.
     pub(super) fn add(&mut self, item: &CallSummary) {
         let end = item.end.unwrap_or(u64::MAX);
         match item.leaves {
@@ -95,6 +96,7 @@ impl<E: EndsByState> LeftOutCalls<E> {
 
     /// Returns the latest end of the calls on which an item depends.
     pub(super) fn latest_for(&self, item: &CallSummary) -> Option<u64> {
+        // The latest end of a call that sets the state, and the latest that sets a different state.
         let [first, second] = self.latest.map(|latest| latest.map(|(end, _)| end));
         let by_state = match (item.needs, item.leaves) {
             (Precondition::Unclear, _) | (_, Postcondition::Unclear) => first,

@@ -244,7 +244,8 @@ fn shrink_end(
     let dependencies = CallDependencies::ending(history, horizon, LONGEST_END);
     let mut shrinker = Shrinker::new(history, dependencies, budget);
     let found = shrinker.begin_at_end().ok()? || shrinker.is_illegal_whole().ok()?;
-    found.then(|| shrinker.finish(Ok(()), true))
+    let is_earliest = true;
+    found.then(|| shrinker.finish(Ok(()), is_earliest))
 }
 
 /// Finds the earliest timestamp up to which the history is illegal. Returns it, and whether it is
@@ -333,6 +334,7 @@ impl<'a, 'b> Shrinker<'a, 'b> {
         }
         self.dependencies.shields_reads = true;
         self.attempt(&conflicting)?;
+        // Reads keep their shields only if the set is still large.
         self.dependencies.shields_reads = self.best.len() > SINGLES_UP_TO_CALLS;
         Ok(())
     }
@@ -408,6 +410,8 @@ impl<'a, 'b> Shrinker<'a, 'b> {
     /// Returns whether a sound set is illegal. The set is searched only if it may contain the
     /// violation (see `last`) and the cache does not decide it.
     fn is_illegal(&mut self, kept: &CallSet) -> Result<bool, Halt> {
+        // `last` holds the calls that return at the horizon, if the history before it is known to
+        // be legal.
         if !self.last.is_empty() && !self.last.iter().any(|call| kept.contains(*call)) {
             return Ok(false);
         }

@@ -185,6 +185,7 @@ impl GuessedBlocks {
         }
         let Zone { first_end, last_start } = self.zones[block as usize];
         if first_end < last_start {
+            // Forward blocks (see `zones`) are grouped by the bit width of their length.
             let of_length = self.forward.entry(bits(last_start - first_end)).or_default();
             of_length.insert((first_end, block), last_start);
         } else {
@@ -195,6 +196,7 @@ impl GuessedBlocks {
     /// Adds a read to a block if `is_member` is set. Otherwise removes the read from the block.
     fn change(&mut self, block: u32, read: u32, is_member: bool) {
         let Zone { first_end, last_start } = self.zones[block as usize];
+        // The zone is about to change, so take the block out of both indexes and insert it again.
         let length = last_start.saturating_sub(first_end);
         if let Some(of_length) = self.forward.get_mut(&bits(length)) {
             of_length.remove(&(first_end, block));
@@ -263,12 +265,15 @@ impl GuessedBlocks {
     /// Returns the blocks that conflict with `zone`, except the two blocks in `but`.
     fn conflicts(&self, zone: Zone, but: [u32; 2]) -> impl Iterator<Item = u32> {
         let Zone { first_end, last_start } = zone;
+        // `forward` maps first ends to last starts, in groups by the bit width of the length. That
+        // width limits how early an overlapping block can begin.
         let forward = self.forward.iter().flat_map(move |(bits, of_length)| {
             let longest = u64::MAX >> (u64::BITS - bits);
             let from = first_end.saturating_sub(longest).min(last_start);
             of_length.range((from, 0)..(last_start, 0))
         });
         let forward = forward.filter(move |(_, other)| **other > first_end);
+        // `others` maps last starts to first ends. Such a block conflicts if it lies within `zone`.
         let within = (first_end.saturating_add(1).min(last_start), 0)..(last_start, 0);
         let others = self.others.range(within).filter(move |(_, other)| **other < last_start);
         forward

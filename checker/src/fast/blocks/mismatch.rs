@@ -149,6 +149,8 @@ struct EarliestOverwrite {
 }
 
 impl EarliestOverwrite {
+    /// Lists the starts of the answered writes, each with the earliest end of that write and all
+    /// later writes.
     fn new(history: &RegisterHistory) -> Self {
         let mutators =
             history.calls.iter().filter(|call| call.is_answered() && call.leaves().is_some());

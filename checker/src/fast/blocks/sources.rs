@@ -65,6 +65,7 @@ impl Sources {
             let reasons =
                 [self.overwriting_writes.get(&place), self.observers.get(&place), Some(&source)];
             for &reason in reasons.into_iter().flatten() {
+                // `NONE` and the initial state are out of range, because they are not calls.
                 if (reason as usize) < history.calls.len() && known.insert(reason, ()).is_none() {
                     calls.push(reason);
                 }

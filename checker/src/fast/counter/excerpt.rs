@@ -198,10 +198,12 @@ impl Bound {
 
     /// Returns the adds that the proof needs if it begins at this point.
     fn choose(&self, point: &KnownValuePoint) -> Vec<Add> {
-        let [may, must] = self.since(point);
-        let mut allowed = self.allowed(point, may);
-        let mut chosen = self.may[may..].to_vec();
-        let mut must = self.must[must..].to_vec();
+        // Take every lowering add that the read may count. Then take the largest adds that it must
+        // count, until their sum exceeds what its value allows.
+        let [first_may, first_must] = self.since(point);
+        let mut allowed = self.allowed(point, first_may);
+        let mut chosen = self.may[first_may..].to_vec();
+        let mut must = self.must[first_must..].to_vec();
         must.sort_by_key(|add| Reverse(add.amount));
         for add in must {
             if allowed < 0 {

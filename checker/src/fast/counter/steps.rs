@@ -51,6 +51,7 @@ impl Windows {
     /// read. A read of v lies between the steps v and v + 1: its end is an upper bound for step v
     /// and all earlier steps, and its start is a lower bound for all later steps.
     fn new(reads: &[Read], greatest: usize, budget: &mut Budget<'_>) -> Result<Self, Halt> {
+        // L(k) and U(k) for each step k, as `(time, index of the read that sets this bound)`.
         let mut from = vec![(0, 0); greatest + 2];
         let mut until = vec![(UNENDED, 0); greatest + 2];
         for (place, read) in reads.iter().enumerate() {

@@ -27,6 +27,8 @@ pub(super) fn find(
     operations: &Operations,
     budget: &mut Budget<'_>,
 ) -> Result<Option<Contradiction>, Halt> {
+    // The takes of a drain may happen at any time within it. If no other take overlaps a drain,
+    // they can be placed in turn at its end, which also checks their order.
     let within = Timeline::new(operations, &DrainTiming::Within);
     let in_turn = match operations.has_drains() && !operations.drains_overlap(budget)? {
         true => Some(Timeline::new(operations, &DrainTiming::AtEnd)),
@@ -65,7 +67,8 @@ impl MissingItems {
         self.total += i64::from(*balance > 0);
     }
 
-    /// Updates the counts when a call starts.
+    /// Updates the counts when a call starts. A take accounts for a missing copy of its item. `total`
+    /// counts all missing copies, and `explained` how many the calls of unknown outcome can have taken.
     fn call_started(&mut self, kind: StepKind) {
         match kind {
             StepKind::Take(item) => {
@@ -224,6 +227,7 @@ fn find_never_empty(
     if !steps.iter().any(|step| step.kind == StepKind::Empty) {
         return Ok(None);
     }
+    // For the queue to be empty, the item of every ended put must have been removed.
     let mut missing = MissingItems::new(operations);
     // The last position so far at which the queue can have been empty.
     let mut last_empty = 0;
@@ -232,6 +236,7 @@ fn find_never_empty(
         let step = steps[*step as usize];
         match (step.kind, is_end) {
             (StepKind::Put(item), true) => missing.count_removed(item),
+            // A null answer ends, and the queue cannot have been empty since it started.
             (StepKind::Empty, true) if last_empty < step.start => {
                 let calls = never_empty_proof(operations, timeline, step, budget)?;
                 return Ok(Some(Contradiction { end: operations.end_of(step.place), calls }));

@@ -20,6 +20,8 @@ pub(super) struct OccupiedTimes {
 }
 
 impl OccupiedTimes {
+    /// Merges the presence intervals of all items, unless no dequeue returned null. An item that no
+    /// known dequeue took counts as present until the time `certain`.
     pub(super) fn new(
         history: &QueueHistory,
         certain: u64,

@@ -289,6 +289,7 @@ impl<'a> MatchSearch<'a> {
         position
     }
 
+    /// Returns whether the removed item was blamed for the latest failure.
     fn was_involved(&self, removal: &Removal) -> bool {
         match removal {
             Removal::Taken { put, .. }
@@ -308,8 +309,8 @@ impl<'a> MatchSearch<'a> {
         }
     }
 
-    /// Returns the completed enqueues that ended before a position and whose items are still in the
-    /// queue. `None` if there are too many.
+    /// Returns the completed enqueues that ended before a position, with items still in the
+    /// queue. `None` if there are too many. `by_end` files all enqueues under item 0.
     fn enqueued_before(
         &mut self,
         position: u32,
@@ -529,6 +530,7 @@ impl<'a> MatchSearch<'a> {
         }
     }
 
+    /// Marks an enqueue as unused in its lists. `by_end` files all enqueues under item 0.
     fn put_back(&mut self, put: u32) {
         self.is_used[put as usize] = false;
         let item = self.item(put);

@@ -85,7 +85,7 @@ pub(super) fn order(
 /// Clips the dequeue of each item to its epoch.
 fn clip(
     history: &QueueHistory,
-    cuts: &[u64],
+    epoch_ends: &[u64],
     budget: &mut Budget<'_>,
 ) -> Result<Vec<ClippedDequeue>, Halt> {
     let mut clipped = Vec::with_capacity(history.items.len());
@@ -93,8 +93,8 @@ fn clip(
         budget.spend(1)?;
         let (start, end) = dequeue.map_or((NEVER, NEVER), |dequeue| (dequeue.start, dequeue.end));
         let start = start.max(enqueue.start);
-        let epoch = cuts.partition_point(|cut| *cut < start);
-        let end = cuts.get(epoch).copied().unwrap_or(NEVER).min(end);
+        let epoch = epoch_ends.partition_point(|epoch_end| *epoch_end < start);
+        let end = epoch_ends.get(epoch).copied().unwrap_or(NEVER).min(end);
         clipped.push(ClippedDequeue { epoch: epoch as u32, start, end });
     }
     Ok(clipped)
@@ -168,10 +168,11 @@ impl StartsAndEnds {
 
     /// Finds the items whose call in this list (enqueue or dequeue) can come next. Adds an item to
     /// `free` once both its enqueue and its dequeue can come next.
-    fn release(&mut self, gone: &[bool], waits: &mut [u8], free: &mut Vec<u32>) {
-        while self.ends.get(self.passed).is_some_and(|(_, item)| gone[*item as usize]) {
+    fn release(&mut self, is_placed: &[bool], waits: &mut [u8], free: &mut Vec<u32>) {
+        while self.ends.get(self.passed).is_some_and(|(_, item)| is_placed[*item as usize]) {
             self.passed += 1;
         }
+        // A call can come next if it started by the earliest end among the unplaced items.
         let Some((end, _)) = self.ends.get(self.passed) else { return };
         while let Some((_, item)) = self.starts.get(self.released).filter(|(start, _)| start <= end)
         {

@@ -109,6 +109,8 @@ impl<'a, T: Value> Reader<'a, T> {
         let Self { calls, history: QueueHistory { items, .. }, numbers, .. } = self;
         let number = items.len() as u32;
         items.push(Item { enqueue, dequeue: None });
+        // The table stores only numbers. When it grows, it calls this closure to hash their items
+        // again.
         let hash = |number: &u32| item(calls, items[*number as usize].enqueue).map_or(0, hash_of);
         numbers.insert_unique(hash_of(new), number, hash);
         true

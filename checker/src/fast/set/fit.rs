@@ -125,6 +125,8 @@ impl Element {
                 Some(change) => read_times.at.partition_point(|at| *at < change.at),
                 None => read_times.at.len(),
             } as u32;
+            // A run is a range of consecutive reads that agree on whether the element is in the
+            // set.
             while let Some(current_run) = self.runs.get(run_index) {
                 if current_run.value != value {
                     for place in current_run.from.max(since)..current_run.until.min(until) {
@@ -266,6 +268,7 @@ impl<'a> OrderFitter<'a> {
         order.sort_by(|a, b| reads[*a as usize].at.total_cmp(&reads[*b as usize].at));
         read_times.at.clear();
         read_times.at.extend(order.iter().map(|read| reads[*read as usize].at));
+        // `costs` holds the prefix sums of the weights, in the new order.
         read_times.costs.clear();
         read_times.costs.push(0);
         let mut sum = 0;

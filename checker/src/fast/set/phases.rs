@@ -170,6 +170,7 @@ pub(super) fn find_changes(
         phases: Default::default(),
         open: Default::default(),
         begun: vec![0; requirements.len()],
+        // A node is `(state, events before the phase, node of the previous phase)`.
         nodes: vec![(initial, 0, None)],
     };
     // The first phase has the initial state and costs nothing. It begins at 0, and the events are

@@ -205,6 +205,7 @@ fn visible_changes(own: &[Requirement], answers: &[Requirement]) -> Vec<Requirem
     let changes = own.iter().filter(|requirement| requirement.changes);
     let before =
         changes.clone().filter(|requirement| requirement.answered && requirement.end < start);
+    // The latest start of such a change Y.
     let hides = before.map(|requirement| requirement.start).fold(Time::MIN, Time::max);
     changes
         .filter(|requirement| requirement.start <= end && requirement.end >= hides)

@@ -84,6 +84,8 @@ pub(super) struct ObservedStates<'a> {
 }
 
 impl<'a> ObservedStates<'a> {
+    /// Begins with the empty string as the only state. `earliest` is the write or append that ended
+    /// first.
     pub(super) fn new(calls: &'a [Call<Text>], texts: Texts<'a>) -> Self {
         let end = |place: &u32| calls[*place as usize].answer.as_ref().map(|answer| answer.end);
         let answered = texts.all().iter().copied().filter(|place| end(place).is_some());
@@ -185,6 +187,8 @@ impl<'a> ObservedStates<'a> {
                 // Each state that this text leads to needs a call of its own.
                 let states = self.led_to.get(&text).map_or(&[][..], Vec::as_slice);
                 match (states, self.texts.writers_of(text).len()) {
+                    // A single call cannot have made two states. `least` is the shortest read of a
+                    // state.
                     ([first, _, ..], 1) => {
                         let other = self.get(*first).map(|entry| entry.least);
                         return Ok(Reads::Conflict(other.into_iter().chain([read]).collect()));
@@ -232,7 +236,9 @@ impl<'a> ObservedStates<'a> {
         for (&text, states) in &self.led_to {
             budget.spend(1)?;
             match (self.texts.appends(text), self.texts.writers_of(text)) {
+                // The text is only written, so no append has to be matched.
                 ([], _) => {}
+                // A single append is the only call with this text.
                 ([append], [_]) => {
                     origins.by.extend(states.iter().map(|state| (*append, *state)));
                 }
@@ -302,6 +308,7 @@ impl<'a> ObservedStates<'a> {
     /// Returns a call that rules out `append` as the cause of `state`, if there is one.
     /// The module documentation lists the three rules.
     fn rules_out(&self, append: u32, state: StringId) -> Option<u32> {
+        // `before` is the previous state, and `first` the earliest read that shows `state`.
         let entry = self.get(state)?;
         if self.once(entry.before) && self.end(entry.first) < self.start(append) {
             return Some(entry.first);
@@ -311,6 +318,7 @@ impl<'a> ObservedStates<'a> {
                 [only] => (self.end(append) < self.start(*only)).then_some(*only),
                 _ => None,
             },
+            // The append needs the empty string, which no write restores.
             None if self.texts.emptying.is_empty() => {
                 let ended = self.earliest?;
                 (ended != append && self.end(ended) < self.start(append)).then_some(ended)

@@ -58,6 +58,7 @@ pub(crate) fn find(
     let found = budget.at_most(STEPS_PER_CALL * count, |budget| {
         budget.with_reserved(BYTES_PER_CALL * count, |budget| search(calls, &texts, budget))
     });
+    // Release the memory of the search.
     budget.hold(0)?;
     // Either the limit for this search is reached, or the whole budget is spent. In the second case
     // `budget.spend` reports it.

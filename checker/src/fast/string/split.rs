@@ -84,6 +84,7 @@ pub(super) fn split(
         Err(Halt::Steps | Halt::Bytes) => None,
         found => found?,
     };
+    // Release the memory of the sweeps.
     budget.hold(0)?;
     budget.spend(1)?;
     Ok(match found {

@@ -125,6 +125,7 @@ fn prior_weight(add: &Add, gap: &Gap, gaps_passed: usize) -> f32 {
     if add.amount > gap.sum {
         return 0.0;
     }
+    // The adds of the gap take effect between the times `after` and `until`.
     let length = gap.until.saturating_sub(gap.after).max(1) as f32;
     let overlap = add.end.min(gap.until).saturating_sub(add.start.max(gap.after)) as f32;
     let share_of_gap = ((overlap + 0.5) / length).clamp(0.01, 1.0);
@@ -167,6 +168,8 @@ fn costs(window: &Window) -> Vec<Costs> {
     let mut later = window.never;
     let mut costs = Vec::with_capacity(window.links.len());
     for link in window.links.iter().rev() {
+        // The probability that this gap counts the add if no earlier gap did. A cost is a negative
+        // logarithm, which the clamp keeps finite.
         let now = (link.weight / (link.weight + later).max(ZERO)).clamp(1e-7, 1.0 - 1e-7);
         costs.push(Costs { now: -now.ln(), later: -(1.0 - now).ln() });
         later += link.weight * link.evidence;

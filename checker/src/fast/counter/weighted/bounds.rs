@@ -268,7 +268,8 @@ impl MaxSegmentTree {
 
     /// Adds `by` to the first `places` numbers.
     fn raise(&mut self, places: usize, by: i64) {
-        // Increase the nodes that together cover the prefix.
+        // Increase the nodes that together cover the prefix. The leaves begin at index `size`. At each
+        // level, a node is increased if its sibling lies outside `from..to`.
         let mut from = self.size;
         let mut to = self.size + places;
         let last = to - 1;

@@ -43,6 +43,8 @@ impl Strategy for Guided<'_> {
         a == b
     }
 
+    /// Adds the newly `started` adds to each state. A state lists the adds that are not counted
+    /// yet.
     fn admit(
         &self,
         states: &mut [Vec<u32>],
@@ -96,6 +98,8 @@ impl Strategy for Guided<'_> {
         Ok(found)
     }
 
+    /// Returns the adds that remain open once the `chosen` adds fill the gap. The budget pays for
+    /// comparing the result with the `kept` states that the beam already has.
     fn count(
         &self,
         gap: usize,

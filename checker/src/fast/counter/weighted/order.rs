@@ -134,6 +134,8 @@ impl Strategy for Deadlines<'_> {
         a.open == b.open && a.unknown == b.unknown
     }
 
+    /// Adds the newly `started` adds to each state. Answered adds stay sorted by end. Of the adds
+    /// of unknown outcome, only the newest are kept.
     fn admit(
         &self,
         states: &mut [PartialSolution],
@@ -224,6 +226,7 @@ impl Strategy for Deadlines<'_> {
         }
         let (known, unknown): (Vec<u32>, Vec<u32>) =
             chosen.iter().partition(|add| self.end(**add) < UNENDED);
+        // The answered adds that are counted before real time requires it.
         let mut ahead = state.ahead.clone();
         ahead.extend(known);
         ahead.retain(|add| self.end(*add) >= from);

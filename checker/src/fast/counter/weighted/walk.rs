@@ -211,6 +211,8 @@ fn search(
 }
 
 impl Walk {
+    /// Merges the adds and reads by start. `parts` gets the prefix sums of the positive amounts and
+    /// of the negative amounts.
     fn new(history: &History) -> Self {
         let adds = history.adds.iter().map(|add| Call {
             place: add.place,
@@ -253,6 +255,7 @@ impl Walk {
             budget.spend((prefix.adds.len() + prefix.reads.len()) as u64)?;
             let mut end = self.next_end(prefix);
             while let Some(call) = self.calls.get(prefix.started).filter(|call| call.start <= end) {
+                // Only a read has a value.
                 let list = match (call.value, call.end) {
                     (Some(_), _) => &mut prefix.reads,
                     (None, UNENDED) => &mut prefix.unknown,

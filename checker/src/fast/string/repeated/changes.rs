@@ -138,6 +138,8 @@ impl<'a> Changes<'a> {
             let count = calls.partition_point(|call| self.span(*call).last_start <= to);
             calls[..count].iter().rev().copied()
         };
+        // No answered call lasts longer than `longest`, so calls that started earlier ended before
+        // `from`. For a single call, `last_start` and `first_end` are its start and end.
         let earliest = from.saturating_sub(self.longest);
         let answered = begun(&group.answered)
             .take_while(move |call| self.span(*call).last_start >= earliest)

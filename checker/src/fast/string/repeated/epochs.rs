@@ -142,6 +142,8 @@ impl<'a> Epochs<'a> {
     pub(super) fn update(&mut self, epoch: u32) {
         self.timeline.remove(epoch);
         let is_shown = self.is_shown(epoch);
+        // An epoch has the index of its first call. That call needs no place of its own if it has
+        // joined another epoch, or if it is unanswered and no read shows it.
         let is_in_other_epoch = self.of[epoch as usize] != NONE;
         let must_happen = || is_shown || self.changes.is_answered(epoch);
         if is_in_other_epoch || !must_happen() {

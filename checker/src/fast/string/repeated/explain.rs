@@ -164,6 +164,8 @@ impl Epochs<'_> {
                 zone = join(zone, layer);
             }
         }
+        // `taken` weighs the reads evicted from this epoch. `displaced` adds those of conflicting
+        // epochs.
         let taken = self.weight_of(if is_cleared { steps } else { &steps[keep..] });
         let used = self.cost(epoch);
         let zone_with_read = join(zone, span);

@@ -16,6 +16,7 @@ impl Epochs<'_> {
         let span = self.changes.span(change);
         let rivals = self.timeline.conflicts(span, change);
         let weight: u64 = rivals.map(|rival| self.weight_of_epoch(rival)).sum();
+        // An epoch of its own would displace other calls, so look for a cheaper replacement first.
         if weight > 0 {
             self.weights[change as usize] += 1;
             if let Some(other) = self.replaceable(change, weight) {

@@ -120,8 +120,10 @@ impl<'a> Sweep<'a> {
     pub(super) fn run(mut self, budget: &mut Budget<'_>) -> Result<Option<Vec<u32>>, Halt> {
         for (time, event) in self.events() {
             budget.spend(1 + self.partials.len() as u64)?;
-            let bytes = BYTES + 2 * self.unknown.len() as u64;
-            budget.hold(bytes * self.partials.len() as u64 + 8 * self.steps.len() as u64)?;
+            let bytes_per_partial = BYTES + 2 * self.unknown.len() as u64;
+            budget.hold(
+                bytes_per_partial * self.partials.len() as u64 + 8 * self.steps.len() as u64,
+            )?;
             match event {
                 Event::AppendStarts(append) => {
                     let has_slot = self.start(append);
@@ -156,11 +158,13 @@ impl<'a> Sweep<'a> {
             self.unknown[text as usize].push(place);
             return true;
         }
+        // The slot is the append's bit in the `used` set of each partial solution.
         let Some(slot) = self.free.pop() else { return false };
         self.slots[place as usize] = slot;
         let open = &mut self.open[text as usize];
         let at = open.partition_point(|other| other.end <= span.end);
         open.insert(at, Open { append: place, slot, end: span.end });
+        // A deadline is the last position in the string at which the append can begin.
         let deadline = (self.places.last[place as usize], slot);
         let at = self.deadlines.partition_point(|other| *other < deadline);
         self.deadlines.insert(at, deadline);
