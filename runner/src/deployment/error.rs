@@ -97,6 +97,7 @@ impl From<DeployError> for records::values::exit::Failure {
                 let failure = advice.into_iter().fold(failure, Self::hint);
                 failure.details(log_lines).hint(format!("its whole log is {}", log.display()))
             }
+            // The message already names the first leak.
             DeployError::Bypassed(leaks) => failure
                 .details(leaks.iter().skip(1).take(LISTED_LEAKS).map(Leak::to_string))
                 .hint(BYPASS_HINT),

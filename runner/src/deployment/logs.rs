@@ -134,6 +134,7 @@ pub(super) fn panics(
     let Ok(file) = File::open(path) else { return Vec::new() };
     let mut lines = BufReader::new((&file).take(length)).split(b'\n').map_while(Result::ok);
     let mut found = Vec::new();
+    // The crash of a Go program spans many lines, which are collected and judged together.
     let mut go_trace = GoTrace::default();
     while let Some(line) = lines.next() {
         if found.len() >= PANIC_LIMIT {
@@ -204,6 +205,7 @@ fn sanitizer_report(node: NodeId, heading: &str, rest: impl Iterator<Item = Vec<
 /// with no end marker in between mean that some output of the earlier process was not checked. The
 /// totals in an end marker include violations beyond the logging limit.
 pub(super) fn protocol_report(path: &Path, marks: &ProtocolMarks) -> ProtocolReport {
+    // The end of the output counts as unchecked until an end marker is found.
     let unread = LostOutput { end: true, ..LostOutput::default() };
     let mut report = ProtocolReport { unread, ..ProtocolReport::default() };
 

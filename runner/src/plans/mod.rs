@@ -80,6 +80,8 @@ impl Plan {
             isolation: self.isolation,
         };
         match &self.base_directory {
+            // Relative paths count from the folder in which they were typed. The arguments for a
+            // compose file may hold such paths too.
             Some(folder) if self.containers.is_some() => {
                 let arguments = compose::typed_in(&self.arguments, folder);
                 Selection { arguments, ..typed.typed_in(folder) }

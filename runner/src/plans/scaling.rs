@@ -66,6 +66,7 @@ pub(super) fn complete(request: &Request, system: &dyn System) -> Result<Request
     }
     if let Some(shards) = request.shards {
         request.rate.get_or_insert(SHARDED_RATE);
+        // With shards, the default of `--keys` is the placeholder `CHOSEN_KEYS`.
         let has_default_keys = request.keys.to_string() == CHOSEN_KEYS;
         if has_default_keys {
             request.keys = Request::default().keys.max(KEYS_PER_SHARD * shards as usize);

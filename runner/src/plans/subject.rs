@@ -31,8 +31,9 @@ impl Subject {
         (self.system.as_ref().map(|system| system.name()), self.own.of_test.map(Workload::name))
     }
 
-    /// Returns the request with the settings that the seed chooses, and these words. A system that a test has brought
-    /// cannot be loaded with other words.
+    /// Lets the seed choose the open settings, as words `NAME=VALUE`. Returns the request with these
+    /// words before its arguments, and the words alone. A system that a test has provided in
+    /// `self.system` gets no words, because it cannot be loaded again.
     pub(super) fn draw_settings(
         &mut self,
         request: &Request,
@@ -40,6 +41,7 @@ impl Subject {
         has_thresholds: bool,
     ) -> Result<(Request, Vec<String>), Failure> {
         let request = &mut request.clone();
+        // A word that stands for a hidden secret gets that secret from the environment.
         request.arguments.iter_mut().try_for_each(restore)?;
         let system = self.load(request.selection(), programs::workload_name(request))?;
         let drawn = match self.system {

@@ -33,6 +33,8 @@ pub(crate) fn received(text: impl FnOnce() -> String) {
     note('<', text);
 }
 
+/// Adds a line to the exchange of this task's operation. A long exchange keeps its first and its last
+/// lines, with `…` between them.
 fn note(direction: char, text: impl FnOnce() -> String) {
     let _ = LINES.try_with(|lines| {
         let text = label(masked(&text()).trim_end(), LINE_LIMIT);

@@ -57,6 +57,8 @@ impl Location for Container {
         self.node
     }
 
+    /// Returns the command that runs a program in the container, and the file of its assertions.
+    /// `execution` numbers this run of the program. The container sees `self.folder` as `FOLDER`.
     fn prepare(
         &self,
         command: NodeCommand,
@@ -66,12 +68,15 @@ impl Location for Container {
         let folder = Self::FOLDER;
         let file = format!("{execution}.jsonl");
         env.push((ASSERTIONS_VARIABLE.to_owned(), format!("{folder}/{file}")));
+        // The shell writes down its process ID for `finish`, and then becomes the program.
         let line = format!(r#"echo $$ >{folder}/{execution}.pid && exec "$@""#);
         let words = ["sh", "-c", &line, "sh", &program.to_string_lossy()].map(str::to_owned);
         let words: Vec<String> = words.into_iter().chain(args).collect();
         Ok((self.command(&words, env), vec![self.folder.join(file)]))
     }
 
+    /// Kills a cancelled program, with its process group if it leads a group. Returns whether the
+    /// program had started, which the file with its process ID shows.
     fn finish(&self, execution: u64, is_cancelled: bool) -> bool {
         let folder = Self::FOLDER;
         let file = format!("{execution}.pid");

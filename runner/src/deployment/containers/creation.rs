@@ -75,6 +75,7 @@ pub(super) fn compose_up(
 fn compose_failure(problem: &str, log: &Path) -> Failure {
     let lines = last_lines(log);
     let mut failure = Failure::environment(format!("Compose {problem}"));
+    // These texts mean that the engine cannot find the parent device of a network.
     if lines.iter().any(|line| NO_PARENT.iter().any(|text| line.contains(text))) {
         failure = failure.hint(
             "the engine does not see the network devices of the harness; use a local engine that runs as root, and \

@@ -81,6 +81,7 @@ impl Hooks {
             let words = Vec::from_iter(["create"].into_iter().chain(words.map(String::as_str)));
             let id = self.docker.feed(&words, variables.lines, &variables.others)?;
             let id = id.trim();
+            // `create` has joined only the first network.
             for arguments in &self.networks {
                 let arguments = Vec::from_iter(arguments.iter().map(String::as_str));
                 self.docker.call(&[&["network", "connect"], &arguments[..], &[id]].concat())?;
@@ -165,6 +166,8 @@ struct Variables {
 }
 
 impl Variables {
+    /// Formats the variables as `lines` for `--env-file`. A value that fits into no line goes to
+    /// `others`, the environment of `docker`, from which a line with only the name takes it.
     fn of(hook: &Hook) -> Self {
         let mut lines = String::new();
         let mut others = Vec::new();

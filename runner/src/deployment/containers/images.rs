@@ -41,6 +41,7 @@ impl Recreation {
             serde_json::from_str(&text).map_err(|error| unreadable(error.to_string()))?;
         file["services"][service]["image"] = image.into();
         write_text(&path, &format!("{file:#}\n"))?;
+        let ignore_progress = &drop;
         let only_this_service = ["--no-deps", "--force-recreate", service];
         creation::compose_up(
             supervisor,
@@ -48,7 +49,7 @@ impl Recreation {
             &self.name,
             &self.folder,
             &only_this_service,
-            &drop,
+            ignore_progress,
         )?;
         supervisor
             .docker

@@ -73,6 +73,8 @@ impl Owner {
         if other.boot != self.boot {
             return Liveness::OtherBoot;
         } else if other.namespace != self.namespace {
+            // A process ID means nothing in another PID namespace. But the run's network device exists
+            // only while the run does, so its absence shows the end.
             let is_gone = other.device.is_some_and(|(network, name)| {
                 network_namespace() == Some(network)
                     && if_nametoindex(name.as_str()) == Err(nix::errno::Errno::ENODEV)

@@ -251,6 +251,7 @@ impl ContainerLauncher {
     ) -> Result<ExitStatus, LaunchError> {
         let exit = self.supervisor.process.await_exit(pid, limit)?;
         let ended = self.exits.ended.lock().get(&(index, pid)).cloned();
+        // The exit hook has stored the container's status there, or a failure of the engine.
         ended.unwrap_or(Ok(exit.status)).map_err(LaunchError::Refused)
     }
 
@@ -342,7 +343,8 @@ impl Launcher for Arc<ContainerLauncher> {
         Err(LaunchError::Refused("is a container, which cannot write a ready line".to_owned()))
     }
 
-    /// As in Compose, the services that call the nodes come first.
+    /// Runs a node's `pre_stop` hooks. The first call begins with the hooks of all containers that
+    /// are no nodes: as in Compose, the services that call the nodes come first.
     fn prepare_stop(
         &self,
         _: &dyn System,
@@ -560,7 +562,7 @@ impl Launcher for Arc<ContainerLauncher> {
     }
 
     /// A container can bypass the harness only through another network, so the audit compares the networks of all
-    /// containers with the layout. It looks at no socket. It also fails once the engine has lost a node.
+    /// containers with the layout. It counts no socket, and so returns 0. It also fails once the engine has lost a node.
     fn audit(
         &self,
         _: &dyn Fn() -> BTreeMap<NodeId, i32>,

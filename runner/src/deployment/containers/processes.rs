@@ -55,6 +55,7 @@ pub(super) fn signal_behind_shell(docker: &Docker, id: &str, name: &str) -> bool
 }
 
 /// Returns the programs in a tree that shells without a `trap` have started. Parents come first in `tree`.
+/// Empty if there is no such shell. An init such as `tini` is neither a shell nor a server.
 fn behind_shell(tree: Vec<i32>, signal: Signal) -> Vec<i32> {
     let mut servers = Vec::new();
     // The servers found so far, with their descendants.

@@ -78,6 +78,8 @@ pub(super) fn create(
     } else {
         Vec::new()
     };
+    // The removal is registered before anything exists. It is unsettled until Compose has ended,
+    // because requests of Compose may still create things.
     let removal = Removal { project: Some(layout.name.clone()), is_unsettled: true, disks };
     supervisor.run_at_end(removal.arguments()).map_err(DeployError::from)?;
     let supervisor = ProjectSupervisor {
@@ -115,7 +117,8 @@ impl Setup<'_> {
         creation::check_mounts(project, &found)?;
         creation::adjust(&supervisor.docker, project, layout, &found)
             .map_err(Failure::environment)?;
-        // An upgrade replaces a container by one with the same name.
+        // A run with a variant has upgrades, which replace containers. Only the name of a container
+        // stays the same, so it serves as the ID.
         if settings.node.variant.is_some() {
             for (container, inspected) in &mut found {
                 inspected.id = layout.container_name(project, container);
@@ -197,6 +200,7 @@ impl Setup<'_> {
         let program = std::env::current_exe().map_err(|error| {
             Failure::environment(format!("the harness cannot find its own program: {error}"))
         })?;
+        // Without the right to create devices, a helper container does it. Any image will do.
         let image = self.project.services.values().next().map_or("", |service| &service.image);
         Ok(Uplinks::create(
             self.layout.networks.len(),
@@ -241,6 +245,7 @@ impl Setup<'_> {
             let first = Container { service: name.clone(), replica: 1 };
             let mut path = self.folder.container_assertions(&first.to_string());
             if service.replicas > 1 {
+                // Replicas mount one link, which the launcher points at the replica that starts.
                 let link = self.folder.replica_link(name);
                 std::os::unix::fs::symlink(&path, &link)
                     .map_err(ResultsError::io("create", &link))?;

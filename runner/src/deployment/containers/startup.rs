@@ -151,6 +151,7 @@ impl<'a> Startup<'a> {
     }
 
     /// Returns whether all replicas of a service meet a condition. An optional one also counts if it will not be met.
+    /// A replica with a task is still running hooks, and meets no condition.
     fn is_met(&self, service: &str, condition: Condition, is_optional: bool) -> bool {
         self.replicas(service).all(|index| {
             self.tasks[index].is_none()

@@ -45,6 +45,7 @@ enum Action {
 impl Kept {
     /// Decides what to do, given the phase of every container.
     fn next(&mut self, phase: impl Fn(usize) -> Phase, now: Instant) -> Option<Action> {
+        // Only a sidecar has a host: the container that lends it its network.
         if let Some(host) = &mut self.host {
             let host_phase = phase(host.index);
             if !matches!(host_phase, Phase::Up(_)) {
@@ -88,7 +89,8 @@ pub(super) fn start(
     let launcher = Arc::downgrade(launcher);
     let watch = move || {
         while let Some(launcher) = launcher.upgrade() {
-            if launcher.owner_pid().is_none() || tended.is_empty() {
+            let is_supervisor_gone = launcher.owner_pid().is_none();
+            if is_supervisor_gone || tended.is_empty() {
                 break;
             }
             for kept in &mut tended {

@@ -125,6 +125,7 @@ impl Deployment {
             let mut log = self.inner.process_log.lock();
             log.set_damaged(node, true);
             if self.is_damage_lasting() {
+                // Many servers refuse damaged files by an abort.
                 log.permit_aborts();
             }
         }
@@ -179,6 +180,7 @@ impl Deployment {
             return self.write_back_disks();
         }
         for node in self.nodes() {
+            // The disk makes durable what scripts and tools have changed so far.
             self.watch_disk(node, WatchCommand::EndSetUp)?;
         }
         self.inner.outside.lock().work_start = Some(self.inner.settings.clock.elapsed());
@@ -238,7 +240,7 @@ impl Inner {
     }
 
     /// Waits until the ports of a killed node with fixed addresses are closed. An open port shows
-    /// that a process has survived the kill, because nothing showed that it belongs to the node. Nodes without fixed
+    /// that a process was not recognised as the node's, and has survived the kill. Nodes without fixed
     /// addresses get new ports with each start, so there is nothing to wait for.
     pub(in crate::deployment) fn await_closed_ports(
         &self,

@@ -261,6 +261,8 @@ impl<W: RunObserver> RealEnvironment<W> {
                 (_, None) => "no node leads".to_owned(),
                 (Some(members), Some((address, view))) => match next_change(&members) {
                     None => "a change is under way".to_owned(),
+                    // Most new leaders are asked only after a pause. A configuration that the old
+                    // leader has wrongly kept shows only until the change is appended again.
                     Some(_) if hesitates(asked_term, view.term) => {
                         asked_term = Some(view.term);
                         sleep(HESITATION).await;
@@ -303,10 +305,11 @@ impl<W: RunObserver> RealEnvironment<W> {
         self.change_members(&[node], ADMIT_LIMIT, has_joined, next).await
     }
 
-    /// Adds a new member, starts it and promotes it; the next new member must find no learner.
+    /// Adds a new member as a learner, starts it, and promotes it, so that no learner is left when
+    /// the next member is added.
     ///
-    /// Such a node asks its peers who it is. It ends if it reaches none, or one that has not yet heard of it. It has then
-    /// not voted, so it may start again without data.
+    /// A new node asks its peers for its identity. It exits if it reaches no peer, or a peer that has
+    /// not yet heard of it. As a learner it has not voted, so it is wiped and started again.
     async fn add_and_start(&self, node: NodeId) -> Result<ObservedProcess, EnvironmentError> {
         let process_log = &self.deployment.inner.process_log;
         let is_dead = || process_log.lock().pid(node).is_none();

@@ -17,7 +17,8 @@ const MAINTENANCE_LIMIT: Duration = Duration::from_secs(10);
 const ARGUMENT_STREAM: u64 = 40;
 
 impl Deployment {
-    /// Carries out a step of a built-in system's class. The node's answer is the evidence, and nothing is to be healed.
+    /// Carries out a step of a fault that a built-in system defines. `Inject` asks the node for a
+    /// maintenance operation, and returns its answer. Later steps only return that answer again.
     async fn maintain(&self, node: NodeId, call: CommandCall) -> Result<String, EnvironmentError> {
         if call.step != CommandStep::Inject {
             return Ok(call.injected);
@@ -27,7 +28,7 @@ impl Deployment {
         let address = self.address(node).ok_or_else(|| failed("it is down"))?;
         let mut probe = self.probe(address);
         let arguments = faults::Random::new(call.seed, ARGUMENT_STREAM);
-        // After a power loss, the connection would stay silent.
+        // The wait ends with the node, because after a power loss the connection stays silent.
         let ended = async {
             while self.address(node).is_some() {
                 tokio::time::sleep(PAUSE).await;
@@ -78,6 +79,7 @@ impl Deployment {
     /// Returns another running node of the same kind: the leader first, and the others in turn for later attempts.
     fn peer_of(&self, node: NodeId, leader: Option<NodeId>, attempt: usize) -> Option<NodeId> {
         let mut peers = self.live();
+        // A peer that may exit has been told to leave or to stop.
         peers.retain(|peer| *peer != node && !self.inner.process_log.lock().may_exit(*peer));
         let mut kinds =
             self.tested_system().profile().nodes.kinds.iter().map(|profile| &profile.kind.nodes);
@@ -96,7 +98,8 @@ impl<W: RunObserver> Commands for RealEnvironment<W> {
         node: NodeId,
         call: CommandCall,
     ) -> BoxFuture<'_, Result<String, EnvironmentError>> {
-        if self.deployment.tested_system().lifecycle().is_none() {
+        let is_built_in = self.deployment.tested_system().lifecycle().is_none();
+        if is_built_in {
             return Box::pin(self.deployment.maintain(node, call));
         }
         let kind = self.kinds().iter().find(|kind| kind.nodes.contains(&node));

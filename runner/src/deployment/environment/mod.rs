@@ -214,7 +214,8 @@ impl<W: RunObserver> Environment for RealEnvironment<W> {
         let recovered = self.observer.recovered(self.nodes());
         Box::pin(async move {
             recovered.await;
-            // A round that began now would lose its faults. An error means that the run has ended.
+            // Also wait for the end of a quiet period, in which a new round would lose its faults.
+            // An error means that the run has ended.
             if let Some(mut quiet) = self.quiet() {
                 let _ = quiet.wait_for(|is_quiet| !is_quiet).await;
             }

@@ -28,6 +28,7 @@ impl NewLines {
 
     /// Returns the complete lines since the last call without colours, or `None` if there are none.
     pub(super) fn read(&mut self, node: NodeId) -> Option<Vec<String>> {
+        // `known` is the offset up to which the log has been read.
         let (path, known) = self.logs.get_mut(&node)?;
         let length = fs::metadata(&path).ok()?.len();
         let count = length.checked_sub(*known).filter(|new| *new > 0)?.min(READ_LIMIT_BYTES);
@@ -38,6 +39,7 @@ impl NewLines {
         // If bytes were skipped, the first line may lack its beginning.
         let is_first_cut = *known < start;
         *known = start + end as u64 + 1;
+        // The token marks the lines that the harness itself has written.
         let is_of_node = |line: &&str| {
             !line.trim().is_empty() && (self.token.is_empty() || !line.contains(&self.token))
         };

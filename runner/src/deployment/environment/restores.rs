@@ -29,6 +29,8 @@ impl RestoreLog {
 }
 
 impl<W: RunObserver> Backups for RealEnvironment<W> {
+    /// Takes a backup, restores it into a new cluster, and records the restored state. The node `first`
+    /// is asked for the backup before the others.
     fn restore(&self, mode: BackupMode, first: Option<NodeId>) -> BoxFuture<'_, RestoreOutcome> {
         Box::pin(async move {
             let settings = &self.deployment.inner.settings;

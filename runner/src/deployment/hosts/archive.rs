@@ -148,6 +148,7 @@ impl Spool {
     pub(super) fn unpack(&self, folder: &Path) -> io::Result<()> {
         let mut file = &self.0;
         io::Seek::rewind(&mut file)?;
+        // Neither `folder` nor its parent, the last two names of the path, may be a link.
         let created = Confined::new(folder, 2).create_folder();
         let unpacked =
             created.and_then(|_| tar::Archive::new(io::BufReader::new(file)).unpack(folder));

@@ -39,7 +39,8 @@ pub(super) struct HostClock {
 }
 
 impl HostClock {
-    /// Notes that the host's clock read `host` between `asked` and `answered`.
+    /// Notes that the host's clock read `host` between `asked` and `answered`. `wall_ahead` is by
+    /// how much its wall clock is ahead of this machine's. All are in nanoseconds.
     pub(super) fn add(&mut self, asked: u64, host: u64, answered: u64, wall_ahead: i64) {
         let error = answered.saturating_sub(asked).div_ceil(2);
         self.smallest_error = Some(error.min(self.smallest_error.unwrap_or(error)));
@@ -49,6 +50,7 @@ impl HostClock {
         if self.samples.len() == MAX_SAMPLES {
             self.samples = self.samples.iter().copied().step_by(2).collect();
         }
+        // `error` is half the round trip, so `own` is the middle between question and answer.
         self.samples.push(Sample { host, own: asked + error, error });
         self.wall_ahead = wall_ahead;
     }

@@ -114,6 +114,7 @@ impl Connection {
         let mut calls = self.calls.lock();
         calls.last_id += 1;
         let id = calls.last_id;
+        // `open` is `None` once the connection has ended. The sender is then dropped.
         calls.open.as_mut().map(move |open| open.insert(id, sender));
         drop(calls);
         // After an error the connection has ended, which the wait for the reply reports.
@@ -230,6 +231,7 @@ impl Connection {
         let answer =
             self.begin(Request::Time).wait_unless::<(u64, i64)>(&|| Instant::now() >= deadline);
         let answered = machine_time();
+        // `self.answered` is the time of the previous answer, and `usual` the gap between answers.
         let usual = CLOCK_INTERVAL + self.clock.lock().round_trip();
         self.note_delay(self.answered.lock().elapsed().saturating_sub(usual));
         let Some(Ok((host, wall))) = answer else { return };

@@ -111,6 +111,7 @@ impl Fleet {
             hosts,
             folder,
             files,
+            // The time of this machine at which the run's clock read zero.
             origin: machine_time().saturating_sub(clock().0),
             on_exit: OnceLock::new(),
             exits: Mutex::default(),
@@ -138,6 +139,7 @@ impl Fleet {
     /// Returns the addresses at which each agent may be reached, given those on which they listen.
     pub(super) fn addresses(&self, ports: &[SocketAddr]) -> Vec<Vec<SocketAddr>> {
         let addresses_of = |(host, own): (&Host, &SocketAddr)| {
+            // The address in the configuration of `ssh` comes first. It differs behind a NAT.
             let other = host.connection.address.filter(|address| *address != own.ip());
             other
                 .map(|address| SocketAddr::new(address, own.port()))
@@ -180,6 +182,8 @@ impl Fleet {
         self.ask_all_within(CALL_LIMIT, request)
     }
 
+    /// Sends a request to all hosts at once, and returns their replies in order. `request` gets the
+    /// number of the host's part of the network; this machine has `MAIN_PART`.
     pub(super) fn ask_all_within<T: DeserializeOwned>(
         &self,
         limit: Duration,
@@ -194,7 +198,7 @@ impl Fleet {
             }
             other => other,
         };
-        // Also after an error, so that no host is still at work when this returns.
+        // Every call is awaited even after an error, so that no host is still at work when this returns.
         Vec::from_iter(calls.into_iter().map(wait)).into_iter().collect()
     }
 
@@ -263,7 +267,7 @@ impl Fleet {
 
     fn fetch_one(&self, host: &Host, node: NodeId, kind: FileKind) -> Result<(), Box<dyn Error>> {
         let sent = self.begin(node, NodeRequest::SendFiles(kind))?.wait::<()>(TRANSFER_LIMIT);
-        // Also after an error, so that the next archive begins an empty spool.
+        // Unpack even after an error, so that the next archive finds an empty spool.
         let unpacked = host.spool.unpack(&self.folder.node(node));
         sent?;
         unpacked?;

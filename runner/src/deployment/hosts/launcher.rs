@@ -105,6 +105,8 @@ impl Launcher for HostLauncher {
     ) -> Result<Option<String>, String> {
         let request = NodeRequest::RunFaultCommand(spec.into(), call.clone(), peer);
         let begun = self.fleet.begin(spec.node, request);
+        // The outer result is that of the call, and the inner result that of the command. A cancelled
+        // call counts as a cancelled command, which is `Ok(None)`.
         let result = begun.and_then(|begun| begun.wait_unless(is_over).unwrap_or(Ok(Ok(None))));
         result.unwrap_or_else(|error| Err(format!("cannot be run: {error}")))
     }
@@ -290,6 +292,8 @@ struct HostProbe {
 }
 
 impl HostProbe {
+    /// Asks the node's agent, without the probe's time limit.
+    ///
     /// The agent answers at once, so the limit of a probe would only measure the way to the host.
     fn ask<T: DeserializeOwned + Send + 'static>(
         &self,

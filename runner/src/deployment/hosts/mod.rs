@@ -117,6 +117,7 @@ fn join(fleet: &Arc<Fleet>, settings: &StartSettings) -> Result<Arc<PacketNetwor
         Layout::new(fleet.parts(), addresses, &rules).map_err(|error| failed(&error))?;
     if settings.capture.is_some() || settings.system.profile().nodes.addressing == Addressing::Pairs
     {
+        // All packets then pass through this machine, where the capture and the proxies run.
         layout = layout.central();
     }
     let agents = Box::new(paths::Agents(Arc::clone(fleet)));

@@ -66,7 +66,7 @@ pub(super) fn check(
         )))
 }
 
-/// Loses the run as soon as a path has been silent for too long, until the network is dropped.
+/// Starts a thread that fails the run as soon as a path has been silent for too long, until the network is dropped.
 pub(super) fn watch(fleet: &Arc<Fleet>, network: &Arc<PacketNetwork>) -> io::Result<()> {
     let fleet: Weak<Fleet> = Arc::downgrade(fleet);
     let network = Arc::downgrade(network);
@@ -158,6 +158,7 @@ fn note_delays_and_drops(fleet: &Fleet, receptions: &[Reception]) {
 /// Names the host that receives from the fewest others. A host answers this machine only after it has heard from it, so
 /// this machine is named only if all hosts receive.
 fn describe(fleet: &Fleet, paths: &[Path]) -> String {
+    // Part 0 is this machine, and the hosts are numbered from 1.
     let name = |part: u16| match fleet.hosts.get(usize::from(part).wrapping_sub(1)) {
         Some(host) => host.connection.host.as_str(),
         None => "this machine",

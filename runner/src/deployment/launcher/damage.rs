@@ -125,6 +125,7 @@ impl Undo {
     /// Restores the original bytes, with one sync. Does nothing and returns `false` if the node has since removed the
     /// file or rewritten the place.
     pub(super) fn apply(&self) -> Result<bool> {
+        // The witness is the bytes up to the damaged place, as the damage left them.
         let is_unchanged = match File::open(self.folder.join(&self.path).path()) {
             Err(error) if error.kind() == ErrorKind::NotFound => false,
             file => witness(&file?, self.offset)? == self.witness,
@@ -132,6 +133,7 @@ impl Undo {
         if is_unchanged {
             let file = self.folder.edit(&self.path)?;
             self.original.iter().try_for_each(|(at, bytes)| file.write_all_at(bytes, *at))?;
+            // Only a truncation has recorded a length.
             self.length.map_or(Ok(()), |length| file.set_len(length))?;
             file.sync_all()?;
         }

@@ -155,6 +155,7 @@ impl DiskSet {
             connection.set_read_timeout(Some(ORDER_LIMIT)).map_err(text)?;
             connection.set_write_timeout(Some(ORDER_LIMIT)).map_err(text)?;
             let mut connection = DiskConnection::new(connection);
+            // The first answer confirms the mount.
             connection
                 .receive::<IgnoredAny>()
                 .map_err(|why| format!("the disk of {node}: {why}"))?;
@@ -162,7 +163,8 @@ impl DiskSet {
             disks.mount_points.insert(*node, paths.data.clone());
             let below = real.strip_prefix("/").unwrap_or(&real);
             let folder = Path::new("/proc").join(pid.to_string()).join("root").join(below);
-            // Until the kernel has asked, the root belongs to user 0. A user namespace without that user may not write there.
+            // This makes the kernel ask the disk who owns its root. Until then the kernel assumes
+            // user 0, and a user namespace without that user may not write there.
             std::fs::metadata(&folder).map_err(text)?;
             disks.folders.insert(*node, Confined::mounted(&folder).map_err(text)?);
         }

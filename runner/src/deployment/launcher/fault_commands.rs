@@ -41,6 +41,7 @@ impl FaultCommands {
             last_line = output.last_line();
         }
         if call.step == CommandStep::Heal {
+            // Dropping the entry ends what `inject` has left in the background.
             self.0.lock().remove(&key());
         }
         Ok(Some(last_line))

@@ -61,7 +61,7 @@ pub(in crate::deployment) fn write_private(
     files.iter().try_for_each(|file| {
         let empty = NodeFile { text: String::new(), ..file.clone() };
         let written = write(&confine(folder), &empty, account).and_then(|mut written| {
-            // The file is made private while it is still empty.
+            // `write` returns the file before its folders. It is made private while still empty.
             let new_file = &mut written[0];
             new_file.set_permissions(Permissions::from_mode(0o600))?;
             new_file.write_all(file.text.as_bytes())

@@ -18,6 +18,7 @@ pub(in crate::deployment) fn create_machines(
     if system.profile().nodes.addressing == Addressing::Pairs {
         return;
     }
+    // Each node has the `own` folders for itself. The `needed` paths stay visible in them.
     let all = || (VOLATILE_FOLDERS.to_vec(), Vec::new());
     let (own, mut needed) = system.lifecycle().map_or_else(all, Lifecycle::own_folders);
     needed.extend(nodes.values().filter_map(|paths| paths.data.parent()).map(PathBuf::from));

@@ -211,12 +211,14 @@ impl ProcessLog {
     /// Returns the process ID.
     pub(super) fn record_intent(&mut self, node: NodeId, intent: Intent) -> Option<i32> {
         if let (Intent::Stop, Some((log, _))) = (intent, self.outputs.get(&node)) {
+            // Remember how long the log was when the node was first told to stop.
             self.stopped_at.entry(node).or_insert_with(|| length(log));
         }
         if intent == Intent::PermitExit {
             self.bad_disks.insert(node);
         }
         let state = self.nodes.get_mut(&node)?;
+        // Once the run is over, the kill of an unready node is part of the stop, and accuses no node.
         let is_run_over =
             state.intents.iter().any(|intent| matches!(intent, Intent::Stop | Intent::Force));
         let intent =
@@ -415,6 +417,7 @@ fn cause(intents: &[Intent], status: ExitStatus, error: Option<Uncaught>) -> Exi
     let explained = intents.iter().find_map(|intent| match intent {
         Intent::Kill if killed => Some(ExitCause::Fault),
         Intent::Remove if panicked && exited_with_error && may_exit => Some(ExitCause::Permitted),
+        // These intents do not explain a panic, but a later intent still may.
         Intent::Shutdown | Intent::Remove | Intent::Leave if panicked => None,
         Intent::Restart if !panicked => Some(ExitCause::Permitted),
         Intent::Shutdown => Some(ExitCause::Fault),

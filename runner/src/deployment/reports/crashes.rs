@@ -17,7 +17,9 @@ impl Deployment {
     pub fn panics(&self) -> Vec<Panic> {
         let marks = &self.tested_system().profile().nodes.crash_marks;
         let panics = |(node, log)| {
-            // The log of a built-in system is judged past its stop, and no wrapper hides its exits.
+            // Aborts in a log count because a wrapper may hide the exit. A built-in system, which has
+            // no lifecycle, has no wrapper, and its log is judged past its stop. A bad disk is a
+            // valid reason to abort.
             let may_abort = self.tested_system().lifecycle().is_none()
                 || self.inner.process_log.lock().had_bad_disk(node);
             logs::panics(node, log, self.judged_length(node), marks, may_abort)

@@ -71,6 +71,8 @@ impl Deployment {
         let work_start = self.work_start().unwrap_or(Duration::MAX);
         let notes = seen.limitations.into_iter().filter_map(|(limitation, age)| {
             let time = asked.saturating_sub(age);
+            // `UnknownRange` means that a sync may have kept too much data. No call has failed, so it
+            // is left out before the workload starts.
             let matters = limitation != Limitation::UnknownRange || time >= work_start;
             matters.then_some(DiskNote { node, limitation, time: Nanos(time.as_nanos() as u64) })
         });
@@ -160,6 +162,7 @@ impl Deployment {
             _ => None,
         });
         let ready = Duration::from_nanos(ready?.0);
+        // A restarted node may write the files of its start for `START_TIME` after it is ready.
         Some(if ready < work_start { work_start } else { ready + START_TIME })
     }
 

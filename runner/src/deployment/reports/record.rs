@@ -22,6 +22,7 @@ pub(in crate::deployment) fn of(inner: &Inner, process_log: &ProcessLog) -> Depl
         (node.to_string(), record)
     });
     DeploymentRecord {
+        // The version of the format.
         deployment: 1,
         system: settings.system.name().to_owned(),
         version: settings.system.version(),

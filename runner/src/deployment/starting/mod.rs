@@ -137,7 +137,8 @@ impl Inner {
         let process = self.launch_process(&spec, step)?;
         let mut process_log = self.process_log.lock();
         process_log.spawned(node, process.pid);
-        // The nodes of a file may have to hear from their peers before they become ready.
+        // The nodes of a system file, which has a lifecycle, get traffic at once. They may have to
+        // hear from their peers before they become ready.
         if self.settings.system.lifecycle().is_some() && process_log.pid(node).is_some() {
             self.traffic.set_upstream(node, spec.addresses.map(|fixed| fixed.own));
         }

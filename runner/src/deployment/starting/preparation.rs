@@ -46,7 +46,8 @@ impl Inner {
         };
         let mut running = Vec::new();
         for spec in &specs {
-            write(spec, false)?;
+            let in_data = false;
+            write(spec, in_data)?;
             let files = lifecycle.certificates(Some(spec)).map_err(DeployError::Disk)?;
             self.launcher.write_certificates(lifecycle, spec, files).map_err(DeployError::Disk)?;
             if lifecycle.prepare(spec).is_some() {
@@ -54,7 +55,8 @@ impl Inner {
             }
         }
         self.await_prepared(running, on_wait)?;
-        specs.iter().try_for_each(|spec| write(spec, true))
+        let in_data = true;
+        specs.iter().try_for_each(|spec| write(spec, in_data))
     }
 
     /// Waits until all `prepare` commands have succeeded, one has failed, or the limit of a start has passed.

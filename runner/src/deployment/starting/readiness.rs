@@ -44,6 +44,7 @@ impl Inner {
         deadline: Instant,
         on_wait: OnWait<'_>,
     ) -> Result<(), DeployError> {
+        // For each node that is not ready yet, a text that says what it still lacks.
         let missing = processes.iter().map(|process| (process.node, String::new()));
         let missing = &Mutex::new(BTreeMap::from_iter(missing));
         let is_abandoned = AtomicBool::new(false);

@@ -107,6 +107,7 @@ impl Deployment {
             if class.is_some_and(faults::Fault::takes_down) {
                 faults.down.insert(id, nodes.clone());
             }
+            // Every active fault has an entry, even if it kills no node.
             faults.killed.insert(id, if kills { nodes } else { Vec::new() });
         } else {
             faults.killed.remove(&id);
@@ -174,6 +175,7 @@ impl Inner {
                 self.active_faults.lock().calm_since = Instant::now();
             }
         }
+        // For a running node, the limit counts from the last fault or the last start of a node.
         let began = if is_dead { Instant::now() } else { self.active_faults.lock().calm_since };
         let is_overdue = || self.is_overdue(lifecycle, began);
         loop {

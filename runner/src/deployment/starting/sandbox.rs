@@ -97,6 +97,9 @@ impl Sandbox {
     }
 
     /// Fills the folder with a state. Returns what has survived in it, or `None` if there is no such state.
+    ///
+    /// `is_baseline` chooses the disk's baseline instead of its current snapshot. `form` numbers the
+    /// states of a snapshot: in state 0 nothing unsynced survives, and in state 1 everything.
     pub fn write_state(
         &self,
         spec: &NodeSpec,
@@ -208,7 +211,8 @@ impl Sandbox {
         Some(format!("it logged `{error}`, which its sandbox may have caused"))
     }
 
-    /// Writes the command that starts the server on the folder. The file's own `environment` may hold passwords.
+    /// Writes the command that starts the server on the folder. Only the variables of the harness
+    /// are written, because the system file's `environment` may hold passwords.
     pub fn write_command(&self, spec: &NodeSpec) -> io::Result<()> {
         let Some(command) = Step::Restart.command(&**self.live.tested_system(), spec) else {
             return Ok(());

@@ -39,6 +39,7 @@ impl Deployment {
             self.inner.process_log.lock().restart_on(node, &codes);
             let deployment = Arc::downgrade(&self.inner);
             std::thread::spawn(move || {
+                // The thread ends when the deployment has been dropped.
                 while deployment.upgrade().inspect(|inner| inner.tend(node)).is_some() {
                     sleep(RESTART_PAUSE);
                 }
@@ -89,6 +90,7 @@ impl Inner {
             if waiting.is_empty() {
                 return Ok(processes);
             }
+            // Wait until the started nodes are ready, which lets further nodes start.
             self.connect_all(&processes, Instant::now() + self.ready_limit(), on_wait)?;
         }
     }
@@ -166,7 +168,8 @@ impl Inner {
         self.services.lock().restarted.insert(node, Restarts { began, last_down: Instant::now() });
     }
 
-    /// Returns the ID of a process that a signal has missed, if it has exited in order to be started again.
+    /// Returns the ID of the node's last process, if it has exited in order to be started again.
+    /// This explains why a signal has missed the node. An exit that is not yet recorded is awaited.
     pub(in crate::deployment) fn exited_on_purpose(&self, node: NodeId) -> Option<i32> {
         if self.settings.system.lifecycle()?.restart_codes(node).is_empty() {
             return None;

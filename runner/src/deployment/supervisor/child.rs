@@ -94,6 +94,7 @@ pub(super) fn start(
         .map_err(|errno| format!("make its ready pipe: {errno}"))?;
     let mut command = base_command(spawn);
     command.stdout(output.try_clone().map_err(cannot_share_log)?).stderr(output);
+    // A held child is paused before its first instruction.
     if is_held {
         trace_child(&mut command);
     }

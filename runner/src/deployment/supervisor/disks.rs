@@ -34,10 +34,12 @@ impl DiskProcess {
     /// Starts the process, which inherits `socket`. `user` is the user namespace of the nodes' network.
     pub(super) fn start(socket: &OwnedFd, is_private: bool, user: Option<&Path>) -> Result<Self> {
         let user = user.map(File::open).transpose()?;
+        // The supervisor enters the mount namespace itself, and its children inherit it.
         if is_private && user.is_none() {
             IdMaps::new().enter()?;
         }
-        // Shared mounts are for containers, which the supervisor does not start.
+        // Children send their sync listeners to the disks over this pair. Mounts that are not
+        // private need no pair: they are for containers, which the supervisor does not start.
         let pair = (is_private && listener::is_available()).then(UnixDatagram::pair);
         let (listeners, theirs) = pair.transpose()?.unzip();
         let their_user = user.as_ref().map(File::try_clone).transpose()?;

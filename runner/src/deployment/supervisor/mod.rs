@@ -509,7 +509,7 @@ impl Shared {
         match notice {
             Notice::Started => state.started = true,
             Notice::Spawned { id, pid } => {
-                // Only here is it certain that a known exit is that of an earlier process.
+                // Process IDs are reused. An exit that is known by now is that of an earlier process.
                 state.exits.remove(&pid);
                 state.replies.insert(id, Ok(pid));
             }
@@ -564,6 +564,7 @@ fn exec(executable: &Path, name: &str, inherited: &[(&str, RawFd)]) -> std::io::
     let mut command = Command::new(executable);
     command
         .arg0(name)
+        // The name of the subcommand that runs the supervisor.
         .arg("guardian")
         .args(inherited.iter().map(|(flag, fd)| format!("--{flag}={fd}")))
         .stdin(Stdio::null())

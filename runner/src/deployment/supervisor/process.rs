@@ -214,6 +214,8 @@ impl SupervisorProcess {
         for (pid, status) in ended.collect::<Vec<_>>() {
             let Some(mut child) = self.children.remove(&pid) else { continue };
             let tree = self.tree(pid, &child.marks);
+            // `asked` is `Some` during a shutdown. Both calls on `tree` return whether any process was
+            // left.
             if child.asked.as_mut().is_some_and(|asked| tree.terminate_orphans(asked)) {
                 self.children.insert(pid, child);
                 continue;
@@ -453,6 +455,7 @@ impl SupervisorProcess {
                     for pid in tree::children(Pid::this()) {
                         let _ = kill(pid, Signal::SIGKILL);
                     }
+                    // A poll without descriptors only sleeps.
                     let _ = poll(&mut [], PollTimeout::from(REAP_PAUSE_MS));
                 }
                 Ok(_) | Err(_) => {}

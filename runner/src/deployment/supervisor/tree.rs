@@ -79,6 +79,7 @@ impl NodeTree<'_> {
                 Ok(())
             }
             Signal::SIGCONT => {
+                // `drop` visits a process without stopping it. Children resume before their parents.
                 let others = descendants(leader, drop).into_iter().chain(self.orphans(drop));
                 others.rev().for_each(|pid| send(pid, signal));
                 killpg(leader, signal)
@@ -100,7 +101,8 @@ impl NodeTree<'_> {
     }
 
     /// Sends SIGTERM once to each orphan that the signal to the group has missed. A process with a parent is left to
-    /// that parent. Returns whether the node has any process left.
+    /// that parent. `asked` collects the orphans that got the signal. Returns whether the node has any
+    /// process left.
     pub(super) fn terminate_orphans(&self, asked: &mut BTreeSet<Pid>) -> bool {
         let mut orphans = self.orphans(drop);
         let adopted = children(Pid::this());

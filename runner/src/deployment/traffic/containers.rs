@@ -112,6 +112,7 @@ impl Uplinks {
                         DeployError::Namespaces(format!("the container of {node} is in no network"))
                     })?;
                     let ports = settings.system.profile().nodes.ports(*node);
+                    // The node both listens on and advertises its first address.
                     nodes.insert(*node, fixed_addresses([*first; 2], &ports));
                     Some(*node)
                 }

@@ -58,7 +58,8 @@ impl ForwardTarget {
         Self { listener, to, new_socket, closing_limit: CONNECT_LIMIT, host: None }
     }
 
-    /// Opens a port on a host of the test's network. It is opened again after each power loss of that host.
+    /// Opens the port `at` on a host of the test's network, to be forwarded to `to`.
+    /// It is opened again after each power loss of that host.
     pub(super) fn on_host(
         namespaces: &Arc<Namespaces>,
         host: NodeId,

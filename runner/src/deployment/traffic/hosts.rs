@@ -30,7 +30,8 @@ pub(in crate::deployment) fn base_rules(settings: &StartSettings) -> NetworkPlan
     NetworkPlan::hold(links, Heal::Cut)
 }
 
-/// Opens the ways into the main part of a network.
+/// Starts the proxies and forwarded ports in this machine's part of the network. `is_listening`
+/// asks the agent of a node whether a port is open.
 pub(in crate::deployment) fn start(
     network: Arc<PacketNetwork>,
     settings: &StartSettings,

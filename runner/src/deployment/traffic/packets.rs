@@ -241,6 +241,7 @@ impl Network for PacketTraffic {
                 switched.await.map_err(|error| EnvironmentError(error.to_string()))??;
             if let Some(proxies) = &self.client_proxies {
                 proxies.network().power(node, step).await?;
+                // These clients are connected to a proxy, so the packet network's effect is not theirs.
                 effects.retain(|effect| *effect != PowerEffect::HalfOpenClients);
             }
             Ok(effects)

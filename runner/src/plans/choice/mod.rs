@@ -131,6 +131,7 @@ fn deal<T: Clone>(values: &[T], count: usize, seed: Seed, stream: u64) -> Vec<T>
     if count == 0 {
         return Vec::new();
     }
+    // So many consecutive seeds share one shuffled deck, and each takes its turn at it.
     let seeds = values.len().div_ceil(count);
     let round = seed.0 / seeds as u64;
     let turn = seed.0 % seeds as u64;

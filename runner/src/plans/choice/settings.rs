@@ -17,11 +17,13 @@ pub(in crate::plans) fn draw(
     if let Some(thresholds) = system.profile().thresholds
         && has_thresholds
     {
+        // The thresholds get the local version only if all nodes are certain to run it.
         let has_one_version = request.hosts.is_none() && request.upgrade_to.is_none();
         choices.extend(thresholds(has_one_version.then(|| system.version()).as_deref()));
     }
     let word = |choice: &Choice| {
-        let value = super::deal(&choice.values, 1, seed, Seed(0).derive(&choice.name)).pop()?;
+        let stream_of_setting = Seed(0).derive(&choice.name);
+        let value = super::deal(&choice.values, 1, seed, stream_of_setting).pop()?;
         Some(format!("{}={value}", choice.name))
     };
     choices.iter().filter(|choice| !is_given(choice, request)).filter_map(word).collect()

@@ -71,7 +71,9 @@ pub(in crate::plans) fn packets() -> &'static Result<(), NamespaceError> {
 /// Returns why the nodes must share this machine's network, if they must. Fails if they cannot do that either.
 fn check_networks(name: &str, addressing: &Addressing) -> Result<Option<String>, Failure> {
     let Addressing::OneAddress { unshared, .. } = addressing else { return Ok(None) };
+    // Nothing is shared if this machine allows the packet network.
     let Err(error) = packets() else { return Ok(None) };
+    // `unshared` is the system's own reason why its nodes cannot share a network.
     let shared = match unshared {
         Some(why) => Err(why.clone()),
         None => check_caller_search(),

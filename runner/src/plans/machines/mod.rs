@@ -170,6 +170,7 @@ impl Machines {
         for (flag, given, needed) in
             [("--election", election, ELECTION), ("--attempt", Some(plan.attempt), ATTEMPT)]
         {
+            // With fewer round trips than `needed.least`, a correct system may get nothing done.
             if let Some(given) = given.filter(|given| *given < round_trip * needed.least) {
                 let given = text(given);
                 return Err(Failure::usage(format!(

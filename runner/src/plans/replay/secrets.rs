@@ -20,7 +20,8 @@ impl Plan {
     #[doc(hidden)]
     pub fn without_secrets(&self) -> PlanRecord {
         let mut record = self.record.clone();
-        // The user cannot know what the seed has drawn, so a replay must find it here.
+        // The drawn arguments come first. They are not hidden, because the user could not supply
+        // them to a replay.
         let typed =
             record.arguments.split_off(self.drawn_arguments.len().min(self.arguments.len()));
         record.arguments.extend(arguments::hide(&typed, PREFIX));

@@ -45,8 +45,9 @@ impl Plan {
         seed: Seed,
         mut subject: Subject,
     ) -> Result<Self, Failure> {
+        let draws_thresholds = is_drawn(request);
         let (ref request, drawn_arguments) =
-            subject.draw_settings(request, seed, is_drawn(request))?;
+            subject.draw_settings(request, seed, draws_thresholds)?;
         let system = subject.load(request.selection(), programs::workload_name(request))?;
         let time = request.least_time();
         let min_time = request.min_time();
@@ -55,6 +56,7 @@ impl Plan {
         subject.under_test = Some(system.clone());
         subject.start_model(request.model.as_deref(), &*system)?;
         let resolve = || Self::resolve_on(&*system, request, seed, subject);
+        // While `resolve` runs, the registry of faults also knows the system's own classes.
         let mut plan = system.own_classes().sync_scope(resolve)?;
         plan.drawn_arguments = drawn_arguments;
         Ok(plan)
@@ -258,6 +260,7 @@ impl Plan {
         // The file that describes the system may have changed since the plan was written.
         let asked = self.functions(workload);
         let supported = find_operations(workload, system, None);
+        // An empty list means that the system supports every operation.
         if !supported.is_empty() {
             self.operations =
                 supported.into_iter().filter(|f| asked.contains(&f.as_str())).collect();
@@ -382,6 +385,8 @@ fn check_intervals(heartbeat: Duration, election: Duration) -> Result<(), Failur
     Ok(())
 }
 
+/// Returns whether the nodes use pre-vote, which is the default. `None` if the system has no such
+/// option.
 fn find_pre_vote(request: &Request, system: &dyn System) -> Result<Option<bool>, Failure> {
     match (request.pre_vote, system.profile().nodes.has_pre_vote) {
         (Some(_), false) => {

@@ -14,8 +14,8 @@ pub(in crate::plans) fn check(
     budget.check(&schedule.entries, nodes, Counting::Usual)
 }
 
-/// Checks the options of each entry, and that the schedule stays within the claim of a kind of node. The overlaps of a
-/// round are free if the kind survives an outage.
+/// Checks the options of each entry, and that the schedule stays within the claim of a kind of node. The faults of a
+/// round may overlap without limit if the kind survives the loss of all its nodes.
 pub(in crate::plans) fn check_claim(
     schedule: &Schedule,
     kind: &NodeKind,

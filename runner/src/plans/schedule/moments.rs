@@ -34,7 +34,8 @@ impl Plan {
         let has_no_clients = self.has_only_programs();
         self.pacing.keeps_rate = request.rate.is_some() || has_backlog || has_no_clients;
         self.pacing.keeps_keys = request.keys != Request::default().keys || has_no_clients;
-        // A defect of the first start shows early and every time, so it would hide all others.
+        // Only every second seed tests the first start. A defect there shows early and every time,
+        // so it would hide all others.
         self.pacing.tests_first_start = self.time >= FIRST_START_TIME
             && self.seed.0.is_multiple_of(2)
             && self.system().profile().faults.is_set_up_durable

@@ -23,7 +23,8 @@ impl Plan {
         let faults = &system.profile().faults;
         let nodes = usize::from(self.nodes);
         let has_named_classes = self.pacing.has_named_classes();
-        let is_durable = self.kinds.is_empty() && self.fault_budget.crash >= nodes;
+        let has_one_kind = self.kinds.is_empty();
+        let is_durable = has_one_kind && self.fault_budget.crash >= nodes;
         let is_wanted = faults.opens_with_outage || (is_durable && !has_named_classes);
         // The outage takes the time of a class, and must leave time for each named class, or else for one drawn class.
         let other_classes = if has_named_classes { self.faults.len() as u32 } else { 1 };
@@ -41,8 +42,9 @@ impl Plan {
     /// Returns an entry that takes all nodes down early in the run. Of the run's classes, it uses the one that can lose
     /// the most data. Returns `None` if the run has no class that ends nodes.
     fn outage(&self) -> Option<Entry> {
+        let sync_delay_ms = 200;
         let harshest_first = [
-            ("power-loss", faults::PowerLoss::after_slow_syncs(200)),
+            ("power-loss", faults::PowerLoss::after_slow_syncs(sync_delay_ms)),
             ("crash", faults::Crash::together()),
             ("kill", Value::Null),
         ];

@@ -43,6 +43,7 @@ pub(in crate::plans) fn requested(request: &Request) -> Result<Option<UpgradePla
             }
         }
     }
+    // A value that stands for a hidden secret gets that secret from the environment.
     plan.variables.values_mut().try_for_each(arguments::restore)?;
     Ok(Some(plan))
 }
@@ -162,7 +163,8 @@ impl Plan {
         system: &dyn System,
     ) -> Result<Vec<NodeKind>, Failure> {
         let mut chosen = kinds::chosen(request, system, self.nodes)?;
-        if self.kinds.is_empty() {
+        let has_one_kind = self.kinds.is_empty();
+        if has_one_kind {
             return Ok(chosen);
         }
         chosen.retain(|kind| kind.budget.down > 0 || survives_outage(kind));
@@ -279,6 +281,7 @@ impl Plan {
         // The name of an image says nothing certain about the version in it.
         upgrade.variant =
             NodeVariant { changes_version: old != new && variant.images.is_empty(), ..variant };
+        // If both variants have the same version, the words of `--upgrade-to` tell them apart.
         let typed = format!("{new} ({})", masked(&upgrade.text(upgrade.program.clone())));
         upgrade.versions = if old == new { [old, typed] } else { [old, new] };
         self.upgrade = Some(upgrade);

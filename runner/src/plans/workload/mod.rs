@@ -93,7 +93,8 @@ pub(super) fn find_operations(
     } else {
         system.profile().clients.operations.as_ref()
     };
-    // Without real time, a read of a missing key could have seen almost any delete, which would hide violations.
+    // Weaker models that follow sessions ignore real time, so they run without deletes.
+    // There, a read of a missing key could have seen almost any delete, which would hide violations.
     let omits_deletes = workloads::weaker_register_promise(workload, consistency).is_some()
         && workloads::register_model(workload, consistency)
             .is_none_or(|model| model.has_sessions());

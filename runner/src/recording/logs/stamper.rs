@@ -44,7 +44,10 @@ fn stamp_logs(
     let mut is_last_poll = false;
     while !is_last_poll {
         let has_work_left = indexes.values().any(|index| index.is_behind);
-        is_last_poll = !watch.wait(has_work_left, || index_new_logs(folder, skipped, &mut indexes));
+        // `wait` calls this when logs may have appeared, but not once the thread is told to stop.
+        let paths_to_watch = || index_new_logs(folder, skipped, &mut indexes);
+        let is_running = watch.wait(has_work_left, paths_to_watch);
+        is_last_poll = !is_running;
         if is_last_poll {
             index_new_logs(folder, skipped, &mut indexes);
         }
@@ -113,7 +116,8 @@ impl Index {
         Self { log, file: None, length: 0, stamps: 0, is_behind: false }
     }
 
-    /// Writes a stamp if the length of the log has changed. Unless the poll `is_last`, the stamp may be put off.
+    /// Writes a stamp, the time with the log's length, if that length has changed. The rate of stamps
+    /// is limited: unless the poll `is_last`, a stamp may be put off, which sets `is_behind`.
     pub(super) fn poll(&mut self, now: &impl Fn() -> Nanos, is_last: bool) {
         self.is_behind = false;
         let Ok(length) = fs::metadata(&self.log.path).map(|file| file.len()) else { return };

@@ -123,6 +123,7 @@ impl FileWatch {
     /// ones may appear. They need not exist yet.
     pub fn wait(&mut self, has_work_left: bool, search: impl FnOnce() -> Vec<PathBuf>) -> bool {
         let Shared { inotify, is_stopped, stopped } = &*self.shared;
+        // `is_complete` means that the kernel watches all files.
         let can_wait_for_events = self.is_complete && !has_work_left && !*is_stopped.lock();
         if let Some(inotify) = inotify.as_ref()
             && can_wait_for_events
@@ -149,6 +150,8 @@ impl FileWatch {
 
     /// Watches `paths`, and returns the time until the next search.
     fn add(&mut self, paths: &[PathBuf]) -> Duration {
+        // The highest watch descriptor, or `None` if a path cannot be watched. The kernel counts
+        // descriptors upwards, so a higher number than before shows a new watch.
         let newest = self.shared.inotify.as_ref().and_then(|inotify| {
             paths
                 .iter()

@@ -96,6 +96,7 @@ mod simulated {
             SLEEPS.set(Some(sender));
             work()
         });
+        // The thread sends each of its sleeps here, and waits for `wake`. The loop ends with it.
         for (time, wake) in sleeps {
             tokio::time::sleep(time).await;
             wake.send(()).unwrap();

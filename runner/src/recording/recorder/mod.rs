@@ -288,6 +288,7 @@ impl Recorder {
         if !state.open.insert(process) {
             return Err(RecordError::Protocol { process, broke: "already has a call open" });
         }
+        // `record` fills in the index and the time.
         let invoked = state.record(
             &self.clock,
             Event {
@@ -347,6 +348,7 @@ impl Recorder {
         if retired {
             state.retired.insert(operation.process);
         }
+        // `record` fills in the index and the time.
         let time = state.record(
             &self.clock,
             Event {

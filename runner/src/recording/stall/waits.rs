@@ -44,6 +44,8 @@ impl WaitMeter {
         let (lost, longest) = self.sample_processor_waits(others);
         let previous_disk_wait =
             std::mem::replace(&mut self.disk_wait, disk_wait().unwrap_or_default());
+        // A blocked thread is taken to wait for a disk if some task of the machine did so for a large
+        // enough part of the interval.
         let waits_for_disk = self.disk_wait.saturating_sub(previous_disk_wait)
             >= interval / DISK_PARTS
             && self.threads.keys().any(|id| is_blocked(*id));
@@ -73,6 +75,7 @@ impl WaitMeter {
                 process_wait += wait;
             }
             // In a test, this process also has threads that are no part of the run, so their waits are not added up.
+            // It comes first in the tree, so `longest` is then the longest wait of its own threads.
             lost = lost.max(if *pid == own { longest } else { process_wait });
             self.threads.extend(totals);
         }

@@ -20,6 +20,7 @@ use workloads::{KvClient, Workload};
 /// deployment reads.
 struct Adapted(&'static dyn System, Profile);
 
+/// Wraps a system with the released traits. Its profile has only what a deployment reads.
 pub(in super::super) fn adapt(old: &'static dyn System) -> &'static dyn systems::System {
     let mut profile = Profile::new(old.name(), old.about());
     profile.nodes = NodeProfile {

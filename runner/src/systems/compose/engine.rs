@@ -103,11 +103,12 @@ pub(super) fn has_templates(programs: &Programs, project: &Project) -> bool {
     let mut mounts = project.services.values().flat_map(|service| &service.mounts);
     let images: BTreeSet<&str> =
         project.services.values().map(|service| service.image.as_str()).collect();
-    let is_in = |image: &&str| {
+    let contains_templates = |image: &&str| {
         let run = ["run", "--rm", "--network=none", "--entrypoint=sh", "--", image, "-c"];
         programs.ask_docker(&[&run[..], &[&format!("test -d {TEMPLATES}")]].concat()).is_ok()
     };
-    mounts.any(|mount| mount.target.starts_with("/opt/antithesis")) || images.iter().any(is_in)
+    mounts.any(|mount| mount.target.starts_with("/opt/antithesis"))
+        || images.iter().any(contains_templates)
 }
 
 /// Returns those images of the project that the engine has.

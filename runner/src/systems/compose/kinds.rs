@@ -58,6 +58,7 @@ impl Kinds {
     /// Sets the keys that follow from the services. The deployment starts the containers, and never runs `start`.
     pub(super) fn complete(&self, keys: &mut Keys) {
         keys.set_default("nodes", nodes::count(&self.main).into());
+        // `start` is required, so it gets the shell command `false` as a placeholder.
         keys.set_default("start", "false".into());
         if self.further.is_empty() {
             return;

@@ -22,6 +22,7 @@ pub(super) fn read(resolved: &Value, project: &mut Project) -> Result<(), Failur
     let variable_names =
         Vec::from_iter(granted.filter_map(|grant| text(&grant.source["environment"])));
     let variables = variables(&project.compose, &variable_names)?;
+    // Only a `pre_start` hook needs the service's variables, because it runs in a new container.
     let mut all_provisions = Vec::new();
     for name in project.services.keys() {
         let keys = &resolved["services"][name];

@@ -122,6 +122,7 @@ fn service(name: &str, keys: &Value, all: &Value, project: &Project) -> Result<S
         hostname: text(&keys["hostname"]),
         networks,
         shares_network_of: shares_network_of.map(str::to_owned),
+        // The image is not known yet. `configure` asks again with its description.
         has_health_check: has_health_check(keys, &Value::Null),
         depends_on: implied_dependencies(keys)
             .chain(entries(&keys["depends_on"]).map(dependency))

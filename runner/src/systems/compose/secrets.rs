@@ -43,6 +43,7 @@ fn used_confidential_variables(
         |name: &str| ["$", "${"].iter().any(|sign| all_text.contains(&format!("{sign}{name}")));
     let mut variables = Vec::new();
     for (name, value) in inherited {
+        // `PWD` looks like the name of a password, but is the working directory.
         if name != "PWD" && is_confidential(name) && is_used(name) {
             variables.push((name.clone(), value.clone()));
         }

@@ -72,6 +72,7 @@ impl ServiceConfig {
         let defaults = &image["Config"];
         let mut ports: BTreeSet<u16> =
             items(&keys["ports"]).chain(items(&keys["expose"])).filter_map(tcp_port).collect();
+        // Only the file's own ports and health check count here, and not those of the image.
         let is_declared_server = !ports.is_empty() || has_health_check(keys, &Value::Null);
         if ports.is_empty() {
             let exposed = entries(&defaults["ExposedPorts"]);
@@ -110,9 +111,10 @@ impl ServiceConfig {
             let is_skipped =
                 WRAPPERS.contains(&name) || name.contains("entrypoint") || word.contains('=');
             if USER_WRAPPERS.contains(&name) {
+                // Skip the user, as in `gosu USER PROGRAM`.
                 words.next();
             } else if let Some(letters) = word.strip_prefix('-') {
-                // Only the options of a wrapper may precede the program.
+                // Only `--` and the usual options of a shell, as in `sh -euxc`, may precede the program.
                 if !letters.chars().all(|c| "-celux".contains(c)) {
                     return None;
                 }

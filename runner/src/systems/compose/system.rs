@@ -78,6 +78,7 @@ pub(super) fn create(
     let project = Arc::new(project);
     let storage = Storage::new(&project, &folders);
 
+    // The client of a built-in system is Rust code, so the keys need not name a program.
     let client = if adapter.is_some() { ClientKind::Rust } else { client };
     let mut described =
         describe_with_client(selection, &mut inputs, &project, &kinds, adapter.as_ref(), client)?;
@@ -261,7 +262,6 @@ fn adopt(profile: &mut Profile, adapter: &Adapter) {
         described: built_in.clients.described.clone(),
         set_up: built_in.clients.set_up.clone(),
         connector: built_in.clients.connector.clone(),
-        // Only verdicts need it, and they ask the built-in system.
         ..built_in.clients
     };
     let not_survived_by_file = std::mem::take(&mut profile.faults.not_survived);

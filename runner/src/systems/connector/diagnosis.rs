@@ -30,11 +30,14 @@ impl Connector {
         };
         match tls_error(&error) {
             Some(error) => explain(error),
+            // `handshake` reports a mistake in the settings with this kind.
             None if error.kind() == ErrorKind::InvalidInput => Some(error.to_string()),
             None => self.answers_greeting(address).await.then(|| NO_TLS.to_owned()),
         }
     }
 
+    /// Returns whether the server speaks only TLS: it answers no plain greeting, but completes a
+    /// handshake or refuses it with a TLS alert.
     async fn expects_tls(&self, address: SocketAddr) -> bool {
         // Where TLS is requested in plain text, it may be optional, and the server says if it is not.
         if self.preamble.tls_request.is_some() || self.answers_greeting(address).await {

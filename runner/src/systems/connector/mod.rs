@@ -72,6 +72,7 @@ impl Connector {
         let mut stream = dial(address).await?;
         if let Some(request) = self.preamble.tls_request {
             stream.write_all(request).await?;
+            // As in PostgreSQL's protocol, `S` accepts TLS and `N` declines it.
             match stream.read_u8().await? {
                 b'S' => {}
                 b'N' => return Err(mistake(NO_TLS)),
@@ -98,6 +99,7 @@ async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
 struct LenientReader<R>(R);
 
 impl<R: AsyncRead + Unpin> AsyncRead for LenientReader<R> {
+    /// Takes a close without `close_notify` for the end of the stream, as many servers omit it.
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

@@ -102,6 +102,7 @@ impl ServerCertVerifier for Verifier {
         Ok(ServerCertVerified::assertion())
     }
 
+    /// Without a trusted authority, verification is off and every signature is accepted.
     fn verify_tls12_signature(
         &self,
         message: &[u8],
@@ -114,6 +115,7 @@ impl ServerCertVerifier for Verifier {
         crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms)
     }
 
+    /// Without a trusted authority, verification is off and every signature is accepted.
     fn verify_tls13_signature(
         &self,
         message: &[u8],

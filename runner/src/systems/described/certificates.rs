@@ -43,6 +43,7 @@ impl Authority {
         }
         let key = new_key().map_err(|error| format!("cannot make a key: {error}"))?;
         let text = key.serialize_pem();
+        // Each line between the `-----BEGIN` and `-----END` lines is masked by itself.
         let lines = text.lines().filter(|line| !line.starts_with('-'));
         let secret = |line: &str| Secret { name: "private_key".to_owned(), value: line.to_owned() };
         Secrets::new(lines.map(secret).collect()).make_known();

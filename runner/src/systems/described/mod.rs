@@ -344,6 +344,7 @@ impl System for DescribedSystem {
         if let Some(protocol) = &self.protocol {
             return protocol.client(settings, observers);
         }
+        // A file lacks `client` only if the run never asks it for a client.
         let command = self.description.client.as_ref().expect("a test uses its own client");
         let command = self.lifecycle.fill(command, &self.lifecycle.client_values());
         let program = Program { host: host.cloned(), ..command.into() };
@@ -440,6 +441,7 @@ fn profile(file: &Description) -> Profile {
             not_survived: file.does_not_survive.iter().map(with_reason).collect(),
             disk_promises: file.file_system,
             recovery: match file.claims_recovery {
+                // With 0 election timeouts, the limit does not depend on the nodes' timing.
                 true => Recovery::claimed(file.recovery_limit, 0),
                 false => Recovery::unclaimed(file.recovery_limit),
             },

@@ -44,13 +44,15 @@ impl Cache {
         let root = root_of(run)?;
         let spool = Spool::create(&run.join("arriving"))?;
         let lock = File::open(run)?;
-        // Where locks do not work, no other agent gets one either, and so none removes this run.
+        // The lock tells other agents that this run is alive. Where locks do not work, their
+        // attempts fail too, so they still leave the run alone.
         let _ = lock.try_lock();
         let cache = Self { root: root.to_owned(), spool, run: run.to_owned(), _lock: lock };
         // This program is a copy too, and must not be removed as unused.
         std::env::current_exe()?.parent().map(touch);
         cache.remove_old("copies", UNUSED_COPY_LIMIT, |_| true);
-        // Several hosts may share one home folder, but not their locks.
+        // Several hosts may share one home folder, but not their locks. So only the runs of this
+        // host are removed, which the stem of `HOST.RANDOM` names.
         cache.remove_old("runs", ABANDONED_RUN_LIMIT, |other| {
             other.file_stem() == run.file_stem()
                 && File::open(other).is_ok_and(|folder| folder.try_lock().is_ok())

@@ -78,7 +78,7 @@ fn serve(folder: &Path) -> io::Result<()> {
     std::env::set_current_dir(folder)?;
     let cache = Cache::open(folder)?;
     let folder = RunFolder::at(folder);
-    // If that is forbidden, the survey says what the host lacks.
+    // If the capabilities cannot be gained, the survey says what the host lacks.
     let _ = faults::disk::namespace::IdMaps::new().gain_capabilities();
     writeln!(output, "{MARK}ready")?;
     let outbox = Arc::new(Outbox::new(output));

@@ -179,6 +179,7 @@ impl Nodes {
     /// Audits the sockets of the nodes that still run.
     pub(super) fn audit(&self) -> Reply {
         let exit = |node, pid| self.launcher.await_exit(NodeProcess { node, pid }, Duration::ZERO);
+        // `exit` does not wait, so a timeout means that the process still runs.
         let running = || {
             let mut started = self.started.lock().clone();
             started

@@ -80,7 +80,8 @@ impl Tails {
     /// Sends what is new whenever a file in `paths` changes, until sending fails.
     fn follow(&self, paths: &[PathBuf]) {
         let mut watch = FileWatch::new(PAUSE);
-        while let Ok(has_more) = self.send(None) {
+        let all_logs = None;
+        while let Ok(has_more) = self.send(all_logs) {
             for node in self.assertions.keys() {
                 if self.send_assertions(*node, Tail::read).is_err() {
                     return;
@@ -94,7 +95,8 @@ impl Tails {
     pub(super) fn send_last_lines(&self, node: NodeId) -> io::Result<()> {
         let mut waited = self.waited.lock();
         let (used_then, last_wait) = *waited;
-        // The allowance for waiting comes back at half the speed of the clock.
+        // All exits share `BACKLOG_LIMIT` for sending their logs, of which `used` is spent. Each
+        // second since the last call gives half a second back.
         let used = used_then.saturating_sub(last_wait.elapsed() / 2);
         let began = Instant::now();
         while used + began.elapsed() < BACKLOG_LIMIT && self.send(Some(node))? {}
@@ -135,7 +137,7 @@ impl Tails {
             read(tail, &mut |line| {
                 lines.extend(line.iter().chain(b"\n"));
                 if lines.len() >= CHUNK_BYTES {
-                    // The outbox stays closed after an error.
+                    // This hides no earlier error, because after an error every send fails.
                     sent = send(&std::mem::take(&mut lines));
                 }
             });

@@ -101,7 +101,8 @@ fn request(sequence: u32, local: SocketAddrV4, remote: SocketAddrV4) -> Vec<u8> 
     bytes.extend(SOCK_DIAG_BY_FAMILY.to_ne_bytes());
     bytes.extend(NLM_F_REQUEST.to_ne_bytes());
     bytes.extend(sequence.to_ne_bytes());
-    bytes.extend(0_u32.to_ne_bytes());
+    let sender_port_id = 0_u32;
+    bytes.extend(sender_port_id.to_ne_bytes());
     // Address family, protocol, extensions and padding, followed by a mask that selects every
     // state.
     let [family, protocol] = [libc::AF_INET, libc::IPPROTO_TCP].map(|n| n as u8);
@@ -111,6 +112,7 @@ fn request(sequence: u32, local: SocketAddrV4, remote: SocketAddrV4) -> Vec<u8> 
     bytes.extend(remote.port().to_be_bytes());
     for address in [local.ip(), remote.ip()] {
         bytes.extend(address.octets());
+        // The field has the size of an IPv6 address.
         bytes.extend([0; 12]);
     }
     // The value 0 stands for any network device.

@@ -124,7 +124,8 @@ fn schedule_of_kind(
 fn localize(entry: &Entry, kind: &NodeKind) -> Result<Entry, String> {
     let chosen = entry.target.size(kind.nodes.len());
     let nodes = kind.nodes.len();
-    // Alone, such a majority would go on. Here it is the part that loses the other kinds.
+    // In a cluster of one kind, an isolated majority keeps working. Here it is also cut off from
+    // the other kinds, so its nodes count as down.
     if entry.shape == Some(PartitionShape::Isolate)
         && chosen > kind.budget.down
         && chosen * 2 > nodes
@@ -177,7 +178,8 @@ impl Plan {
                     round.name = format!("{}-{}", kind.name, round.name);
                 }
             }
-            // The rounds of a single node are not scaled, but those of another kind may have to be.
+            // Keep the pacing of the first kind that scales its rounds. A kind with a single node
+            // does not scale them.
             if !self.pacing.scales_rounds {
                 self.pacing = part.pacing;
             }

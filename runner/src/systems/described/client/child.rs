@@ -189,6 +189,7 @@ impl Process {
     /// Waits for the process to end, and returns whether it succeeded and how it ended.
     pub(in crate::systems::described) async fn end(&mut self, deadline: Instant) -> (bool, String) {
         let Ok(Ok(status)) = timeout_at(deadline, self.child.exited()).await else {
+            // This is called after the end of the output, which is then all that is known.
             return (false, "closed its standard output".to_owned());
         };
         let how = match status.signal() {

@@ -136,6 +136,7 @@ impl ChildClient {
             id: 0,
             answered: None,
         };
+        // The pipes of a process need a runtime.
         if tokio::runtime::Handle::try_current().is_ok() {
             client.conversation = client.start().ok();
         }
@@ -319,6 +320,7 @@ impl KvClient for ChildClient {
 }
 
 impl Drop for ChildClient {
+    /// Reports output that no operation has asked for, unless the process owes a late answer.
     fn drop(&mut self) {
         let idle =
             self.conversation.take().filter(|conversation| conversation.late_since.is_none());

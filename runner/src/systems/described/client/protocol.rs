@@ -193,8 +193,9 @@ impl ErrorCodes {
         Self { exact: BTreeSet::new(), shortened: BTreeSet::new() }
     }
 
-    /// Returns the text itself, or a shortened one if the text is long or there are too many. The code is `other` if
-    /// there are too many of those too, or if the text looks like the description of a wrong answer.
+    /// Interns a client's error text as its error code. The text is shortened if it is long, or if
+    /// the table of exact codes is full. The code is `other` if the table of shortened codes is full
+    /// too, or if the text looks like the description of a wrong answer.
     fn code(&mut self, error: &str) -> &'static str {
         if wrong_answer(error).is_some() {
             return "other";

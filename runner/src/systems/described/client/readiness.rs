@@ -49,6 +49,7 @@ impl ChildClient {
                     sleep(POLL_INTERVAL).await;
                     continue;
                 }
+                // The process is dropped without a finding, and the next pass starts another.
                 Readiness::Spent => continue,
                 Readiness::Overdue(why) => {
                     self.report_lateness(&conversation, why.clone(), None);
@@ -87,6 +88,7 @@ impl ChildClient {
         }
         let has_read_input = conversation.process.has_read();
         let is_starting = conversation.process.started.elapsed() < START_LIMIT;
+        // The process still owes the answer to an operation that has timed out.
         if let Some(since) = conversation.late_since {
             let may_be_loading = !has_read_input && is_starting;
             let may_still_answer = since.elapsed() < LATE_LIMIT || may_be_loading;
@@ -122,6 +124,7 @@ impl ChildClient {
             conversation.late_since = None;
             conversation.allows_reuse = late_answer.reuse.unwrap_or(conversation.allows_reuse);
             // A process that answers `info` relies on being replaced, unless it has said otherwise.
+            // Without `reuse`, only the first answer may be late, while a driver may be loading.
             if !conversation.allows_reuse && (late_answer.is_info || conversation.asked > 1) {
                 return Some(Readiness::Spent);
             }

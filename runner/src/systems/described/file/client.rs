@@ -14,6 +14,7 @@ use toml::de::DeValue;
 
 pub(super) fn read(entry: &Entry<'_>, file: &mut Description) -> Parsed {
     let value: Value = entry.parse()?;
+    // A table names a protocol, unless it is a command for a container: `{ in = …, run = … }`.
     if value.is_object() && value["in"].is_null() && value["run"].is_null() {
         let name = entry.key.name;
         let place = (name.to_owned(), entry.key_offset);

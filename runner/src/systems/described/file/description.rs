@@ -140,14 +140,15 @@ impl Description {
     /// Returns the fault budget of a kind. A single-node system claims that its node can be stopped and restarted
     /// without losing data, unless the file says otherwise. Beside other kinds, a kind may be lost altogether.
     fn budget_of(&self, kind: &KindKeys, nodes: u16) -> Budget {
-        let all = |down| Budget { down, crash: down, ..Budget::default() };
+        let tolerating = |down| Budget { down, crash: down, ..Budget::default() };
         let budget = match (self.count(), nodes, kind.survives) {
-            (Some(1), 1, ToleratedFailures::Minority) => all(1),
-            (_, _, ToleratedFailures::Nodes(count)) if self.kinds.len() > 1 => all(count),
+            (Some(1), 1, ToleratedFailures::Minority) => tolerating(1),
+            (_, _, ToleratedFailures::Nodes(count)) if self.kinds.len() > 1 => tolerating(count),
             _ => kind.survives.budget(nodes),
         };
         let extended = self.claims.extend(budget, nodes);
-        // `durable` lets a single server be down, which says nothing about a single proxy.
+        // `durable` lets a single node be down. Among several kinds that node may be a proxy, which
+        // the claim does not cover, so `down` stays as it was.
         if self.kinds.len() > 1 { Budget { down: budget.down, ..extended } } else { extended }
     }
 
@@ -197,6 +198,7 @@ impl Description {
     /// # Errors
     /// Says what is wrong, with its line.
     pub(in super::super) fn check_nodes(&self, nodes: u16) -> Result<(), String> {
+        // `named` has each node that a placeholder refers to, with the line and the key.
         let unknown = self.named.iter().find(|(_, _, node)| !(1..=nodes).contains(&node.0));
         if let Some((line, word, node)) = unknown {
             let there = match nodes {

@@ -64,6 +64,8 @@ impl Folders {
         let mut own = Vec::new();
         let mut needed = Vec::new();
         for folder in VOLATILE_FOLDERS {
+            // An existing subfolder can stay visible alone. Any other named path keeps the whole folder
+            // shared with the real machine.
             let (existing, others): (Vec<_>, Vec<_>) = (named_entries(&all, folder))
                 .partition(|entry| entry.is_dir() && entry != Path::new(folder));
             if others.is_empty() {

@@ -58,6 +58,8 @@ pub(in super::super) struct NodeKeys {
 }
 
 impl LifecycleKeys {
+    /// Reads the table `variables`. A list gives the values among which the seed chooses, and its first
+    /// value is the default.
     pub(super) fn read_variables(&mut self, entry: &Entry<'_>) -> Parsed {
         for (name, value) in entry.parse::<Variables>()? {
             let listed = value.get_ref().as_array().filter(|values| !values.is_empty());

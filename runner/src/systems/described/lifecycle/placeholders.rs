@@ -109,6 +109,7 @@ impl Lifecycle {
 
     /// Returns the variables of `environment` that commands of this scope lack, each with a sentence that says why.
     fn unset_variables(&self, scope: Scope) -> Vec<(&str, String)> {
+        // Without node folders or containers, `environment` has no placeholders, so all is set.
         if !self.has_folders && self.project.is_none() {
             return Vec::new();
         }

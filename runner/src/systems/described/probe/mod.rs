@@ -228,10 +228,13 @@ impl ProbeRun {
         }
     }
 
-    /// Takes a line, and returns what it says. Before the first object, other lines may be parts of an object.
+    /// Takes a line, and returns its answer or why it is unusable. Returns `None` until a line has
+    /// been a whole JSON object, because earlier lines may be parts of an object. The outer error
+    /// means too much output.
     fn add(&mut self, line: &str) -> Result<Option<Result<ProbeOutput, String>>, String> {
         let is_object = serde_json::from_str::<Value>(line).is_ok_and(|value| value.is_object());
         self.objects += u64::from(is_object);
+        // A command that prints one object is parsed as a whole when it ends.
         if self.objects < 2 {
             self.output.extend([line, "\n"]);
         }

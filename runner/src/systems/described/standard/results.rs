@@ -30,6 +30,7 @@ pub(super) fn of_value(workload: &str, f: &str, value: &Value) -> Option<Value> 
         }
         ("counter" | "g-counter" | "pn-counter", "read") => number(content),
         ("kv" | "register", "read") | (_, "dequeue") => number(value),
+        // For the remaining workloads, a bare text is not taken as a value. It may be an error page.
         (_, "read") if value.is_string() => None,
         _ => Some(value.clone()),
     }

@@ -52,6 +52,8 @@ pub(in crate::systems) fn create(
     let own_keys = table.children.iter().filter(|key| !known.contains(&key.name.as_str())).count();
     for key in table.children.iter().filter(|key| !GENERAL_KEYS.contains(&key.name.as_str())) {
         // The functions of a model may resemble any key, as `refund` resembles `refused`.
+        // So a request counts as a typo only if at most one key is unknown, and it resembles a missing
+        // `read` or `write`. An unknown key without `method` and `path` is no request.
         let is_misspelt = match key.get("method") {
             Some(_) if own_keys > 1 => false,
             Some(_) => {

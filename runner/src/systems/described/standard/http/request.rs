@@ -48,6 +48,7 @@ impl Escape {
             Self::Url => utf8_percent_encode(&text, RESERVED).to_string(),
             Self::Json if !is_base64 => value_text(value),
             Self::Json => Value::from(text).to_string(),
+            // The placeholder stands within a string, so the outer quotes are cut off.
             Self::JsonString => {
                 let quoted = Value::from(text).to_string();
                 quoted[1..quoted.len() - 1].to_owned()

@@ -148,6 +148,7 @@ impl Session {
         let last = answers.pop().ok_or("no answer")?;
         match role {
             Some(role) => self.role = role,
+            // The command has failed too, and its error is the answer. The known role stays.
             None if error_of(&last).is_some() => {}
             None => return Err("the server no longer names its role".to_owned()),
         }

@@ -51,6 +51,7 @@ impl RoleQuery {
             (_, Some("down" | "connect" | "connecting" | "handshake" | "sync")) => Role::Candidate,
             _ => Role::Follower,
         };
+        // Redis has no terms, so the term is 0.
         NodeStatus { applied: offset.unwrap_or(0), ..NodeStatus::of(role, 0) }
     }
 
