@@ -77,6 +77,7 @@ fn violation(finding: PromiseViolation) -> Violation {
 }
 
 /// Returns a violation that needs no order of the operations.
+/// `by` names the check that found it.
 pub(crate) fn direct_violation(
     by: &'static str,
     operations: Vec<u64>,
@@ -377,6 +378,8 @@ pub(crate) mod tests {
         told(workload, &read_jsonl(text.as_bytes()).expect("a history"))
     }
 
+    /// Judges a history, and returns the verdict with its proofs as one line. Asserts that each
+    /// counterexample gives the same violation when it is judged alone.
     fn told(workload: &str, whole: &History) -> String {
         let options =
             JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };

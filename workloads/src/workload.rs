@@ -181,6 +181,8 @@ pub async fn perform(
     if workload.is_key_value() {
         return execute(client, invocation, deadline).await;
     }
+    // If the system is a store, the workload may have a program that carries out the invocation on
+    // it. Otherwise the system gets the invocation unchanged.
     let answer = match workload.on_store().zip(client.store(deadline)) {
         Some((program, store)) => program(store, invocation).await,
         None => client.request(invocation, deadline).await,

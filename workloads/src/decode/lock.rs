@@ -31,6 +31,7 @@ impl Decode for LockDecoder {
         match (op, answer(operation)) {
             (_, None) => Ok(response_without_answer(operation)),
             (Op::Release(_), Some(_)) => acknowledged(operation, Ret::Done),
+            // These answers grant the lock without a fencing token.
             (Op::Acquire(_), Some(value))
                 if value.is_null()
                     || *value == operation.input

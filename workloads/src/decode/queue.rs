@@ -92,6 +92,7 @@ impl QueueDecoder {
         let mut apart = super::judge(&Self, initial, &split_drains(history, &drains), options)?;
         if apart.ruling == Verdict::Invalid {
             for violation in &mut apart.violations {
+                // The dequeues of a split drain all have the index of that drain.
                 violation.operations.dedup();
             }
             return Ok(apart);

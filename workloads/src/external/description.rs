@@ -74,6 +74,7 @@ impl Description {
 
     /// Returns functions with arguments for a key whose last unique number is `latest`.
     pub(super) fn examples(&self, latest: u64) -> Vec<(&'static str, Value)> {
+        // `$unique` becomes the next unused number, and `$recent` becomes `latest`.
         let mut number = |placeholder: &str| latest + u64::from(placeholder == UNIQUE);
         let mut examples = Vec::new();
         for row in self.rows.iter() {
@@ -130,6 +131,7 @@ impl Generator for ModelGenerator {
         let reads = Vec::from_iter(self.rows.iter().filter(|row| caller.reads_only && row.is_read));
         let row = if reads.is_empty() { draw(&self.rows, random) } else { *draw(&reads, random) };
         let latest = self.latest.entry(key.clone()).or_default();
+        // `$recent` becomes one of the key's latest numbers, and `$unique` takes the next number.
         let value = filled(draw(&row.arguments, random), &mut |placeholder| {
             if placeholder == RECENT {
                 return *latest - random.below(RECENT_NUMBERS.min(*latest));
@@ -147,6 +149,8 @@ impl Generator for ModelGenerator {
         }
     }
 
+    /// Returns the model's reads for every used key. Each placeholder becomes the key's last unique
+    /// number.
     fn final_reads(&self) -> Vec<Invocation> {
         let mut reads = Vec::new();
         for key in self.keys.used() {

@@ -121,6 +121,8 @@ impl Tables {
 
     /// Counts a request against the lingering inputs. The missing `input` starts to linger if the previous request was
     /// for the same state, and its `position` lies far behind the search. Otherwise the search has moved there.
+    ///
+    /// An input *lingers* if it is added to every batch, for a limited number of requests.
     fn update_lingering(&mut self, state: TextId, input: u32, position: usize) {
         self.lingering.retain_mut(|(_, requests_left)| {
             *requests_left -= 1;
@@ -134,7 +136,8 @@ impl Tables {
         }
     }
 
-    /// Returns a request for the first of `steps`, and how many it holds.
+    /// Writes `steps` as a JSON list, until the text reaches [`REQUEST_BYTES`]. Returns the text
+    /// and the number of steps in it.
     fn request(&self, steps: &[Step]) -> (String, usize) {
         let mut request = String::with_capacity(1024);
         let mut count = 0;
@@ -142,6 +145,7 @@ impl Tables {
             let (state, input) = steps[count];
             request += if count == 0 { "[{\"state\":" } else { ",{\"state\":" };
             request += &self.texts[state as usize];
+            // `fields` is the rest of the object, with its closing brace.
             request += &self.inputs[input as usize].fields;
             count += 1;
         }
@@ -321,6 +325,7 @@ impl Evaluator {
             key.halt = Some(halt);
             key.reason = reason.clone();
         }
+        // This adds nothing, but derives the message again.
         result.include(Vec::new());
     }
 }

@@ -141,6 +141,7 @@ impl ExternalModel {
         self.program.failure().map(|why| format!("the model {} {why}", self.source))
     }
 
+    /// Judges the history against the model, and shortens the counterexamples.
     fn search(
         &self,
         evaluator: &Arc<Evaluator>,

@@ -92,6 +92,7 @@ fn warning(f: &str, locations: &[Location<'_>]) -> Option<String> {
     let mut planted = 0;
     let mut accepted = 0;
     for (number, location) in locations.iter().enumerate().take(MAX_PLANTED) {
+        // Search from this answer on, and wrap around at the end.
         let mut others = locations[number..].iter().chain(locations);
         if let Some(other) = others.find(|other| other.answer != location.answer)
             && let Some(is_accepted) = location.prefix.accepts(location.place, other.answer)

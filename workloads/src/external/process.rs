@@ -75,6 +75,8 @@ impl ModelProcess {
         let (owner, dropped) = mpsc::channel::<()>();
         let (report, spawned) = mpsc::channel();
         std::thread::Builder::new().name("model".to_owned()).spawn(move || {
+            // `bind`, if given, takes the place of `Command::new`, and makes the program a bound
+            // process.
             let mut command = bind.unwrap_or(Command::new)(program);
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
             let _ = report.send(command.spawn());
@@ -169,6 +171,7 @@ impl ModelProcess {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(error) => return Err(unreadable(error.into())),
         }
+        // The standard output is first in `pipes`. The standard error is second, while it is open.
         let is_ready = |place: usize| pipes[place].any() == Some(true);
         let has_output = is_ready(0);
         let has_errors = self.stderr.is_some() && is_ready(1);
@@ -220,12 +223,17 @@ fn unreadable(error: io::Error) -> String {
 }
 
 /// Returns `bytes` if they are one line that came after the whole request.
-fn single_line(bytes: Vec<u8>, is_asked: bool, output: ModelOutput) -> Result<String, String> {
+fn single_line(
+    bytes: Vec<u8>,
+    is_request_sent: bool,
+    output: ModelOutput,
+) -> Result<String, String> {
     let ModelOutput { masked, label, .. } = output;
     let text = String::from_utf8(bytes).map_err(|_| "wrote a line that is not UTF-8")?;
     let (line, rest) = text.split_once('\n').unwrap_or((&text, ""));
-    if is_asked && rest.is_empty() {
-        // Any other line is no answer, and will be quoted in part. States must stay as they are.
+    if is_request_sent && rest.is_empty() {
+        // A line that is no answer will be quoted in an error, so it is masked. An answer is not,
+        // because masking could change the states in it.
         let is_answer = text.starts_with("[[") || history::parse_value(&text).is_ok();
         return Ok(if is_answer { text } else { masked(&text) });
     }

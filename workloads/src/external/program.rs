@@ -45,6 +45,7 @@ impl Program {
     /// Sends a list of `count` steps, and returns the outcomes of each. Returns `None` if the program has failed.
     pub(super) fn ask(&self, request: &str, count: usize) -> Option<Vec<Outcomes>> {
         let mut program = self.lock();
+        // The lock holds the function that exchanges a line, until the first failure replaces it.
         let ask = program.as_mut().ok()?;
         let answer = ask(request).and_then(|line| {
             parse(&line, count).map_err(|why| format!("wrote {}, which {why}", quoted(&line)))

@@ -166,6 +166,7 @@ pub(super) fn input(
     argument: &Value,
     may_happen: bool,
 ) -> (Arc<Input>, usize) {
+    // The end of a step's JSON object. The evaluator puts `{"state":…` in front of it.
     let fields = [",\"f\":", &value_text(&f.into()), ",\"value\":", &value_text(argument), "}"];
     let describe = || (call_text(f, argument), description.reads.contains(&f));
     evaluator.input(fields.concat(), may_happen, describe)
@@ -265,8 +266,11 @@ impl Decode for Decoder<'_> {
             _ if self.is_void(operation) => return Ok(Response::DidNotHappen),
             Outcome::Info { .. } => return Ok(Response::Unknown),
             Outcome::Ok { value, .. } => value,
+            // Every failure other than a mismatch is void.
             Outcome::Fail { .. } => &json!(MISMATCH),
         };
+        // The text shows sets as lists. An answer with sets is also kept whole, for the comparison
+        // with the model's results.
         let mut listed = result.clone();
         sets::to_lists(&mut listed);
         let with_sets = (listed != *result).then(|| Arc::new(result.clone()));

@@ -99,6 +99,7 @@ impl Worker {
     }
 
     /// Records that `key` holds `value`. `None` means that the key is empty or its value is unknown.
+    /// A different value that was known for this key becomes `old_value`.
     fn learn(&mut self, key: String, value: Option<i64>) {
         let before = self
             .known_value
@@ -210,6 +211,7 @@ impl Generator for KeyedGenerator {
         }
         if matches!(completion, Completion::Ok(_)) && invocation.f != "read" {
             self.shared.last_changed = Some(key.clone());
+            // Writes are counted only if the run is to preserve some: the 1st, 2nd, 4th and so on.
             if let (Some(count), "write") = (&mut self.shared.acknowledged, invocation.f) {
                 *count += 1;
                 // Retiring the key keeps later operations from overwriting this write.

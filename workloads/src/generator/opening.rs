@@ -57,6 +57,7 @@ impl<G: Generator> Opening<G> {
         Self {
             usual,
             script,
+            // The first attempt begins after one successful change.
             state: OpeningState::Waiting(1),
             attempts: 0,
             excluded: Vec::new(),

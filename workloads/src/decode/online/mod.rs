@@ -54,13 +54,13 @@ pub(crate) struct DecodingJudge<S: Spec> {
     open: HashMap<u64, Operation>,
     /// Whether an impossible answer was seen, which makes the history invalid regardless of future
     /// events.
-    is_wrong: bool,
+    has_impossible_answer: bool,
 }
 
 impl<S: Spec> DecodingJudge<S> {
     pub(crate) fn new(initial: S, limits: Limits, decode: Decoder<S>) -> Self {
         let checker = Checker::new(initial, limits);
-        Self { checker, decode, open: HashMap::new(), is_wrong: false }
+        Self { checker, decode, open: HashMap::new(), has_impossible_answer: false }
     }
 
     fn start(&mut self, process: u64, event: &Event) -> Result<(), OnlineError> {
@@ -104,7 +104,7 @@ impl<S: Spec> DecodingJudge<S> {
             Decoded::Call(_) => Notice::Unknown { process },
             Decoded::DidNotHappen => Notice::Fail { process },
             Decoded::Impossible(..) => {
-                self.is_wrong = true;
+                self.has_impossible_answer = true;
                 return Ok(());
             }
         };
@@ -114,7 +114,7 @@ impl<S: Spec> DecodingJudge<S> {
 
 impl<S: Spec> OnlineJudge for DecodingJudge<S> {
     fn push(&mut self, event: &Event) -> Result<(), OnlineError> {
-        if self.is_wrong {
+        if self.has_impossible_answer {
             return Ok(());
         }
         match (event.process, event.kind) {
@@ -129,7 +129,7 @@ impl<S: Spec> OnlineJudge for DecodingJudge<S> {
     }
 
     fn is_violated(&self) -> bool {
-        self.is_wrong || self.checker.violation().is_some()
+        self.has_impossible_answer || self.checker.violation().is_some()
     }
 }
 

@@ -66,6 +66,8 @@ impl<S: Spec + 'static> Key<S> {
             changes_nothing: leaves == Postcondition::Unchanged,
             step: Arc::new(TypedOperation { key: self.clone(), op: call.op, ret }),
         };
+        // The real answer is now part of `op`. The combined object returns only whether that answer
+        // is possible.
         let answer = call.answer.map(|answer| Answer { end: answer.end, ret: true });
         Call { index: call.index, process: call.process, start: call.start, op, answer }
     }

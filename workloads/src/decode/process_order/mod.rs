@@ -162,6 +162,7 @@ fn judge_together<D: Decode>(
             calls.extend(of_key.map(|call| key.call(place, call)));
             states.push(key as Arc<dyn KeyStates>);
         }
+        // Each key begins in its state number 0, the initial state.
         let initial = AllKeys { now: vec![0; states.len()], keys: states.into() };
         linearizable(&initial, calls, options)
     })?;
