@@ -59,6 +59,8 @@ impl Random {
             0 => 0,
             1 => most,
             _ => {
+                // Halve `most` a random number of times, then draw from the upper half of what is
+                // left.
                 let high = most >> self.below(u64::from(most.max(1).ilog2()) + 1);
                 high - self.below(high.div_ceil(2))
             }

@@ -100,6 +100,8 @@ pub(crate) mod clock {
         /// If the file exists or cannot be created.
         pub fn create(path: &Path) -> io::Result<Self> {
             std::fs::File::create_new(path)?;
+            // The file stays empty. The node's processes are the descendants that have its path in
+            // their environment.
             let mark = [PAGE_VARIABLE.as_bytes(), b"=", path.as_os_str().as_bytes()].concat();
             let is_marked = move |pid: &i32| {
                 let variables = std::fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();

@@ -135,6 +135,8 @@ fn counter_growth(before: &Value, after: &[NodeReply], counter: fn(&DiskCounters
 }
 
 /// Returns evidence that is effective if the given disk counter increased.
+/// The reason is then the increase followed by `did`, such as `3 syncs failed`, and otherwise
+/// `did_not`.
 pub(crate) fn prove_by_counter(
     before: &Value,
     after: &[NodeReply],

@@ -49,6 +49,7 @@ async fn start_and_stop(
         let deadline = Instant::now() + RETRY_LIMIT;
         loop {
             match environment.shut_down(node).await {
+                // The process may not have started yet.
                 Err(_) if Instant::now() < deadline => sleep(RETRY_PAUSE).await,
                 stopped => return stopped,
             }

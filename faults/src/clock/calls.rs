@@ -175,9 +175,12 @@ impl Call {
         if let Some(index) = self.replaced {
             registers.set_argument(index, arguments[index]);
         }
+        // The number is negative outside a system call.
         if registers.call() < 0 {
             return Exit::Return;
         }
+        // A result of 0 counts as the error 0. A positive result is neither a timeout nor an
+        // interruption.
         let Some(error) = registers.error() else {
             return Exit::Return;
         };
@@ -244,6 +247,7 @@ struct TimerSetting {
 }
 
 /// Returns `None` unless the call sets a timer on a clock that can be off.
+/// Otherwise says which argument (`index`) points to the new setting, and how to read it.
 fn timer_setting(thread: Thread, registers: &Registers) -> Option<TimerSetting> {
     let [timer, flags, ..] = registers.arguments();
     let timer = timer as i32;
@@ -290,11 +294,13 @@ fn deadline_argument(registers: &Registers) -> Option<(usize, Clock)> {
 /// would reach the program, and `ERESTART_RESTARTBLOCK` for a call with a deadline, because
 /// `restart_syscall` would hide that deadline from the tracer.
 pub(super) fn restart(thread: Thread, registers: &mut Registers) -> bool {
+    // The number is negative outside a system call.
     if registers.call() < 0 {
         return false;
     }
     let Some(error) = registers.error() else { return false };
-    // After an earlier pause, only the arguments tell that this is the C library's wait for a time of day.
+    // A wait that an earlier pause interrupted goes on as `restart_syscall`. Only its arguments
+    // still show that it is the C library's futex wait for a time of day.
     let [_, flags, .., bits] = registers.arguments().map(|argument| argument as i32);
     let wall_wait = libc::FUTEX_WAIT_BITSET | libc::FUTEX_CLOCK_REALTIME;
     let is_restarted_wall_wait = registers.call() == RESTART_SYSCALL
@@ -323,6 +329,8 @@ pub(super) fn answer(
     reading: &mut ClockReading,
 ) -> Option<()> {
     let [first, second, ..] = registers.arguments();
+    // On success, `error()` is `Some(0)` for the first two calls, and `None` for `time`, which
+    // returns a positive number.
     let (clock, address, unit) = match (registers.call(), registers.error()) {
         (CLOCK_GETTIME, Some(0)) => (Clock::new(first)?, second, NANOSECOND),
         (GETTIMEOFDAY, Some(0)) => (Clock::WALL, first, MICROSECOND),

@@ -33,6 +33,7 @@ fn try_on_child() -> io::Result<()> {
     let ahead = SystemTime::now() + STEP / 2;
     // SAFETY: the child only makes system calls and reads the clock.
     let ForkResult::Parent { child } = unsafe { fork() }? else {
+        // The child waits until its clock is set, and then answers 1 if the clock is ahead.
         drop(ours);
         let _ = theirs.read_exact(&mut [0]);
         let _ = theirs.write_all(&[u8::from(SystemTime::now() > ahead)]);

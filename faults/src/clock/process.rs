@@ -33,6 +33,7 @@ impl Process {
         };
         let mut image = vec![0; vdso.original.len()];
         memory.read_exact_at(&mut image, base)?;
+        // Without a drift, the monotonic clock is right, so its readings may bypass the tracer.
         let patched = if has_drift { &vdso.patched } else { &vdso.bypassed };
         Ok(Self { vdso, memory, base, patched, is_patched: image == *patched })
     }
@@ -46,6 +47,8 @@ impl Process {
     /// one is in the way.
     pub(super) fn patch(&self, mut places: impl Iterator<Item = u64>) -> io::Result<()> {
         let Vdso { entries, code, .. } = self.vdso;
+        // The patch writes a jump at each entry. `places` are program counters, and a thread must
+        // not resume in the middle of that jump.
         let is_in_jump =
             |at: usize| entries.iter().any(|entry| (entry + 1..entry + JUMP_BYTES).contains(&at));
         if places.any(|place| is_in_jump(place.wrapping_sub(self.base) as usize)) {

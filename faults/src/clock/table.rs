@@ -22,6 +22,8 @@ impl Clock {
     pub(super) const STEADY: Self = Self(libc::CLOCK_MONOTONIC);
     const IDS: usize = 12;
 
+    /// Returns the clock with this `clockid_t`, or `None` for a clock that is never skewed, such as
+    /// CPU time. An alarm clock counts as the clock that it is based on.
     pub(super) fn new(id: u64) -> Option<Self> {
         match id as libc::clockid_t {
             libc::CLOCK_REALTIME_ALARM => Some(Self::WALL),

@@ -145,7 +145,8 @@ impl Tracees {
                 }
             }
         }
-        // A new container may have read the machine's time, so a slow clock catches up while its node is down.
+        // Without threads, the node was down. Its new container may already have read the machine's
+        // time, so a steady clock that lags drops its lag, or it would seem to go back.
         if !had_threads && self.table.ahead(Clock::STEADY) < 0 {
             self.table = Table::default().changed_to(self.table.skew);
         }
@@ -231,6 +232,8 @@ impl Tracees {
         self.drifted = Clock::STEADY.now();
         armed.iter().for_each(|timer| timer.set(&self.table));
         for (thread, tracee) in &self.threads {
+            // An interrupted call starts again, and its deadline is then converted by the new
+            // table.
             if matches!(&tracee.activity, Activity::Calling(call) if call.has_deadline()) {
                 let _ = thread.control(Request::Interrupt, 0);
             }
@@ -272,10 +275,12 @@ impl Tracees {
         self.threads.remove(&thread);
     }
 
-    /// Returns how much time the node has lost since the last call for this process. The timers behind SIGALRM cannot be
+    /// Notes that a process gets SIGALRM (`is_signal`), or else that it sets an alarm. For a signal,
+    /// returns how much time the node has lost since the last such event. The timers behind SIGALRM cannot be
     /// moved from outside, so the signal is delayed by that much.
     fn mark_alarm(&mut self, thread: Thread, is_signal: bool) -> Nanos {
         let Some(process) = self.threads.get_mut(&thread.process()) else { return 0 };
+        // A second signal without a new alarm in between comes from a periodic timer.
         let is_repeated = std::mem::replace(&mut process.has_rung, is_signal) && is_signal;
         self.has_fixed_timers |= self.has_drift && is_repeated;
         let ahead = self.table.ahead(Clock::STEADY);

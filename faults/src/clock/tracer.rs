@@ -55,11 +55,14 @@ impl Tracer {
     ) -> io::Result<T> {
         let (reply, result) = mpsc::sync_channel(1);
         let job: Job = Box::new(move |tracees| drop(reply.send(job(tracees))));
+        // A job that cannot be queued is dropped with `reply`, which ends the wait below.
         drop(self.jobs.as_ref().map(|jobs| jobs.try_send(job)));
+        // Wake the tracer.
         ring_at(&self.timer, AT_ONCE);
         for _ in 0..MAX_WAITS {
             match result.recv_timeout(STOP_LIMIT) {
                 Ok(result) => return Ok(result),
+                // An `exec` blocks `ptrace` until the ended threads of its process are reaped.
                 Err(RecvTimeoutError::Timeout) => pids.iter().copied().for_each(reap_threads),
                 Err(RecvTimeoutError::Disconnected) => break,
             }

@@ -40,6 +40,7 @@ async fn dial(relay: &RelayLink) -> std::io::Result<TcpStream> {
 }
 
 /// Relays one connection until either side closes it.
+/// `down` is the connection from the dialling node, and `up` is the connection to the target.
 pub(super) async fn relay_connection(relay: Arc<RelayLink>, down: TcpStream) {
     let connecting = timeout(CONNECT_LIMIT, dial(&relay)).await;
     let Ok(Ok(up)) = connecting else { return };

@@ -45,6 +45,8 @@ impl Framer {
 
     /// Returns the next complete piece, if there is one.
     pub(super) fn next(&mut self) -> Option<Piece> {
+        // Data that is not gRPC (`raw`) and the remaining bytes of an oversized message (`passing`)
+        // go on as they come.
         if self.raw || self.passing > 0 {
             let all = self.buffer.len();
             let length = if self.raw { all } else { self.passing.min(all) };

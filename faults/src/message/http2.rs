@@ -46,7 +46,7 @@ pub(super) async fn send(to: &mut SendStream<Bytes>, mut bytes: Bytes) -> Result
             }
         }
         let now = bytes.split_to(to.capacity().min(bytes.len()));
-        to.send_data(now, false)?;
+        to.send_data(now, /* end_of_stream */ false)?;
     }
     Ok(())
 }
@@ -67,15 +67,16 @@ pub(super) async fn next(from: &mut RecvStream) -> Result<Option<Bytes>, CallFai
 }
 
 /// Makes a unary call and discards the reply.
+/// Runs `sent` once the whole request has been sent, before it waits for the reply.
 pub(super) async fn call(
     sender: SendRequest<Bytes>,
     head: &Parts,
     message: Bytes,
     sent: impl FnOnce(),
 ) -> Result<(), CallFailure> {
-    let (response, mut to) = open(sender, head, false).await?;
+    let (response, mut to) = open(sender, head, /* end_of_stream */ false).await?;
     send(&mut to, message).await?;
-    to.send_data(Bytes::new(), true)?;
+    to.send_data(Bytes::new(), /* end_of_stream */ true)?;
     sent();
     let mut answer = response.await?.into_body();
     while next(&mut answer).await?.is_some() {}

@@ -136,6 +136,7 @@ impl RelayLink {
     }
 
     /// Replays a random old call, and a random old message into an open stream of the same method, as far as possible.
+    /// `moment` is the number of the timer's tick, and seeds the choices.
     pub(super) fn replay(&self, active: &Arc<ActiveRule>, moment: u64) {
         let mut draws = active.draws(self.link, moment);
         self.replay_call(active, &mut draws);
@@ -148,6 +149,8 @@ impl RelayLink {
         }
     }
 
+    /// Sends a random remembered call again, if the calls were remembered under the `active` rule.
+    /// Counts the replay once it has been sent.
     fn replay_call(&self, active: &Arc<ActiveRule>, draws: &mut Random) {
         let memory = self.memory.lock();
         let Some((head, message)) = choose(&memory.calls, draws) else { return };
@@ -191,6 +194,7 @@ impl Memory {
     }
 
     /// Keeps a message, and forgets random others to make room. Some messages therefore become much older than the rest.
+    /// The message's sequence `number` seeds that choice.
     fn remember(&mut self, head: &Arc<Parts>, message: &Bytes, number: u64) {
         if message.len() > MAX_REMEMBERED_BYTES / 16 {
             return;

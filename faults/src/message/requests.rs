@@ -100,6 +100,7 @@ impl Requests {
 
     /// Forwards the request until it ends.
     pub(super) async fn pass_on(&mut self) -> Result<RequestEnd, CallFailure> {
+        // A request without a body has ended with its headers.
         if self.ended {
             return Ok(RequestEnd::Sent);
         }

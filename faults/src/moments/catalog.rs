@@ -152,6 +152,8 @@ impl Catalog {
         for (moment, record) in self.0.iter().filter(|(moment, _)| fits(moment)) {
             let struck = u128::from(record.struck.get(&key).copied().unwrap_or(0));
             let seen = u128::from(if in_restart { record.seen_in_restart } else { record.seen });
+            // A restart that was made for this moment is a try too, with half the weight of a
+            // strike.
             let tries = if in_restart { struck * 2 + u128::from(record.restarts) } else { struck };
             steps.entry(moment.step()).or_default().push(Candidate { moment, tries, seen });
         }

@@ -82,6 +82,7 @@ impl MomentLog {
     /// Keeps a round for a replay.
     pub(crate) fn record(&mut self, round: Schedule, source: String) {
         const RECORD_LIMIT: usize = 2000;
+        // The two lists are parallel, but a log that was read from a file may lack `sources`.
         self.sources.resize(self.strikes.len(), String::new());
         if self.strikes.len() == RECORD_LIMIT {
             self.strikes.remove(0);

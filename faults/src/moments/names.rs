@@ -30,7 +30,9 @@ fn is_random(word: &str) -> bool {
     }
     let stem = word.trim_end_matches(|c: char| c == 'N' || c.is_ascii_digit());
     match word.len() {
+        // As long as the suffix of `mkstemp`: any capital between the first and last letter counts.
         RANDOM_LETTERS => word.as_bytes()[1..RANDOM_LETTERS - 1].iter().any(u8::is_ascii_uppercase),
+        // Longer: a third must be capitals, not counting the first letter.
         _ => stem.bytes().skip(1).filter(u8::is_ascii_uppercase).count() * 3 >= stem.len(),
     }
 }

@@ -13,6 +13,8 @@ impl Player<'_> {
     /// Awaits `played` under the load of the entry.
     pub(super) async fn under_load<T>(&self, entry: &Entry, played: impl Future<Output = T>) -> T {
         let Some(load) = entry.load_change() else { return played.await };
+        // Sets the load shortly before the entry is due. It never completes, so only `played` ends
+        // the `select!`.
         let begin = async {
             sleep_until(self.start + entry.trigger.earliest().saturating_sub(LEAD)).await;
             self.set_load(entry.id, Some(load));

@@ -148,6 +148,7 @@ impl Nemesis {
         }
         played.receipts.sort_by_key(|receipt| receipt.id);
         if let Err(error) = player.release_network().await {
+            // The id 0 stands for no particular fault.
             played.unhealed.push((0, format!("the network could not be healed: {error}")));
         }
         played
@@ -236,6 +237,7 @@ impl<'a> Player<'a> {
         all
     }
 
+    /// Waits until an entry is due, and plays it. Returns `None` if the fault never began.
     async fn play(
         &self,
         entry: &Entry,

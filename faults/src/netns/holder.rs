@@ -163,6 +163,7 @@ impl Holder {
                 Ok((usize::try_from(step).unwrap_or(usize::MAX), error, rights))
             }
             _ => {
+                // Send no further request: a late reply could be mistaken for the next.
                 *pair = None;
                 Err(gone())
             }
@@ -171,6 +172,7 @@ impl Holder {
 }
 
 /// Sends a request and waits for both replies. Returns the first.
+/// The second reply says only that the holder has closed its copies of the descriptors.
 fn ask(
     socket: &OwnedFd,
     request: [u8; REQUEST_BYTES],
@@ -199,6 +201,7 @@ fn gone() -> io::Error {
 
 impl Drop for Holder {
     fn drop(&mut self) {
+        // The holder exits when the socket pair is closed.
         *self.pair.lock() = None;
         let deadline = Instant::now() + END_LIMIT;
         // Any other result means that the process is no longer a child of this one.
@@ -321,6 +324,8 @@ fn open_in(namespace: Option<&mut OwnedFd>, resource: u8, made: &mut [RawFd]) ->
     Ok(())
 }
 
+/// Sends `step`, the errno of `done` or 0, and the descriptors in `rights`. After an error in the
+/// set-up, `step` says which part failed.
 fn send_reply(
     pair: &OwnedFd,
     step: usize,

@@ -132,7 +132,9 @@ impl Machine {
 }
 
 impl OwnFolder {
+    /// Describes a machine's own version of the folder `path`, with its files in `store`.
     fn new(path: &Path, store: &Path, needed: &[PathBuf]) -> Self {
+        // The subfolder of `path` that contains a needed path: `/tmp/a` for `/tmp/a/b`.
         let entry = |needed: &PathBuf| {
             let name = needed.strip_prefix(path).ok()?.iter().next()?.to_str()?;
             let is_folder = fs::symlink_metadata(path.join(name)).ok()?.is_dir();
@@ -147,6 +149,7 @@ impl OwnFolder {
             let work = store.join("work");
             let layers =
                 format!("lowerdir={TMP},upperdir={},workdir={}", source.display(), work.display());
+            // The mount tries these alternatives in turn.
             let options = ["redirect_dir=on", "userxattr"].map(|more| format!("{layers},{more}"));
             Overlay { place, work, options }
         });

@@ -49,6 +49,7 @@ impl HostNames {
         }
     }
 
+    /// Moves this process into new mount and host name namespaces, and installs the names there.
     fn try_adopt(&self) -> nix::Result<()> {
         unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWUTS)?;
         mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;

@@ -143,6 +143,7 @@ impl Netlink {
     fn request(&self, kind: u16, flags: libc::c_int, body: &[u8]) -> nix::Result<()> {
         let flags = (flags | libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16;
         let length = (HEADER_BYTES + body.len()) as u32;
+        // An `nlmsghdr`: length, type and flags, then zeros for the sequence number and the port.
         let header =
             [&length.to_ne_bytes()[..], &kind.to_ne_bytes(), &flags.to_ne_bytes(), &[0; 8]];
         send(self.0.as_raw_fd(), &[&header.concat(), body].concat(), MsgFlags::empty())?;

@@ -78,6 +78,7 @@ impl Connections {
     /// Notes a packet that its sender has sent over `link`, and returns its connection.
     pub(super) fn sent(&mut self, link: Link, packet: &Packet) -> Option<&Connection> {
         let segment = packet.segment?;
+        // A call is the SYN that asks for a new connection.
         if packet.is_call() {
             self.open(link, packet, segment.sequence);
         }

@@ -97,6 +97,7 @@ impl<D: Devices> Ethernet<D> {
     fn find_sender(&mut self, port: Port, frame: &[u8]) -> Option<Ipv4Addr> {
         let mac = frame::sender(frame)?;
         if let Some(arp) = Arp::parse(frame) {
+            // Note the container's hardware address, and ignore an unknown sender.
             self.container(port, mac, arp.sender)?;
             if arp.is_question() {
                 self.devices.send(port, mac, &arp.answer(mac, mac_of(arp.target)));
@@ -109,6 +110,7 @@ impl<D: Devices> Ethernet<D> {
         }
         let is_own =
             self.table.interfaces.get(&source).is_some_and(|interface| interface.port == port);
+        // A frame with a foreign source address counts as sent from the port's first address.
         if is_own { Some(source) } else { self.table.behind(port).next().map(|(first, _)| first) }
     }
 

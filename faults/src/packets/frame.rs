@@ -59,6 +59,8 @@ impl Packet {
         let ip = ip_packet(frame)?;
         let body = ip_body(ip)?;
         // Only the first fragment of a packet has ports.
+        // Byte offsets in IPv4: fragment 6, protocol 9, source 12, destination 16. In TCP: ports 0
+        // and 2, sequence 4, acknowledgement 8, header length 12, flags 13.
         let fragment_offset = short(ip, 6) & 0x1fff;
         let protocol = if fragment_offset == 0 { Some(ip[9]) } else { None };
         let (header_bytes, segment) = match protocol {

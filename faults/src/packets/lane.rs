@@ -47,6 +47,7 @@ impl Lane {
     /// healed fault does not outlast it.
     pub(super) fn follow(&mut self, rule: LinkRule, now: Instant) {
         if (rule.flap, rule.pace.seed) != (self.rule.flap, self.rule.pace.seed) {
+            // Flaps and random delays are timed from here.
             self.since = now;
         }
         if (rule.delay, rule.pace) != (self.rule.delay, self.rule.pace) {

@@ -71,9 +71,10 @@ impl PacketSocket {
             iov_base: bytes.as_ptr().cast_mut().cast(),
             iov_len: bytes.len(),
         };
+        // `mac` replaces the destination address, the first 6 bytes of the Ethernet header.
         let mut parts =
             [part(&frame[..VIRTIO_BYTES]), part(&mac), part(&frame[VIRTIO_BYTES + 6..])];
-        // The kernel takes the protocol of the frame from here.
+        // The kernel takes the protocol from the socket address, so copy the frame's EtherType there.
         let kind = u16::from_ne_bytes([frame[VIRTIO_BYTES + 12], frame[VIRTIO_BYTES + 13]]);
         let mut to = libc::sockaddr_ll { sll_protocol: kind, ..address(device) };
         // SAFETY: `msghdr` has only numbers and pointers, for which zero is a valid value.

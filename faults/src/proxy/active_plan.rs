@@ -172,7 +172,8 @@ impl ActivePlan {
         self.switch_plan()
     }
 
-    /// Puts the combination of `base` and `top` into effect, in a single step.
+    /// Combines the lasting rules (`base`), those of the faults (`top`) and those for machines that
+    /// are off, and puts them into effect in a single step. Returns the counters of that moment.
     fn switch_plan(&self) -> AppliedPlan {
         let inner = &self.0;
         let now = Instant::now();

@@ -143,6 +143,8 @@ impl Flow {
         if before.rule.is_slow() && !self.current_rule.rule.is_slow() {
             self.make_all_due();
         }
+        // `all` counts the heals that reset every connection, and `some` those that reset a random
+        // subset.
         let (old, new) = (before.resets, self.current_rule.resets);
         new.all > old.all || new.some > old.some && self.is_reset_by_mixed_heal(new.seed)
     }
@@ -282,6 +284,7 @@ impl Flow {
         }
         let end = match from.read(scratch) {
             Ok(None) => return false,
+            // An earlier read or write has failed, so this end of the stream is not orderly.
             Ok(Some(0)) if from.broken => StreamEnd::Reset,
             Ok(Some(0)) => StreamEnd::Finish,
             Ok(Some(bytes)) => {

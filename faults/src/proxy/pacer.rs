@@ -66,6 +66,8 @@ impl Pacer {
     ) -> (usize, Instant) {
         let pace = &current_rule.rule.pace;
         let size = bytes.min(largest_piece(pace));
+        // Only a link with a rate limit has `busy_until`. The piece leaves when the link has sent
+        // it, after all earlier bytes.
         let leaves = self.busy_until.as_ref().map_or(now, |busy_until| {
             let seconds = size as f64 / pace.bytes_per_second as f64;
             busy_until.set(busy_until.get().max(now) + Duration::from_secs_f64(seconds));

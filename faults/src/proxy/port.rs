@@ -315,6 +315,7 @@ impl Port {
     }
 
     /// Returns whether this is one of the proxy's own filler connections. If so, also removes it from `fillers`.
+    /// A filler occupies the accept queue while the port hangs.
     fn is_filler(&self, stream: &TcpStream) -> bool {
         let fillers = &mut self.state.borrow_mut().fillers;
         let before = fillers.len();

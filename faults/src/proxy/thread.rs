@@ -70,13 +70,15 @@ fn change_plan(
     ports: &[Rc<Port>],
     change: impl FnOnce() -> AppliedPlan,
 ) -> Reply {
-    // The change reads the counters.
+    // `change` returns a reading of the counters, so bring them up to date first.
     for port in ports {
         port.update_counters(active_plan.shared());
     }
     let applied = change();
     let mut outcome = Ok(());
     for port in ports {
+        // A port with several callers always listens, and applies the plan to each accepted
+        // connection.
         if let Some(caller) = port.only_caller() {
             let followed = port.set(active_plan.accept(caller), active_plan);
             outcome = outcome.and(followed);

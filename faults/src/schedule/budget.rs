@@ -32,7 +32,10 @@ impl Counting {
     pub(crate) fn end(self, entry: &Entry, fault: &dyn Fault) -> Duration {
         let healed = entry.latest_end() + fault.heal_time();
         match self {
+            // A restart may take any time.
             Self::Cautious if restarts_nodes(fault) => Duration::MAX,
+            // An entry with a shape is a partition. It heals at once, so its last moments do not
+            // count.
             Self::Usual | Self::WithOutages if entry.shape.is_some() => {
                 healed - UNCOUNTED_END.min(entry.duration / 2)
             }

@@ -95,6 +95,7 @@ impl Recipe {
 }
 
 /// Returns a step that depends on no other step. The fault class draws the options.
+/// `lasts` is the range of the duration, in milliseconds.
 pub(super) const fn step(
     fault: &'static str,
     target: Target,

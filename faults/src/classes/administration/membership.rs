@@ -95,6 +95,8 @@ impl Fault for Membership {
         })
     }
 
+    /// Kills the removed nodes: at once, or at the end of the fault if they are to linger. Records
+    /// their ended processes in `seen`.
     fn sustain<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
         Box::pin(async move {
             let MembershipOptions { lingers, .. } = context.options_or_default()?;

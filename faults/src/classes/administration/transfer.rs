@@ -81,6 +81,8 @@ impl Fault for Transfer {
         })
     }
 
+    /// Undoes nothing. Only checks that the handover in `seen` made the chosen node the leader of a
+    /// later term.
     fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
         Box::pin(async move {
             let (effective, reason) = match Handover::deserialize(seen) {

@@ -103,9 +103,11 @@ impl Fault for DiskError {
             let killed = kill_all(context).await;
             let options: DiskErrorOptions = context.entry.options_or_default().unwrap_or_default();
             let evicted = if options.stays_cached { Ok(()) } else { evict_all(context).await };
+            // The receipt's reason if the counter has grown, and if it has not.
             let words = ("syncs failed", "no new data was synced");
             let evidence = prove_by_counter(seen, &after, |figures| figures.failed_syncs, words);
             let evidence = restart_after(context, &killed, evidence).await?;
+            // A failed eviction is reported only now, so that the nodes restart in any case.
             evicted.map(|()| evidence)
         })
     }

@@ -53,6 +53,7 @@ impl Fault for DiskFull {
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
+        // A target that exceeds the crash budget gets the weight 0.
         let fits =
             |target: Target, weight| if target.size(nodes) <= budget.crash { weight } else { 0 };
         let choices = [
@@ -99,6 +100,7 @@ impl Fault for DiskFull {
             let DiskFullOptions { restart } = context.options()?;
             let killed = if restart { kill_all(context).await } else { Vec::new() };
             let after = heal_all(context).await?;
+            // The receipt's reason if the counter has grown, and if it has not.
             let words = ("writes found no space", "nothing asked for space while there was none");
             let evidence = prove_by_counter(seen, &after, |figures| figures.refused, words);
             if restart { restart_after(context, &killed, evidence).await } else { Ok(evidence) }

@@ -67,6 +67,7 @@ impl Fault for DiskHang {
             let DiskHangOptions { only: Some(kind) } = context.options_or_default()? else {
                 return Ok(json!(command_all(context, DiskCommand::Hang).await?));
             };
+            // `Look` only reads the counters, which the heal compares with later values.
             let before = command_all(context, DiskCommand::Look).await?;
             for &node in context.nodes {
                 disks(context)?.watch(node, WatchCommand::HoldNext(kind)).await?;
@@ -78,6 +79,7 @@ impl Fault for DiskHang {
     fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
         Box::pin(async move {
             let after = heal_all(context).await?;
+            // The receipt's reason if the counter has grown, and if it has not.
             let words = match context.options_or_default() {
                 Ok(DiskHangOptions { only: Some(_) }) => {
                     ("of the requests had to wait", "the disk got no request of that kind")

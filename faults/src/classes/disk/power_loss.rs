@@ -97,7 +97,7 @@ impl SeenAtPowerLoss {
         Ok(())
     }
 
-    /// Adds the effects of a real power loss that some machine did not have.
+    /// Notes in the evidence which effects of a real power loss were not simulated on every machine.
     fn admit_gaps(&self, mut found: Evidence) -> Evidence {
         let is_missing = |effect| self.effects.values().any(|had| !had.contains(&effect));
         let (missing, names): (Vec<_>, Vec<_>) =
@@ -289,6 +289,7 @@ impl Fault for PowerLoss {
             // If the injection failed half-way, a disk may still hang.
             let healed = heal_all(context).await;
             let mut seen = SeenAtPowerLoss::deserialize(seen).unwrap_or_default();
+            // The machines are switched on even if a disk could not be healed.
             seen.switch_power(context, PowerStep::On).await.and(healed)?;
             let restarted = context.restart_all().await?;
             Ok(seen.admit_gaps(prove(context, &seen, &restarted)))

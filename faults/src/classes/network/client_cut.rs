@@ -244,6 +244,7 @@ fn connection_bytes(open: &[ClientConnection], ids: &[u64]) -> Vec<ConnectionByt
         .collect()
 }
 
+/// Proves a cut of all clients: they tried, and neither bytes nor the end of a stream passed.
 fn prove_all(deltas: &[TrafficDelta]) -> Evidence {
     let leaked = traffic::total(deltas, |counters| counters.forwarded_bytes + counters.ends);
     let tried = traffic::total(deltas, |counters| {

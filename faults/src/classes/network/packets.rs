@@ -102,6 +102,7 @@ macro_rules! packet_class {
             fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
                 Box::pin(async move {
                     let how: $options = context.options_or_default()?;
+                    // Only `packet-loss` has `$single`, its option `connection`.
                     $(if let Some(fate) = how.$single {
                         return begin_on_connection(context, fate, how.percent);
                     })?
@@ -235,6 +236,8 @@ fn begin_on_connection(
     Ok(Value::Null)
 }
 
+/// Ends the disturbance, and returns its evidence. `fate` completes the sentence "3 of 10 packets
+/// …".
 fn end(context: &Context<'_>, fate: &str) -> Evidence {
     let fate = match SmallForm::of(&context.entry.fault, &context.entry.how) {
         Some(SmallForm::HungConnection) => "were held on one connection",

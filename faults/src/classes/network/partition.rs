@@ -113,6 +113,8 @@ pub enum PeerScope {
 }
 
 impl PeerScope {
+    /// Returns the nodes from which `target` is cut off. `Map` means the leader of the group that
+    /// keeps the shard map, or a random peer if that leader is unknown or the target itself.
     fn peers(
         self,
         shards: &dyn Shards,
@@ -279,6 +281,8 @@ impl Fault for Partition {
         true
     }
 
+    /// Returns the links that the shape cuts. In a sharded system, the option `from` limits them to
+    /// some peers of the target.
     fn cut_in(&self, environment: &dyn Environment, entry: &Entry, chosen: &[NodeId]) -> Vec<Link> {
         let nodes = environment.nodes();
         let mut links = self.cut(entry, &nodes, chosen);

@@ -77,6 +77,7 @@ impl SlowOptions {
     fn check(&self) -> Result<(), String> {
         let Self { latency_ms, jitter_ms, slice_bytes, slice_pause_ms, stall_percent, .. } = *self;
         let longest = latency_ms.max(jitter_ms).max(slice_pause_ms);
+        // Any seed will do for this check.
         if !self.rule(0).is_slow() {
             return Err("it asks for nothing: try `\"how\": {\"latency_ms\": 100}`".to_owned());
         }
@@ -212,6 +213,7 @@ impl Fault for Slow {
 
 fn prove(deltas: &[TrafficDelta]) -> Evidence {
     let slowed = traffic::total(deltas, |counters| counters.slowed);
+    // Those of the slowed pieces that got less than the requested delay.
     let prompt = traffic::total(deltas, |counters| counters.prompt);
     let (effective, reason) = if deltas.is_empty() {
         (false, "it never took effect".to_owned())

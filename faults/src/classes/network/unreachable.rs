@@ -63,6 +63,7 @@ impl UnreachableOptions {
         let mut plan = NetworkPlan::default();
         for link in links_to(nodes, chosen) {
             plan.rules.insert(link, dialled);
+            // A hold covers both directions of the existing connections.
             if established.holds() {
                 plan.rules.entry(link.reversed()).or_insert(established);
             }

@@ -87,9 +87,10 @@ impl Player<'_> {
             let injected = outcome.and_then(|outcome| outcome.injected.as_deref());
             self.run(CommandStep::Heal, node, injected.unwrap_or_default())
         });
-        // The command may need the node, and the node may need the command to become ready.
+        // Both run at once: `heal` may need a running node, and a node may get ready only after `heal`.
         let (restarted, healed) = tokio::join!(restart(), run_all(calls.collect()));
         healed.into_iter().try_for_each(|result| result.map(drop)).and(restarted)?;
+        // Restart any node that has ended in the meantime.
         restart().await?;
         self.permit_exits(false);
         Ok(prove(&outcomes))

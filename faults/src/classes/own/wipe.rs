@@ -99,6 +99,8 @@ impl Player<'_> {
 
     /// Starts a node without data. A node that an earlier attempt has started keeps what it has received since.
     async fn start_anew(&self, node: NodeId) -> Result<ObservedProcess, EnvironmentError> {
+        // `renew` deletes the data and prepares the node. If the node already has a process, it
+        // only returns false.
         if self.commands.renew(node).await? {
             self.run(CommandStep::Add, node, "").await?;
         }

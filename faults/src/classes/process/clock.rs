@@ -231,6 +231,7 @@ impl Fault for Clock {
             let began = tokio::time::Instant::now();
             let left = || context.entry.duration.saturating_sub(began.elapsed());
             let mut is_stepped = true;
+            // `sleep` returns false if the fault must end early.
             while context.sleep(strobe.min(left())).await && !left().is_zero() {
                 is_stepped = !is_stepped;
                 let without_step = Skew { step_ms: 0, ..how.skew() };
@@ -246,6 +247,7 @@ impl Fault for Clock {
             set(context, Skew::default())?;
             let how = ClockOptions::in_effect(context)?;
             let mut found = prove(how, seen, &readings(context)?);
+            // The evidence names the nodes with timers that could not be made to follow the drift.
             let mut fixed = Vec::new();
             if how.rate_ppm != 0 {
                 for &node in context.nodes {

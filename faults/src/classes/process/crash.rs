@@ -255,6 +255,7 @@ async fn crash_one_by_one(context: &Context<'_>, seen: &mut Value) -> Result<(),
 }
 
 /// Restarts and kills the nodes until each has been killed `times` times, counting the kill at injection.
+/// Stops early if a sleep returns false, which means that the fault must be healed.
 async fn crash_again(
     context: &Context<'_>,
     times: u32,

@@ -109,6 +109,8 @@ impl Fault for Kill {
         })
     }
 
+    /// Waits for the end of the fault. With `again_ms`, first starts the nodes and stops them again
+    /// after that time, unless the fault must end early.
     fn sustain<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
         Box::pin(async move {
             let uptime = Duration::from_millis(options(context).again_ms.unwrap_or(0));

@@ -88,6 +88,7 @@ impl Fault for Pause {
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
+        // The weights are for the leader, any one node, and a minority with the leader.
         let target = draw_target(random, nodes, budget, [50, 20, 30]);
         // Most pauses are longer than an election timeout. Some are so long that connections are closed.
         let duration = match random.below(100) {
@@ -170,6 +171,8 @@ impl Fault for Pause {
 
     fn sustain<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
         Box::pin(async move {
+            // The last part of the fault, in which the nodes run again but their links are still
+            // held.
             let alone = context.options_or_default::<PauseOptions>()?.alone(context.entry);
             let may_continue = context.sleep(context.entry.duration.saturating_sub(alone)).await;
             // The time is taken first, because a node may answer before it is seen running.

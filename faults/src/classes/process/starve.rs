@@ -134,6 +134,7 @@ impl Fault for Starve {
         })
     }
 
+    /// Samples each process until the fault ends, and counts in `seen` how often it was stopped.
     fn sustain<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
         Box::pin(async move {
             let processors = processors(context)?;
@@ -163,9 +164,10 @@ impl Fault for Starve {
     fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
         Box::pin(async move {
             let processors = processors(context)?;
-            let whole = context.nodes.iter().map(|&node| processors.ration(node, None));
+            // A share of `None` lifts the limit.
+            let releases = context.nodes.iter().map(|&node| processors.ration(node, None));
             // Restore all nodes, continuing past errors.
-            let healed: Vec<Result<(), EnvironmentError>> = run_all(whole.collect()).await;
+            let healed: Vec<Result<(), EnvironmentError>> = run_all(releases.collect()).await;
             healed.into_iter().collect::<Result<(), _>>()?;
             let how = StarveOptions::from_entry(context.entry).map_err(EnvironmentError)?;
             Ok(prove(how, seen))

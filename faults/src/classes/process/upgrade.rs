@@ -140,6 +140,8 @@ fn upgrades<'a>(context: &Context<'a>) -> Result<&'a dyn Upgrades, EnvironmentEr
 }
 
 /// Returns whether the upgrade counts, and why.
+/// It does not count if a node reports the same version as before, although `changes_version` says
+/// that its two variants differ.
 fn prove(changes: &[Change], changes_version: impl Fn(NodeId) -> bool) -> (bool, String) {
     let describe = |Change { stopped, before, after }: &Change| {
         let node = stopped.node;

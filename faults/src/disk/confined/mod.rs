@@ -227,7 +227,8 @@ impl Confined {
         Ok((folder, name))
     }
 
-    /// With [`LOOK`], a link at the end is opened itself.
+    /// Opens the entry below the root, or the root itself if the path has no further name. With the
+    /// flags [`LOOK`], a link at the end is opened instead of refused.
     fn open(&self, flags: OFlag) -> Result<File> {
         if self.below.iter().any(|name| name != ".") {
             let (parent, name) = self.parent()?;
@@ -272,6 +273,7 @@ fn open_on_same_mount(_: &File, _: &OsStr, _: OFlag) -> nix::Result<OwnedFd> {
     Err(Errno::ENOSYS)
 }
 
+/// Returns the ID of the mount that holds a file, or the device number on other systems.
 /// Unlike the device number, Linux's ID also distinguishes bind mounts of one file system.
 fn mount_id(file: &impl AsFd) -> Result<u64> {
     let file = file.as_fd();

@@ -252,6 +252,7 @@ pub(crate) fn statfs_reply(capacity: u64, taken: u64) -> Vec<u8> {
     let mut body = Body::default();
     let blocks = capacity / u64::from(BLOCK_BYTES);
     let free_blocks = capacity.saturating_sub(taken) / u64::from(BLOCK_BYTES);
+    // Blocks: total, free, and free for ordinary users. Inodes: total and free.
     body.u64(blocks).u64(free_blocks).u64(free_blocks).u64(INODES).u64(INODES);
     body.u32(BLOCK_BYTES).u32(LONGEST_NAME).u32(BLOCK_BYTES);
     for _ in 0..UNUSED_FIELDS {

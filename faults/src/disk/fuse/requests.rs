@@ -31,7 +31,8 @@ fn touch(tree: &mut Tree, inode: u64) -> nix::Result<()> {
     let before = std::mem::replace(&mut times.modified, now);
     times.changed = now;
     if before.as_millis() / 10 != now.as_millis() / 10 {
-        tree.note_change(inode, false);
+        let of_data = false;
+        tree.note_change(inode, of_data);
     }
     Ok(())
 }
@@ -291,7 +292,8 @@ pub(crate) fn allocate(tree: &mut Tree, inode: u64, fields: &mut Arguments<'_>) 
         0 => tree.allocate(inode, range, keep_size),
         libc::FALLOC_FL_PUNCH_HOLE => tree.reshape(inode, Reshape::Punch(offset, length)),
         libc::FALLOC_FL_ZERO_RANGE => {
-            // Allocate first, so that the content stays if there is no space.
+            // Allocate first, so that the content stays if there is no space. The hole zeroes the
+            // range but frees its pages, so they are allocated again.
             tree.allocate(inode, range, keep_size)?;
             tree.reshape(inode, Reshape::Punch(offset, length))?;
             tree.allocate(inode, range, keep_size)
@@ -311,6 +313,7 @@ pub(crate) fn control(fields: &mut Arguments<'_>) -> nix::Result<Vec<u8>> {
     let _address = fields.u64()?;
     let _in_size = fields.u32()?;
     let out_size = fields.u32()?;
+    // The low two bytes of an `ioctl` request are its family, which is a letter, and its number.
     match (request as u16).to_be_bytes() {
         // `FS_IOC_GETFLAGS` and `FS_IOC_GETVERSION` write an `int`, although their numbers say `long`.
         [b'f' | b'v', 1] => Ok(vec![0; HEADER_BYTES + out_size.min(4) as usize]),

@@ -63,6 +63,8 @@ impl Latch {
                 timeout.as_ptr(),
             )
         };
+        // Each is an `io_event`: our key, the request, the poll flags as its result, and a second
+        // result.
         let events = events.into_iter().take(count.try_into().unwrap_or(0));
         events
             .filter(|[_, _, result, _]| result & libc::POLLIN as u64 != 0)

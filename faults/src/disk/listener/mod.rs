@@ -219,6 +219,7 @@ impl SyncListener {
             self.next_key += 1;
         }
         if has_news {
+            // A listener hangs up when no process uses its filter any more.
             self.filters.retain(|_, filter| !filter.has(PollFlags::POLLHUP));
         }
         // The latch reports the calls of the filters that it watches. The others must be polled.
@@ -268,6 +269,7 @@ impl SyncListener {
             return None;
         }
         let device = device_of(&descriptor);
+        // The second device is that of the folder which the mount hides.
         let [disk_device, _] = self.devices;
         let is_on_disk = device == disk_device;
         let may_concern_disk = device.is_none() || self.devices.contains(&device);

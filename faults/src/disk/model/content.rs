@@ -88,6 +88,7 @@ impl Content {
     pub(crate) fn write(&mut self, offset: u64, bytes: &[u8]) {
         each_piece(offset, bytes.len(), |page, within, piece| {
             let page = self.pages.entry(page).or_insert_with(|| Arc::clone(&ZERO_PAGE));
+            // Both shared pages hold zeros, but only `ZERO_PAGE` counts as written.
             if Arc::ptr_eq(page, &UNWRITTEN_PAGE) {
                 *page = Arc::clone(&ZERO_PAGE);
             }
@@ -126,6 +127,7 @@ impl Content {
 
     pub(crate) fn resize(&mut self, size: u64) {
         if size < self.size {
+            // Drop the pages past the new end, and zero the rest of the last page.
             self.pages.split_off(&size.div_ceil(PAGE as u64));
             let within = (size % PAGE as u64) as usize;
             if within > 0

@@ -204,6 +204,7 @@ impl File {
         for page in std::mem::take(&mut self.dirty) {
             self.durable.set_page(page, self.live.page(page).cloned());
         }
+        // No older version can come back, so no change needs to be undone.
         self.forget_all_but(0);
         self.is_syncing = false;
         self.has_direct_writes = false;
@@ -261,7 +262,7 @@ impl File {
 
     /// Returns the sectors that a writeback at `time` changes on `disk`, in ascending order.
     fn unsynced(&self, time: u64, cut: Cut<'_>, disk: &Content) -> Vec<(Sector, &[u8])> {
-        // The disk finds a page only where the journal had put it by the time of the cut.
+        // `cut` is where the power loss ends the journal. Only pages that the file had by then can survive.
         let placed = self
             .dirty
             .iter()
@@ -380,6 +381,7 @@ impl File {
         } else {
             self.durable.clone()
         };
+        // If no byte differs, a changed length still counts as a loss.
         lost.bytes += match self.differing_bytes(&self.live, &survivor) {
             0 => self.live.size().abs_diff(survivor.size()),
             bytes => bytes,
@@ -398,8 +400,10 @@ impl Torn {
     /// Chooses for each unsynced sector whether it survives the power loss.
     fn keep(self, unsynced: &[(Sector, &[u8])], random: &mut Random) -> Vec<bool> {
         let has_whole_pages = self == Self::Pages || (self == Self::Subset && random.chance(50));
-        let units: Vec<_> =
-            unsynced.chunk_by(|((a, _), _), ((b, _), _)| has_whole_pages && a == b).collect();
+        // A unit survives or is lost as a whole: the sectors of one page, or else a single sector.
+        let units: Vec<_> = unsynced
+            .chunk_by(|((page, _), _), ((next_page, _), _)| has_whole_pages && page == next_page)
+            .collect();
         let prefix = random.below(units.len() as u64 + 1);
         let kept = units.into_iter().zip(0..).flat_map(|(unit, place)| {
             let is_kept = match self {

@@ -126,6 +126,7 @@ pub fn data_ranges(file: &File) -> std::io::Result<Vec<Range<u64>>> {
     let mut end = 0;
     loop {
         let start = match lseek(file, end, Whence::SeekData) {
+            // No data follows.
             Err(Errno::ENXIO) => return Ok(ranges),
             start => start?,
         };

@@ -102,7 +102,7 @@ impl Tree {
         self.clock += 1;
         let now = self.clock;
         self.change_file(inode, |file| file.reshape(reshape, now))?;
-        self.note_change(inode, true);
+        self.note_change(inode, /* of_data */ true);
         self.record(Change::Shape(inode, reshape));
         Ok(())
     }
@@ -127,7 +127,7 @@ impl Tree {
             let size = file.live().size();
             self.clock += 1;
             self.record(Change::Shape(inode, Reshape::Resize(size)));
-            self.note_change(inode, true);
+            self.note_change(inode, /* of_data */ true);
         }
     }
 
@@ -166,6 +166,8 @@ impl Tree {
         self.commit(|record| record.time <= time);
     }
 
+    /// Takes the chosen records out of the journal, and applies them to the durable version in
+    /// their order.
     fn commit(&mut self, mut is_chosen: impl FnMut(&Record) -> bool) {
         let chosen: Vec<Record> = self.journal.extract_if(.., |record| is_chosen(record)).collect();
         for Record { time, change } in chosen {
@@ -371,6 +373,7 @@ impl Tree {
                 Ok(entries) => next.extend(
                     entries.into_iter().map(|(name, child)| (format!("{path}/{name}"), child)),
                 ),
+                // Only a directory has entries, so this is a file.
                 Err(_) => drop(files.insert(path.trim_start_matches('/').to_owned(), inode)),
             }
         }

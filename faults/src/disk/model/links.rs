@@ -63,6 +63,7 @@ impl Tree {
             inode.links.recorded += 1;
             inode.links.parent = Some(directory);
         } else {
+            // The inode may have other names. `sweep` checks that.
             self.orphans.insert(number);
         }
         if matches!(inode.kind, Kind::Directory { .. })
@@ -124,7 +125,8 @@ impl Tree {
                 if is_unvisited {
                     next.push(child);
                 }
-                self.count_name(directory, child, true);
+                let is_gained = true;
+                self.count_name(directory, child, is_gained);
             }
         }
         self.inodes.retain(|number, inode| *number == ROOT || inode.links.names > 0);

@@ -347,8 +347,10 @@ impl Tree {
         self.check_space(inode, offset, bytes.len() as u64)?;
         self.clock += 1;
         let now = self.clock;
-        if self.change_file(inode, |file| file.write(offset, bytes, now))? {
-            self.note_change(inode, true);
+        let needs_journal = self.change_file(inode, |file| file.write(offset, bytes, now))?;
+        if needs_journal {
+            let of_data = true;
+            self.note_change(inode, of_data);
         }
         self.writes += 1;
         if let Some(inode) = self.inodes.get_mut(&inode) {

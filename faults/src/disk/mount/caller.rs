@@ -82,6 +82,7 @@ fn hexadecimal(text: &str) -> Option<u64> {
 /// Returns whether a thread has exited or has a pending SIGKILL.
 pub(super) fn is_dying(thread: i32) -> bool {
     const SIGKILL: u64 = 1 << (libc::SIGKILL - 1);
+    // The request names no thread that could be looked up.
     if thread <= 0 {
         return false;
     }

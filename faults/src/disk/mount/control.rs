@@ -101,6 +101,7 @@ impl Mount {
             }
             DiskCommand::Heal => {
                 self.clear();
+                // Make all waiting requests and sync calls due at once.
                 self.pending.iter_mut().for_each(|pending| pending.due = None);
                 let calls = self.listener.iter_mut().flat_map(|listener| &mut listener.calls);
                 calls.for_each(|call| call.due = Instant::now());
@@ -110,6 +111,8 @@ impl Mount {
                 self.power_loss = Some(PendingPowerLoss { torn, seed, ordered: Instant::now() });
                 return None;
             }
+            // Copy the files into the real folder that the mount hides, so that they outlast the
+            // mount.
             DiskCommand::Keep => {
                 let folder =
                     PathBuf::from(format!("/proc/self/fd/{}", self.covered_folder.as_raw_fd()));

@@ -401,14 +401,14 @@ impl Mount {
     fn forget(&mut self, header: Header, mut arguments: Arguments<'_>) -> nix::Result<()> {
         if header.operation == op::FORGET {
             let count = arguments.u64()?;
-            self.release(header.inode, count, 0);
+            self.release(header.inode, count, /* opens */ 0);
         } else {
             let entries = arguments.u32()?;
             let _padding = arguments.u32()?;
             for _ in 0..entries {
                 let inode = arguments.u64()?;
                 let count = arguments.u64()?;
-                self.release(inode, count, 0);
+                self.release(inode, count, /* opens */ 0);
             }
         }
         Ok(())
@@ -459,7 +459,7 @@ impl Mount {
                 } else {
                     self.tree.close(inode);
                 }
-                self.release(inode, 0, 1);
+                self.release(inode, /* lookups */ 0, /* opens */ 1);
                 Ok(Vec::new())
             }
             op::READ => {
@@ -512,6 +512,8 @@ impl Mount {
         Ok(fuse::directory_reply(&self.listings[&handle], from, limit))
     }
 
+    /// Answers `SEEK_DATA` or `SEEK_HOLE`. A caller that has a shared mapping of the file is shown
+    /// no holes.
     fn seek(&self, header: Header, fields: &mut Arguments<'_>) -> KernelReply {
         let _handle = fields.u64()?;
         let offset = fields.u64()?;

@@ -27,6 +27,7 @@ impl SetUp {
 
     /// Syncs every file and directory that anything but the server has changed.
     pub(super) fn end(self, tree: &mut Tree) {
+        // The list is full, so it may be incomplete.
         if self.changes.len() >= CHANGE_LIMIT {
             return tree.sync_all();
         }

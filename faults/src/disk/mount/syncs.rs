@@ -70,6 +70,7 @@ impl Mount {
 
     /// Carries out a write, and notes what a later sync must know about it.
     pub(super) fn write(&mut self, header: Header, fields: Arguments<'_>) -> KernelReply {
+        // Decoding consumes the arguments, so `{ fields }` passes a copy.
         let (handle, offset, length) = requests::handle_and_range(&mut { fields })?;
         let (_, flags) = requests::write_flags(fields)?;
         let end = offset + length as u64;

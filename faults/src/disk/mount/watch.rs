@@ -80,6 +80,7 @@ impl Watch {
             WatchCommand::LostFiles => {
                 return Sightings { lost_files: self.lost_files.clone(), ..Sightings::default() };
             }
+            // `Report` only wants the result below. The mount carries out the other three itself.
             WatchCommand::Report
             | WatchCommand::Limitations
             | WatchCommand::HoldNext(_)
@@ -227,6 +228,8 @@ impl Watch {
         let own = self.previous_of_thread.insert(thread, operation.to_owned());
         let last = self.previous.replace(operation.to_owned())?;
         match own {
+            // The disk's last operation was on another file, so the thread's own last operation
+            // counts.
             Some(own) if !last.ends_with(path) => Some(own),
             _ => Some(last),
         }

@@ -20,6 +20,7 @@ use std::time::UNIX_EPOCH;
 /// Fills an empty folder. Devices are left out.
 pub(super) fn write(tree: &Tree, folder: &Path) -> Result<()> {
     let root = Confined::entry(folder);
+    // Where each inode was written. Its further names become hard links.
     let mut first_names = BTreeMap::new();
     let mut folders = vec![(root.clone(), ROOT)];
     for (path, (inode, length)) in listing(tree) {

@@ -162,7 +162,7 @@ impl Snapshots {
 
     /// Makes the waiting snapshot with the best rank the current one, and counts its turn.
     fn take_best(&mut self, may_repeat: bool) -> Option<StateReply> {
-        // Every operation looks rare when it first comes.
+        // Rank again with the current counts, because every operation looks rare when it first comes.
         let ranks = Vec::from_iter(self.waiting.keys().map(|situation| self.rank(situation)));
         for (waiting, rank) in self.waiting.values_mut().zip(ranks) {
             waiting.rank = rank;
@@ -174,18 +174,23 @@ impl Snapshots {
         let WaitingSnapshot { tree, time, .. } = self.waiting.remove(&best)?;
         self.current = Some(Arc::new(Snapshot::new(tree, self.random.as_mut()?.draw())));
         let (moment, last_change) = best.clone();
+        // `last_change` is the last change of a name or length, with the number of syncs since. A
+        // turn of the first sync costs less, so that sync is tried more often.
         let is_first_sync = moment.precedes_sync() && matches!(last_change, Some((_, 0)));
         let cost = if is_first_sync { 1 } else { FIRST_SYNC_WEIGHT };
         *self.turns.entry(best).or_default() += cost;
         Some(StateReply::Current(moment, time))
     }
 
+    /// Ranks a situation: a moment, with the last change of a name or length before it. The lowest
+    /// rank is tried first.
     fn rank(&self, situation: &Situation) -> Rank {
         let (moment, change) = situation;
         let turns = self.turns.get(situation).copied().unwrap_or(0);
         let count = |operation: &str| self.seen.get(operation).copied();
         let changes = change.as_ref().map(|(change, _)| count(change).unwrap_or(0));
-        // A moment that names the change is the same situation on every node.
+        // A moment that was tried counts as new after a rare change. That does not hold if the
+        // moment itself names the change, because it is then the same situation on every node.
         let is_new = turns == 0
             && changes.is_some_and(|count| count <= RARE_CHANGE)
             && !moment.follows_layout_change();

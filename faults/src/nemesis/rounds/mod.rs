@@ -260,6 +260,10 @@ impl Interlude<'_> {
 }
 
 /// Completes a little after the other nodes have taken over during `fault`, and leaves in `takeover` what `awaited` gave.
+///
+/// `awaited` gives the time of the takeover, or `None` if the others did not miss the node. If it
+/// gives nothing while the fault lasts, this never completes. `stated` is the failover time that
+/// the system states. The first partition with a result takes it.
 async fn outlast(
     fault: &Entry,
     awaited: impl Future<Output = Option<Duration>>,

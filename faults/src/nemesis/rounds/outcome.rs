@@ -39,6 +39,7 @@ impl RoundOutcome {
     }
 
     /// Returns the steps that only the nodes of the first fault have made.
+    /// A step is the disk operation before a moment, or else the name of the moment.
     pub(super) fn own_steps(&self) -> BTreeSet<String> {
         let is_hit =
             |node| self.receipts.first().is_some_and(|receipt| receipt.nodes.contains(node));

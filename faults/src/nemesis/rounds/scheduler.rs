@@ -52,6 +52,7 @@ impl<'a> Scheduler<'a> {
     ) -> Self {
         let mut composer = Composer::new(rounds, settings, playback, environment);
         let span = if playback.explores { settings.work } else { Duration::ZERO };
+        // Draws a time in the first `1 / divisor` of `span`.
         let mut draw_start = |divisor: u32| composer.random.between(Duration::ZERO, span / divisor);
         let outage = if playback.explores {
             rounds.iter().find(|round| round.name == Round::OUTAGE)
@@ -145,6 +146,7 @@ impl<'a> Scheduler<'a> {
     pub(super) fn learn(&mut self, mut outcome: RoundOutcome, elapsed: Duration) {
         let took = elapsed.saturating_sub(self.run.elapsed);
         self.run.elapsed = elapsed;
+        // The shortest downtime so far serves as the time that a restart needs.
         self.run.restart = outcome.downtimes().chain(self.run.restart).min();
         self.run.pacer.record(&outcome.receipts);
         let Some(Ok(mut log)) = self.run.composer.environment.moments().map(|log| log.lock())

@@ -143,6 +143,7 @@ fn add_pairs(
         let index = devices::index(port);
         let near = devices::name(port);
         let near = Device { index, name: &near, mtu: MTU, namespace: switch };
+        // With the index 0, the kernel chooses a free index.
         let parent = Device { index: 0, name, mtu: MTU, namespace: machine };
         netlink.add_pair(&near, &parent, MACHINE)?;
         netlink.bring_up_silently(name)?;

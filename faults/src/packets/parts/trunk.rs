@@ -83,6 +83,7 @@ struct Peer {
 impl Peer {
     /// Notes the number of a datagram. Returns `false` if it was seen before, or is too old to tell.
     fn is_new(&mut self, number: u64) -> bool {
+        // `seen` is a sliding window: its bit `i` is set if the number `highest - i` has come.
         let distance = u32::try_from(number.abs_diff(self.highest)).unwrap_or(u32::MAX);
         if number > self.highest {
             self.highest = number;
@@ -148,6 +149,7 @@ impl Trunk {
             return false;
         };
         datagram.extend_from_slice(tag.as_ref());
+        // Send to every address that the peer may have. `any` would stop at the first success.
         peer.addresses.iter().filter(|to| self.socket.send_to(&datagram, to).is_ok()).count() > 0
     }
 

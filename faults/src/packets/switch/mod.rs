@@ -137,11 +137,13 @@ impl<P: Ports> Switch<P> {
         let Some(packet) = Packet::parse(frame) else { return };
         let host = |address| self.table.interfaces.get(&address).map(|interface| interface.host);
         match label {
+            // This part applies the rules of the link.
             Label::Decide { from, to } => {
                 let Some(link) = host(from).zip(host(to)) else { return };
                 self.monitor.now = now;
                 self.carry(link.into(), &Packet { receiver: to, ..packet }, frame, now);
             }
+            // The sending part has already applied the rules.
             Label::Deliver { to } => {
                 self.totals.overflowed += u64::from(self.ports.send(to, frame) == Sent::NoRoom);
             }
@@ -236,6 +238,8 @@ impl<P: Ports> Switch<P> {
         if self.lanes.get(&(link, None)).is_some_and(|lane| lane.is_held) {
             return self.admit(link, packet, frame, now);
         }
+        // A disturbance calls `parcel` only to keep the packet for later, which tells a delay from
+        // a loss.
         let is_delayed = Cell::new(false);
         let parcel = || {
             is_delayed.set(true);

@@ -70,6 +70,8 @@ impl BudgetTimeline {
     /// Returns whether `new` fits into the budget for its whole span. Checking the start times of faults is enough,
     /// because the load rises only then.
     pub(crate) fn has_room_for(&self, new: &Span) -> bool {
+        // Spans are keyed by their start and a number, so `(time, 0)` is the first key of that
+        // time.
         let from = (new.start.saturating_sub(self.longest), 0);
         let near = self.spans.range(from..(new.end, 0)).map(|(_, span)| span);
         let overlapping: Vec<&Span> = near.filter(|other| new.start < other.end).collect();

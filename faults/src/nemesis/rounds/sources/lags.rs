@@ -67,8 +67,11 @@ impl RoundSource for Lags {
         matches!(self.stage, Stage::Returned(_))
     }
 
+    /// Promotes the node that has returned from a long absence, or else proposes another absence.
     fn propose(&mut self, run: &mut RunState<'_>, log: &mut MomentLog) -> Option<Proposal> {
         let composer = &mut run.composer;
+        // `length` is that of the next long absence, and zero until a short absence has been
+        // measured. `is_exhausted` means that even the longest absence showed nothing new.
         let is_short = self.length.is_zero()
             || self.length > run.left
             || self.is_exhausted && composer.random.chance(95);
@@ -119,6 +122,8 @@ impl Lags {
         Some(round)
     }
 
+    /// Returns a round that repeats the first absence for `self.length`, or `None` while that is
+    /// unknown. Once a long return has shown new steps, most rounds add a crash to the return.
     fn draw_long(&self, composer: &mut Composer<'_>, catalog: &Catalog) -> Option<Vec<Entry>> {
         if self.length.is_zero() {
             return None;
@@ -163,6 +168,8 @@ impl Lags {
             return;
         }
         if self.length.is_zero() {
+            // The first long absence should miss `FIRST_WRITES` writes, and last at least three
+            // times as long as this short absence.
             let factor = (FIRST_WRITES / outcome.writes.max(1) as f64).max(3.0);
             let needed = first.duration.mul_f64(factor);
             // If so many writes are far out of reach, spend little time: only a system with a much shorter log would send its state.
@@ -261,6 +268,7 @@ fn promote(composer: &mut Composer<'_>, node: NodeId) -> Option<Vec<Entry>> {
     depose.duration = duration;
     let mut round = composer.round(&depose, &[Target::Leader])?;
     let rivals = scope.nodes.iter().filter(|other| ![node, leader].contains(*other));
+    // The entry that deposes the leader has the id 1.
     for (id, rival) in (2..).zip(rivals.take(composer.settings_of(pattern).budget.down)) {
         let Some(mut cut) = composer.entry(&[(1, "partition")], Some(pattern)) else { break };
         cut.trigger = at(Duration::ZERO);

@@ -47,7 +47,8 @@ impl RoundSource for Maintenance {
         let duration = registry::by_name(&pattern.fault)?.shortest_duration().max(MARGIN);
         let mut maintenance = Entry { trigger: at(MARGIN), duration, ..composer.copy(pattern) };
         let is_first = !self.known.contains_key(&maintenance.fault);
-        maintenance.set_load_change(composer.any_load(is_first, composer.failover));
+        let needs_writes = is_first;
+        maintenance.set_load_change(composer.any_load(needs_writes, composer.failover));
         let mut round = composer.round(&maintenance, &[maintenance.target])?;
         if let Some((steps, took)) = self.known.get(&maintenance.fault)
             && let Some(mut crash) = composer.crash(&round, MARGIN * 3 / 4)
@@ -72,6 +73,8 @@ impl RoundSource for Maintenance {
         run.fit(round)
     }
 
+    /// Counts the crashes of a round, which follow the maintenance in its receipts. If there was no
+    /// crash, remembers the steps of the maintenance and how long it took.
     fn learn(&mut self, outcome: &RoundOutcome, _run: &RunState<'_>, log: &mut MomentLog) {
         let record = log.exploration.get_or_insert_default();
         let [work, crashes @ ..] = &outcome.receipts[..] else { return };

@@ -48,6 +48,8 @@ const fn row<S: RoundSource + Default + 'static>(name: &'static str, shares: [u3
 }
 
 impl Row {
+    /// Returns this source's percentage of the time. It depends on whether the run explores or is
+    /// plain, and on whether it has a single node, with or without power losses.
     pub(super) fn share(&self, playback: Playback, nodes: usize, settings: &Settings) -> u32 {
         let [plain, plain_with_power, cluster, single, single_with_power] = self.shares;
         let is_single_with_power = nodes == 1 && settings.has(composer::POWER_LOSS);

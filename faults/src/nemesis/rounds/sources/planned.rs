@@ -15,15 +15,20 @@ impl RoundSource for Replay {
         run.composer.playback.explores && self.position < log.replayed.len()
     }
 
+    /// Proposes the next round of the replayed run.
     fn propose(&mut self, run: &mut RunState<'_>, log: &mut MomentLog) -> Option<Proposal> {
+        // A label begins with the name of the round's source. The bursts of one theme have the same
+        // label.
         let label = |position: usize| log.replayed_sources.get(position);
         let name = |position| label(position)?.split(' ').next();
+        // Skip the rounds of sources to which the plan gives no time.
         while name(self.position).and_then(|name| run.composer.environment.share(name)) == Some(0) {
             self.position += 1;
         }
         let position = self.position;
         let round = log.replayed.get(position)?.clone();
         self.position += 1;
+        // If this round is the crash of all nodes, that crash is no longer pending.
         run.outage.take_if(|(outage, _)| **outage == round);
         let has_sequel =
             name(position) == Some(themes::NAME) && label(position) == label(position + 1);

@@ -106,6 +106,9 @@ impl Strikes {
     }
 
     /// Returns an aim at a running node. Steps that were awaited in vain move back, so that they cost little time.
+    ///
+    /// The rare moments at the head of the list are armed at once. If there are any, the wait is
+    /// `patience` times as long as usual.
     fn aim(&mut self, mut wanted: Vec<WantedMoment>, patience: u32) -> Aim {
         for candidate in &mut wanted {
             candidate.tries += self.missed.get(&candidate.moment.step()).copied().unwrap_or(0);
@@ -134,14 +137,17 @@ impl RoundSource for Strikes {
         has_more && !is_off && !run.pacer.is_behind(run.left)
     }
 
+    /// Draws a strike. A replay that does not explore cycles through the recorded strikes instead.
     fn propose(&mut self, run: &mut RunState<'_>, log: &mut MomentLog) -> Option<Proposal> {
         if !run.composer.playback.explores && !log.replayed.is_empty() {
             let earlier = &log.replayed[self.replayed % log.replayed.len()];
             self.replayed += 1;
             return run.fit(earlier.entries.clone());
         }
+        // No strike crashes all nodes while the planned crash of all nodes is still to come.
+        let may_crash_all = run.outage.is_none();
         let strike = (0..DRAW_ATTEMPTS)
-            .find_map(|_| self.draw(&mut run.composer, &mut log.catalog, run.outage.is_none()))?;
+            .find_map(|_| self.draw(&mut run.composer, &mut log.catalog, may_crash_all))?;
         run.fit(strike)
     }
 

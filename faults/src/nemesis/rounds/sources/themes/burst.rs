@@ -123,7 +123,7 @@ impl<'a, 'run> Burst<'a, 'run> {
                 outer.trigger.latest()
                     + self.composer.random.between(Duration::from_millis(1), outer.duration)
             }
-            // A single node serves nothing during most faults.
+            // A single node serves nothing during most faults, so its clients first get as long to work.
             None if scope.nodes.len() == 1 => LEAD_IN + entry.duration,
             None => self.composer.any_magnitude(BRIEF / 2, LEAD_IN * 2),
         });
@@ -180,16 +180,21 @@ impl<'a, 'run> Burst<'a, 'run> {
 
     /// Draws how long `entry` lasts, unless the system defines the class and states its length.
     fn draw_duration(&mut self, action: &dyn Fault, entry: &mut Entry) {
-        // A command does its work at once.
+        const LONGEST_COMMAND: Duration = WAIT;
+        const SHORTEST_CRASH: Duration = BRIEF;
+        const SHORTEST_OTHER_FAULT: Duration = LEAD_IN;
+        // A snapshot or a transfer does its work when it is injected, so it need not last long.
         let is_command = matches!(action.power(), Capability::Snapshot | Capability::Transfer);
         let longest = match self.entries.first() {
-            _ if is_command => WAIT,
+            _ if is_command => LONGEST_COMMAND,
             Some(outer) => outer.duration,
             None => self.theme.longest,
         };
-        let mut least = if action.tests_crashes() { BRIEF } else { LEAD_IN };
-        // The theme's length has any magnitude already. A second such draw would seldom outlast a timeout.
-        if self.entries.is_empty() && self.composer.random.chance(40) {
+        let mut least = if action.tests_crashes() { SHORTEST_CRASH } else { SHORTEST_OTHER_FAULT };
+        // The theme's limit was drawn on a logarithmic scale, and so is the duration below. Together
+        // they would seldom outlast a timeout, so the outer action often gets at least half the limit.
+        let is_outer_action = self.entries.is_empty();
+        if is_outer_action && self.composer.random.chance(40) {
             least = least.max(whole_milliseconds(longest / 2));
         }
         let has_stated_length = action.is_own() && !action.shortest_duration().is_zero();
@@ -290,7 +295,7 @@ impl<'a, 'run> Burst<'a, 'run> {
             is_aimed = self.composer.aim_at_rare(strike, catalog, fits, (MOMENTS_OF_ACTION, wait));
         }
         if !is_aimed {
-            // Few of these come within one wait.
+            // Few rare disk operations come within one wait, so many are awaited together.
             let limits = (MOMENTS_ON_DISK, wait);
             is_aimed = self.composer.aim_at_rare(strike, catalog, Moment::is_on_disk, limits);
         }

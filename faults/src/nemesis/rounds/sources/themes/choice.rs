@@ -57,7 +57,7 @@ pub(super) fn choose(
     let of_kind = composer.patterns.iter().filter(|entry| entry.kind() == pattern.kind());
     let mut classes = Vec::from_iter(of_kind.filter_map(|entry| registry::by_name(&entry.fault)));
     classes.dedup_by_key(|class| class.name());
-    // An action that takes most of the time of a theme has one turn in a run.
+    // Leave out the classes that take half of the time that a theme may have, except for crashes.
     let is_quick = |class: &&dyn Fault| {
         is_crash(*class) || experience.cost(*class) < composer.settings.work / FAILOVERS / 2
     };
@@ -121,6 +121,8 @@ fn most_novel_actions(
     })
 }
 
+/// Draws up to `size` of the classes, sorted by name. With `has_crash`, a crash is among them if
+/// the classes have any.
 fn draw_actions(
     composer: &mut Composer<'_>,
     classes: &[&'static dyn Fault],

@@ -39,6 +39,8 @@ impl Experience {
             *quickest = took.min(*quickest);
         }
         self.previous = receipts;
+        // A restart brings steps of its own, so only a burst without restarts shows the steps of
+        // its classes.
         if outcome.restarted().is_empty() {
             for receipt in &self.previous {
                 self.steps.insert(

@@ -50,6 +50,8 @@ impl RoundSource for Themes {
         Some(proposal)
     }
 
+    /// Adds a burst to the experience. If the burst began with maintenance, counts its strike as a
+    /// crash inside that maintenance.
     fn learn(&mut self, outcome: &RoundOutcome, _run: &RunState<'_>, log: &mut MomentLog) {
         self.experience.add(outcome, &mut log.played);
         if let Some(first) = outcome.receipts.first()
