@@ -60,6 +60,7 @@ impl Header {
     }
 
     fn decode(bytes: &[u8]) -> Result<Header, String> {
+        // A file that ends within the magic passes here, and is reported as cut below.
         if !bytes.starts_with(&MAGIC[..bytes.len().min(MAGIC.len())]) {
             return Err("it does not start with RAFTBKUP".to_owned());
         }
@@ -196,6 +197,7 @@ impl Writer {
             file.write_all_at(&header.encode(), 0)?;
             file.sync_data()
         })?;
+        // The first seal gives the file its final name.
         if let Some(partial) = &self.partial {
             refuse_existing(&self.path)?;
             rename_durably(partial, &self.path).map_err(BackupError::io("create", &self.path))?;

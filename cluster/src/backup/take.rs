@@ -145,6 +145,7 @@ async fn current_revision(node: SocketAddr, writer: &SharedWriter) -> Option<Ind
     let operation = Some(request::Operation::Transaction(Transaction::default()));
     let read = Request { operation, forward: true, ..Request::default() };
     match KvClient::new(channel).execute(read).await.ok()?.into_inner().outcome? {
+        // The cluster of the archive cannot be behind what was archived.
         response::Outcome::Transaction(result) => Some(result.revision).filter(|r| *r >= archived),
         _ => None,
     }
