@@ -271,7 +271,7 @@ async fn with_leases_the_leader_is_silenced_in_each_way_for_longer_than_an_elect
 
 /// Returns the successions of a run.
 async fn successions(mut environment: FakeEnvironment) -> Vec<Vec<Entry>> {
-    explore(&environment, &["partition", "slow"], 1).await;
+    explore(&environment, &["partition", "kill", "slow"], 1).await;
     let log = log(&mut environment);
     let rounds = log.sources.iter().zip(&log.strikes).filter(|(source, _)| *source == "succession");
     rounds.map(|(_, round)| round.entries.clone()).collect()
@@ -281,6 +281,7 @@ async fn successions(mut environment: FakeEnvironment) -> Vec<Vec<Entry>> {
 async fn a_leader_is_deposed_before_its_predecessor_returns_only_in_a_durable_system() {
     for (crash, is_durable) in [(3, true), (1, false)] {
         let mut round = successions(cluster(3, crash)).await.remove(0);
+        assert_eq!(round.last().unwrap().fault, "slow");
         round.retain(|entry| entry.target == Target::Leader);
         assert!(round.len() > 2, "{round:?}");
         for pair in round.windows(2) {

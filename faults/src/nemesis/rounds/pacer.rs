@@ -51,6 +51,8 @@ pub(super) struct Pacer<'a> {
     measuring_class: Option<String>,
     /// Whether there may be a failover to measure.
     can_measure: bool,
+    /// Whether the last measurement has succeeded, and is to be repeated.
+    measures_again: bool,
     /// How many nodes in a row were not missed.
     unmissed: usize,
     /// How many rounds were aimed at the next node in turn.
@@ -79,6 +81,7 @@ impl<'a> Pacer<'a> {
             measured: Vec::new(),
             measuring_class: None,
             can_measure: playback.is_scaled,
+            measures_again: false,
             unmissed: 0,
             turn: 0,
             further_turns: BTreeMap::new(),
@@ -89,6 +92,11 @@ impl<'a> Pacer<'a> {
     fn known_failover(&self) -> Option<Duration> {
         let median = self.measured.get(self.measured.len() / 2).copied();
         self.playback.failover.max(median).map(|time| time.max(SHORTEST_FAILOVER))
+    }
+
+    /// Returns whether a node was seen to take over from another.
+    pub(super) fn has_measured(&self) -> bool {
+        !self.measured.is_empty()
     }
 
     /// Returns whether an exploring run should measure a further failover. Timeouts are random, so a single time may
@@ -228,7 +236,7 @@ impl<'a> Pacer<'a> {
             let is_new = classes.iter().any(|class| self.unplayed.contains(class));
             let is_measuring = round.name == Round::FAILOVER && self.can_measure;
             // Other sources have tested many classes, so an exploring run turns to the rest.
-            let must_measure = is_measuring && self.needs_measurement();
+            let must_measure = is_measuring && (self.measured.is_empty() || self.measures_again);
             let is_needed = is_new
                 || must_measure
                 || self.unplayed.is_empty()
@@ -349,6 +357,7 @@ impl<'a> Pacer<'a> {
     /// and `Some(None)` if they did not miss the node.
     #[expect(clippy::option_option, reason = "the result of a wait that may not have ended")]
     pub(super) fn learn(&mut self, class: &str, takeover: Option<Option<Duration>>) {
+        self.measures_again = false;
         let unmissed = std::mem::take(&mut self.unmissed) + 1;
         let restarts = registry::by_name(class).is_some_and(restarts_nodes);
         let Some(takeover_time) = takeover else {
@@ -364,6 +373,7 @@ impl<'a> Pacer<'a> {
                     let place = self.measured.partition_point(|other| *other < time);
                     self.measured.insert(place, time);
                     if self.needs_measurement() {
+                        self.measures_again = true;
                         self.position = self.position.saturating_sub(1);
                     }
                 }

@@ -168,21 +168,25 @@ impl<'a> RoundBuilder<'a> {
 
     /// Deposes so many leaders in a row, each around the time at which its predecessor returns. The nodes then
     /// hold unfinished work of several leaders.
+    ///
+    /// A system that does not survive an outage gets one fault at a time, and no kill: the restart could lose the
+    /// writes that the returning node has missed.
     pub(super) fn add_succession(&mut self, leaders: usize) {
         let may_overlap = self.settings.budget.survives_outage(self.settings.nodes);
-        let delay_ms = 30 + self.random.below(71);
+        // Beyond 66 ms, `slow` with its jitter counts against the budget.
+        let delay_ms = 30 + self.random.below(if may_overlap { 71 } else { 37 });
         // An election takes a timeout, and some messages one after the other.
         let election = ms(600 + 5 * delay_ms);
         let mut trigger = Trigger::At { time: ms(200) };
         for _ in 0..leaders {
-            let Some(fault) = self.unseating(trigger) else { break };
+            let Some(fault) = self.unseating(trigger, /* may_kill */ may_overlap) else { break };
             let start = trigger.latest();
             let end = start + self.random.between(election, election + ms(500));
             // A fault that waits for a new leader mostly begins early, and must not end early too.
             let head_start = (start - trigger.earliest()) / 5;
             self.add_unless_active(Entry { duration: end - start + head_start, ..fault });
             if !may_overlap {
-                // The heal must be complete, even when the round is scaled down.
+                // If scaling makes this gap too short for the heal, the budget ends the round here.
                 trigger = Trigger::At { time: end + ms(300) };
                 continue;
             }
@@ -300,14 +304,15 @@ impl<'a> RoundBuilder<'a> {
     }
 
     fn unseat_leader(&mut self, trigger: Trigger) {
-        let entry = self.unseating(trigger);
+        let entry = self.unseating(trigger, /* may_kill */ true);
         self.entries.extend(entry);
     }
 
     /// Draws a fault that replaces the leader.
-    fn unseating(&mut self, trigger: Trigger) -> Option<Entry> {
+    fn unseating(&mut self, trigger: Trigger, may_kill: bool) -> Option<Entry> {
         let mut choices = UNSEAT.to_vec();
         choices.retain(|(_, step)| self.available(step.fault).is_some());
+        choices.retain(|(_, step)| may_kill || step.fault != "kill");
         let step = self.random.weighted(&choices)?;
         self.step_entry(&step, trigger)
     }

@@ -1,7 +1,7 @@
 //! The supervisor: a small process that owns every process of a run, so that nothing outlives the
 //! harness, however the harness ends.
 //!
-//! [`Supervisor::start`] runs this program again as `harness supervisor`, in its own session, so that
+//! [`Supervisor::start`] runs this program again as `harness guardian`, in its own session, so that
 //! signals from the terminal do not reach it. The supervisor holds one end of a socket pair and is a
 //! subreaper. It starts nodes on request, each in its own process group, and reports when they end.
 //! The harness closes the other end of the pair when it exits or is killed. The supervisor then sends
@@ -127,7 +127,7 @@ pub struct ProcessExit {
 /// A callback that runs on the reader thread whenever a node exits.
 pub type ExitHook = Box<dyn Fn(ProcessExit) + Send + Sync>;
 
-/// The flags of the hidden `harness supervisor`.
+/// The flags of the hidden `harness guardian`.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Args {
     /// The inherited socket to the harness

@@ -1,6 +1,6 @@
 //! The supervisor process: a single thread with a poll loop, and no async runtime.
 //!
-//! It runs as `harness supervisor --socket-fd N`, which only [`super::Supervisor::start`] uses. When
+//! It runs as `harness guardian --socket-fd N`, which only [`super::Supervisor::start`] uses. When
 //! the harness is gone, the supervisor kills and reaps all its descendants and exits. It does not
 //! restart nodes, judge exits or write files. It only opens or masks the logs of the nodes, and
 //! at the end removes the files and runs the command that it was told to.

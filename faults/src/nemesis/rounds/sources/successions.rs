@@ -11,9 +11,9 @@ use crate::schedule::rounds::succession;
 use std::time::Duration;
 
 pub(super) const NAME: &str = "succession";
-/// The failovers of a succession take at most one of so many parts of the run.
+/// A succession takes no more than about one of so many parts of the run.
 const LONGEST_PART: u32 = 12;
-/// Only few elections go wrong, so even a short run gives them this much time, in up to half of its length.
+/// Only few elections go wrong. So even a short run gives them this much time, if that is enough for dozens.
 const LEAST_TIME: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
@@ -23,20 +23,23 @@ pub(super) struct Successions {
 }
 
 impl RoundSource for Successions {
-    fn is_due(&self, run: &RunState<'_>, _log: &MomentLog) -> bool {
-        let is_off = run.composer.environment.share(NAME) == Some(0);
+    fn is_due(&self, run: &RunState<'_>, log: &MomentLog) -> bool {
+        let composer = &run.composer;
+        let is_on = composer.playback.explores && composer.environment.share(NAME) != Some(0);
+        let is_fast = composer.failover * 60 <= LEAST_TIME;
         let is_behind = self.played < LEAST_TIME.min(run.elapsed / 2);
-        run.composer.playback.explores && is_behind && !is_off
+        is_on && is_fast && is_behind && log.replayed.is_empty()
     }
 
     fn propose(&mut self, run: &mut RunState<'_>, _log: &mut MomentLog) -> Option<Proposal> {
         let composer = &mut run.composer;
         let pattern = composer.pick(&composer.patterns.clone())?;
         let scope = Scope::of(pattern, composer.environment);
-        let has_fixed_leader = scope.leader().is_some() && scope.leader_changes() == 0;
+        let has_failovers = scope.leader_changes() > 0 || run.pacer.has_measured();
         let longest = composer.settings.work / LONGEST_PART;
-        let leaders = longest.div_duration_f64(composer.failover) as usize;
-        if has_fixed_leader || scope.nodes.len() < 2 || leaders < 2 {
+        let time_per_leader = composer.failover * 2;
+        let leaders = longest.div_duration_f64(time_per_leader) as usize;
+        if !has_failovers || scope.nodes.len() < 2 || leaders < 2 {
             return None;
         }
         let mut settings = composer.settings_of(pattern);
