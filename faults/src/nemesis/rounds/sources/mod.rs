@@ -30,7 +30,7 @@ pub(super) const SOURCES: [Row; 11] = [
     row::<planned::Drawn>("drawn", [80, 10, 2, 5, 5]),
     row::<themes::Themes>(themes::NAME, [0, 0, 58, 50, 28]),
     row::<lags::Lags>("absence", [0, 0, 10, 0, 0]),
-    row::<successions::Successions>(successions::NAME, [0, 0, 12, 0, 0]),
+    row::<successions::Successions>(successions::NAME, [0, 0, 10, 0, 0]),
     row::<maintenance::Maintenance>("maintenance", [0, 0, 10, 10, 7]),
     row::<silences::Silences>("silence", [0, 0, 30, 0, 0]),
     row::<swaps::Swaps>("swap", [0, 0, 3, 0, 0]),

@@ -67,7 +67,7 @@ impl<'a, 'run> Burst<'a, 'run> {
         };
         burst.add_related(&theme.actions, earlier, node, Timing::After);
         let outer = registry::by_name(&burst.entries.first()?.fault)?;
-        for _ in 0..burst.composer.random.below(MOST_INNER_ACTIONS + 1) {
+        for _ in 0..=burst.composer.random.below(MOST_INNER_ACTIONS) {
             burst.add_related(&theme.actions, outer, burst.nodes[0], Timing::Inside);
         }
         // A crash meets another state each time, so it is worth repeating when its pairs are no longer new.
