@@ -66,6 +66,10 @@ pub(crate) trait DynCalls: Send {
 
     /// Returns the effect of each call, and interns the states that the effects name. All outcomes
     /// count as unknown unless `use_answers` is true.
+    ///
+    /// A call's *shape* ([`Spec::shape`]) is its precondition and postcondition: a read of 3 needs
+    /// the state 3 and leaves it unchanged. Its *effect* is the shape with each state *interned*,
+    /// that is, replaced by a [`StateId`]. So an effect does not depend on the types of the spec.
     fn intern_effects(&mut self, use_answers: bool) -> Vec<Effect>;
 
     /// Returns the number of interned states.
@@ -210,6 +214,7 @@ impl<S: Spec> DynCalls for TypedCalls<S> {
                 Some(answer) if use_answers => Some(&answer.ret),
                 _ => None,
             };
+            // The shape says which states the call needs and leaves. The effect has their numbers.
             effects.push(known.effect(S::shape(&call.op, ret)));
         }
         self.states = known.states;

@@ -168,6 +168,11 @@ impl CallDependencies {
     ///
     /// A *mutator* is a call that sets the state. A kept mutator that ended before a call started
     /// *shields* that call from everything that ended before the mutator started.
+    /// `uses_shields` is false for a call that needs exactly one state, unless `shields_reads` is
+    /// set. Such a call is removed if any possible dependency is missing, however old.
+    ///
+    /// A call is *missing* if the draft leaves it out, or if it precedes the window. `item.before`
+    /// is the latest end among the possible dependencies of `item` that precede the window.
     fn remove_dependents(&self, draft: &mut Draft) -> bool {
         let Draft { kept, left_out, .. } = draft;
         let mut removed_state_changer = false;

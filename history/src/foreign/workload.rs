@@ -1,7 +1,9 @@
-//! Infers the workload of a history from its functions.
+//! Infers the workload of a history from its functions, their arguments and their answers.
 //!
-//! With the wrong workload, the verdict would be meaningless. So if no workload fits, or more than
-//! one, the caller must name the workload.
+//! With the wrong workload, the verdict would be meaningless. So supporting all invoked functions
+//! is not enough for most workloads: `first_fitting` also requires evidence, such as a `transfer`
+//! for `bank`. If several workloads fit, the first in `WORKLOADS` is chosen. If no workload fits,
+//! the caller must name one.
 
 use super::{raw, unsupported};
 use crate::exact::is_exact_number;

@@ -9,7 +9,7 @@ use super::spec::Possible;
 use checker::Call;
 use std::collections::{HashSet, VecDeque};
 
-/// A set of slots. Each open call has one.
+/// A set of open calls. A call's *slot* is its bit in the set, and is reused after the call returns.
 type Slots = u128;
 
 /// How many of the latest cuts are kept.
@@ -57,11 +57,17 @@ pub(super) struct Sweep {
     pub(super) started: usize,
     /// For each call, whether it changes the state in some legal order.
     pub(super) has_effect: Vec<bool>,
+    /// The latest cuts, oldest first.
     pub(super) cuts: VecDeque<Cut>,
 }
 
 /// Sweeps `calls`, which are sorted by start, up to the returns at the time `until`. Each step is taken from `budget`.
-/// Returns `None` if the budget is spent, too many calls are open, or a step cannot be evaluated.
+///
+/// The sweep stops early at the first returning call that no legal order contains. The result holds that call, if any,
+/// how many calls had started, which calls can change the state, and the latest cuts. A *cut* is a moment at which all
+/// legal orders agree on the state and the answered calls, so an excerpt of the history can begin there.
+///
+/// Returns `None` if the budget is spent, a step cannot be evaluated, or the open calls need more than the 128 [`Slots`].
 pub(super) fn sweep(
     start: &Possible,
     calls: &[Call<Possible>],

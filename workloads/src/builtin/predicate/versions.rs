@@ -157,7 +157,11 @@ impl KeyAccess {
     }
 }
 
-/// Invokes the transactions, and calls `complete` where each ended. Those of unknown outcome end last.
+/// Builds the checker's history by replaying the starts and ends of the transactions in time order.
+///
+/// That history has no timestamps: real-time order follows from the order of invocations and completions. `complete`
+/// is called once with the index of each transaction, to record its outcome and accesses. Transactions without an end
+/// time complete last.
 fn in_order(table: &Table<'_>, complete: impl Fn(&mut History, usize)) -> History {
     let mut history = History::new(DataType::List);
     // The running transactions as `(end, txn)`, so that the next to end comes first.
@@ -172,7 +176,9 @@ fn in_order(table: &Table<'_>, complete: impl Fn(&mut History, usize)) -> Histor
         }
         let process =
             if let Process::Client(number) = operation.process { number } else { u64::MAX };
-        // Equal times are concurrent, but a process keeps its order. The later completion replaces this one.
+        // A transaction that ends exactly at this start is still open, because equal times are concurrent. But `invoke`
+        // records process order only after a commit, so the predecessor in this process is marked as committed early.
+        // It stays in `open`, and `complete` later replaces this provisional completion.
         if let Some(previous) = latest_of_process.insert(process, txn)
             && open.contains(&(operation.start, previous))
             && answer(table.operation(previous)).is_some()

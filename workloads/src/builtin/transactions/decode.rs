@@ -216,7 +216,10 @@ fn is_list_of_micros(value: &Value) -> bool {
     value.as_array().is_some_and(|items| !items.is_empty() && items.iter().all(Value::is_array))
 }
 
-/// Converts a read or write of one register.
+/// Converts a read or write of one register to a transaction with one access.
+///
+/// An answer is *impossible* if no correct system gives it, such as an `ok` with 4 for a write of 3. That is a
+/// violation, not a decoding error, and the outcome of the write counts as unknown.
 fn single(operation: &Operation) -> Result<Transaction<'_>, String> {
     let key = Cow::Borrowed(operation.key.as_deref().unwrap_or_default());
     let mut impossible = None;
@@ -224,6 +227,7 @@ fn single(operation: &Operation) -> Result<Transaction<'_>, String> {
         let read = answer(operation).map(|value| Datum::from_json(value).into_iter().collect());
         Access::Read(read)
     } else {
+        // An `ok` must hold the written value, null or an acknowledgement. A write has no result, hence `()`.
         if let Response::Impossible(why) = acknowledged(operation, ())? {
             impossible = Some(why);
         }
