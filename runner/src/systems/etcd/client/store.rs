@@ -9,6 +9,7 @@ use super::super::api::{
 };
 use super::watch::{OpenWatch, WatchProgress};
 use super::{EtcdClient, Repeat, SeenRevision, final_error};
+use tokio::sync::Mutex;
 use workloads::{
     ClientError, Committed, Guard, Store, StoreEntry, StoreFuture, StoreStep, WatchBatch,
 };
@@ -122,29 +123,36 @@ impl Store for EtcdClient {
 
     fn watch(&mut self, prefix: String, from: u64) -> StoreFuture<'_, WatchBatch> {
         Box::pin(async move {
-            let mut open = self.watch.take();
+            // The stream that the next attempt may continue.
+            let kept = &Mutex::new(self.watch.take());
             let prefix = prefix.as_str();
             // The attempt also needs time to open the stream, and to ask for the status if nothing has changed.
             let wait = self.attempt / 3;
-            let send = |node, mut stub| {
-                // Only the first attempt may continue the stream of the last call.
-                let open = open.take().filter(|open| open.is_at(node, prefix, from));
-                async move {
-                    let mut open = match open {
-                        Some(open) => open,
-                        None => OpenWatch::open(&mut stub, node, prefix, from).await?,
-                    };
-                    let progress = open.next(&mut stub, wait).await?;
-                    let seen_revision = None;
-                    Ok(((progress, open), seen_revision))
+            let send = |node, stub| async move {
+                let mut kept = kept.lock().await;
+                let mut open = match kept.take().filter(|open| open.is_at(node, prefix, from)) {
+                    Some(open) => open,
+                    None => OpenWatch::open(stub, node, prefix, from).await?,
+                };
+                // A timeout here may lose changes, so it must drop the stream.
+                let progress = open.next(wait).await?;
+                // From here on, the stream outlives a timeout. A new one would hide what a member sends after a stall.
+                let open = kept.insert(open);
+                if matches!(&progress, WatchProgress::Batch(batch) if batch.changes.is_empty())
+                    && let Err(error) = open.check_connection().await
+                {
+                    *kept = None;
+                    return Err(error);
                 }
+                let seen_revision = None;
+                Ok((progress, seen_revision))
             };
             match self.perform(Repeat::Always, send).await? {
-                (WatchProgress::Batch(batch), open) => {
-                    self.watch = Some(open);
+                WatchProgress::Batch(batch) => {
+                    self.watch = kept.lock().await.take();
                     Ok(batch)
                 }
-                (WatchProgress::Compacted { oldest }, _) => {
+                WatchProgress::Compacted { oldest } => {
                     self.oldest_revision = Some(oldest);
                     let message = format!("the oldest revision is {oldest}");
                     Err(final_error(Some(AttemptError::new(COMPACTED, message))))

@@ -47,6 +47,8 @@ struct Script {
     calls: Vec<String>,
     /// The ID of the leader; 0 if there is none.
     leader: u64,
+    /// Whether the next request for the status stays unanswered.
+    is_stalled: bool,
 }
 
 /// A fake member. Its ID is the number of its node.
@@ -96,6 +98,12 @@ async fn reply<B: prost::Message + Default + 'static>(
     Ok(grpc.client_streaming(Answers { answer, is_stream }, request).await)
 }
 
+fn silent_stream() -> Response<Body> {
+    type Piece = Result<hyper::body::Frame<bytes::Bytes>, Status>;
+    let pieces = tonic::codegen::tokio_stream::pending::<Piece>();
+    Response::new(Body::new(http_body_util::StreamBody::new(pieces)))
+}
+
 impl Fake {
     fn header(&self, revision: i64) -> Option<Header> {
         Some(Header { member_id: self.member, revision, raft_term: 2 })
@@ -103,7 +111,7 @@ impl Fake {
 
     async fn answer(self, request: Request<Body>) -> Result<Response<Body>, Infallible> {
         let (service, method) = request.uri().path().rsplit_once('/').unwrap();
-        let services = ["KV", "Maintenance", "Cluster", "Lease"];
+        let services = ["KV", "Maintenance", "Cluster", "Lease", "Watch"];
         assert!(services.iter().any(|name| service == format!("/etcdserverpb.{name}")));
         let method = method.to_owned();
         let (line, leader) = {
@@ -118,9 +126,11 @@ impl Fake {
         };
         let head = |revision| self.header(revision);
         match (method.as_str(), line) {
+            ("Watch", _) => Ok(silent_stream()),
             ("Status", _) => {
+                let answers = !std::mem::take(&mut self.script.lock().is_stalled);
                 let status = StatusResponse { header: head(1), leader, ..Default::default() };
-                reply(request, Some(Ok(status))).await
+                reply(request, answers.then_some(Ok(status))).await
             }
             ("MemberList", _) => {
                 let member = |id| Member {
@@ -382,4 +392,14 @@ async fn a_renewal_counts_only_if_the_log_confirms_it() {
         assert_eq!(renewed.map_err(|error| error.class), expected, "{lines:?}");
         assert_eq!(members.told(), [], "the revision of a renewal may be stale");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watch_keeps_its_stream_through_a_stall_of_the_member() {
+    let members = members(ONE, 1, &[]);
+    members.script.lock().is_stalled = true;
+    let batch = members.client().store(DEADLINE).unwrap().watch("k".to_owned(), 5).await;
+    assert_eq!(batch.unwrap().through, 4);
+    assert!(!members.script.lock().is_stalled);
+    assert_eq!(members.calls(), ["n1 Watch"]);
 }

@@ -32,12 +32,14 @@ pub(super) struct OpenWatch {
     /// The first revision that was not reported yet.
     from: u64,
     stream: Streaming<WatchResponse>,
+    /// The connection that carries the stream.
+    stub: Stub,
     is_cancelled: bool,
 }
 
 impl OpenWatch {
     pub(super) async fn open(
-        stub: &mut Stub,
+        mut stub: Stub,
         node: NodeId,
         prefix: &str,
         from: u64,
@@ -46,7 +48,7 @@ impl OpenWatch {
         let range_end = prefix_end(prefix);
         let create = Some(WatchCreateRequest { key, range_end, start_revision: from });
         let stream = stub.watch(WatchRequest { create }).await?;
-        Ok(Self { node, prefix: prefix.to_owned(), from, stream, is_cancelled: false })
+        Ok(Self { node, prefix: prefix.to_owned(), from, stream, stub, is_cancelled: false })
     }
 
     /// Returns whether this stream can be reused for a watch with these arguments.
@@ -54,13 +56,20 @@ impl OpenWatch {
         !self.is_cancelled && self.node == node && self.prefix == prefix && self.from == from
     }
 
+    /// Succeeds if the stream's connection still reaches the member. A refusal to tell the status shows that too.
+    pub(super) async fn check_connection(&mut self) -> Result<(), AttemptError> {
+        if let Err(error) = self.stub.status(StatusRequest {}).await
+            && error.code() != Code::Unimplemented
+            && !error.message().ends_with("permission denied")
+        {
+            return Err(error.into());
+        }
+        Ok(())
+    }
+
     /// Waits up to `wait` for a change, and returns all changes that have arrived by then. If there are none because
     /// the revision to watch from was compacted, returns the oldest revision instead.
-    pub(super) async fn next(
-        &mut self,
-        stub: &mut Stub,
-        wait: Duration,
-    ) -> Result<WatchProgress, AttemptError> {
+    pub(super) async fn next(&mut self, wait: Duration) -> Result<WatchProgress, AttemptError> {
         let mut changes: Vec<StoreEntry> = Vec::new();
         for _ in 0..RESPONSES_MAX {
             // After the first change, take only the responses that have already arrived.
@@ -81,15 +90,6 @@ impl OpenWatch {
                     );
                 }
                 _ => return Err(AttemptError::new(STATUS, "the watch has ended")),
-            }
-        }
-        if changes.is_empty() {
-            // Report an empty batch only if the member is still reachable. A refusal to tell its status shows that too.
-            if let Err(error) = stub.status(StatusRequest {}).await
-                && error.code() != Code::Unimplemented
-                && !error.message().ends_with("permission denied")
-            {
-                return Err(error.into());
             }
         }
         let revisions = changes.iter().map(|change| change.revision);
