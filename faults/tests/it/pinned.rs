@@ -45,5 +45,5 @@ async fn plain_runs_keep_their_rounds() {
         digest(3, None, |_, playback| playback.may_omit = true).await,
         digest(5, None, |settings, _| settings.budget.crash = 2).await,
     ];
-    assert_eq!(digests, [4131427107, 3205311742, 3341936353, 3123268399, 2935875785, 3056502235]);
+    assert_eq!(digests, [3675684190, 2720392056, 3376421414, 3123268399, 3534583984, 1989345871]);
 }

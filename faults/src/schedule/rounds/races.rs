@@ -2,7 +2,7 @@
 
 use super::recipes::{AT_CRASH_POINT, BRIEF, TOGETHER, with};
 use crate::network::link::Heal;
-use crate::network::shape::PartitionShape::{Isolate, OneWayIn, OneWayOut};
+use crate::network::shape::PartitionShape::{Halves, Isolate, OneWayIn, OneWayOut};
 use crate::schedule::recipes::{After, NOW, Recipe, Start, Step, delay, divide, step};
 use crate::target::Target::{All, Follower, Followers, Leader, LeaderMinority};
 
@@ -26,6 +26,24 @@ pub(super) static RACES: &[Recipe] = &[
             divide(OneWayIn, Leader, NOW, (250, 250)),
             divide(OneWayOut, Leader, After(20, 70), (560, 560)).same_as(0),
             divide(OneWayIn, Leader, After(274, 274), (360, 360)).same_as(0),
+        ],
+    },
+    Recipe {
+        name: "long-log-campaigns",
+        about: "a deposed leader returns with a long uncommitted log, while its successor has committed only a little",
+        start: Start::End,
+        steps: &[
+            divide(Halves, Leader, NOW, (480, 700)),
+            divide(Isolate, Leader, After(5, 60), (600, 700)).before_heal_of(0),
+        ],
+    },
+    Recipe {
+        name: "two-elections-missed",
+        about: "a deposed leader returns to a leader whose first append lies beyond the point where their logs part",
+        start: Start::End,
+        steps: &[
+            divide(Isolate, Leader, NOW, (650, 800)),
+            step("transfer", Follower, After(100, 170), BRIEF).before_heal_of(0),
         ],
     },
     Recipe {
@@ -131,6 +149,15 @@ pub(super) static RACES: &[Recipe] = &[
         steps: &[
             divide(Isolate, Leader, NOW, (750, 750)),
             step("snapshot", Leader, After(100, 250), BRIEF).before_heal_of(0),
+        ],
+    },
+    Recipe {
+        name: "last-commit-missed",
+        about: "a minority misses only the last entries that a leader commits, and then competes in the election",
+        start: Start::End,
+        steps: &[
+            divide(Isolate, Followers, NOW, (100, 100)),
+            divide(Isolate, Leader, After(40, 80), (600, 700)),
         ],
     },
     Recipe {

@@ -35,6 +35,15 @@ pub(super) static RECIPES: &[Recipe] = &[
         ],
     },
     Recipe {
+        name: "slow-disks-vote",
+        about: "votes and entries take long to reach the disks, and must not count before",
+        start: Start::AnyTime,
+        steps: &[
+            with(r#"{"ms":130}"#, step("disk-slow", All, NOW, (1500, 1900))),
+            step("transfer", Follower, After(100, 300), BRIEF),
+        ],
+    },
+    Recipe {
         name: "leader-disk-decides",
         about: "a majority is only reached with the slow disk of the leader",
         start: Start::AnyTime,
