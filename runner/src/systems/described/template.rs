@@ -208,8 +208,8 @@ pub(super) fn addressed_node(name: &str) -> Option<NodeId> {
 pub(super) fn names(text: &str) -> Vec<&str> {
     let names_in = |piece| match piece {
         Piece::Text(_) => Vec::new(),
-        // In released files, this is an escaped text.
         // Earlier releases had no placeholders for certificates, so `{{certificate}}` stays an escape and names none.
+        Piece::Doubled(name) if is_certificate(name) => Vec::new(),
         Piece::Name(name) | Piece::Doubled(name) => vec![name],
         Piece::List(list) => names(list.item),
     };
