@@ -192,7 +192,7 @@ impl<'a> Trial<'a> {
 
     /// Returns whether the user's client got its answers without a packet to the sandboxed server.
     fn has_client_bypassed_network(&self) -> bool {
-        // A built-in client always uses the network, through a proxy whose packets are not counted.
+        // A built-in client always uses the network, but the packets of its proxy are not counted.
         let is_program = self.sandbox.live.tested_system().profile().clients.is_program;
         let is_built_in = !is_program && self.settings.new_client.is_none();
         self.settings.plan.has_client_program() && !is_built_in && !self.server.has_traffic()

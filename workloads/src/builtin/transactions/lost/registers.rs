@@ -38,7 +38,7 @@ struct Register<'a> {
 /// Groups the accesses by register, and adds the missing writes of each register to `losses`.
 pub(super) fn find(search: &Search<'_>, losses: &mut Losses) {
     let keys = visits_by_key(search);
-    // Skip registers whose initial value was written again, because their reads are ambiguous.
+    // Skip a register if its initial value was written again, because its reads are ambiguous.
     let keys = (0..).zip(&keys).filter(|(key, _)| search.rewritten.binary_search(key).is_err());
     let registers = keys.map(|(key, visits)| Register::new(search, key, visits));
     let promise = search.promise;
