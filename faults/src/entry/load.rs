@@ -110,7 +110,6 @@ impl LoadChange {
             self.value_bytes = u16::try_from(random.extreme(u16::MAX.into())).ok();
         }
         if !limits.keeps_keys && random.chance(20) {
-            // The maximum, halved up to four times.
             self.cold_keys = Some(MOST_COLD_KEYS >> random.below(5));
         }
         self

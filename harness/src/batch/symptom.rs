@@ -35,7 +35,6 @@ pub(crate) struct Symptom {
 }
 
 impl Symptom {
-    /// Describes the failure of a check. Only an invalid check has a broken promise and a reason.
     fn new(check: &Check, workload: &str) -> Self {
         let (promise, (kind, released_kind)) = match check.verdict {
             Verdict::Invalid => (promise(check, workloads::by_name(workload)), kinds(check)),

@@ -21,7 +21,6 @@ pub(super) fn execute(args: &CleanArgs) -> Result<Exit, Failure> {
     if let Some(summary) = &removed_images {
         say(summary.clone())?;
     }
-    // If there were images to remove, the lack of Docker is not an error.
     if removed_images.is_some() && exact::on_path("docker").is_none() {
         return Ok(Exit::Valid);
     }

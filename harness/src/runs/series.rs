@@ -230,7 +230,6 @@ impl Series<'_> {
     /// Prints and counts the run of a child process. Returns whether it ends the series.
     fn add_child(&mut self, number: u64, end: &RunEnd) -> bool {
         let RunEnd { document, exit, errors } = end;
-        // A child that was interrupted before it could name its run is neither shown nor counted.
         if *exit == Exit::Interrupted && document.run.is_empty() {
             self.worst = self.worst.worse(*exit);
             return false;

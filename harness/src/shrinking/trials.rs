@@ -158,7 +158,6 @@ impl<'a> RealTrials<'a> {
             self.track_errors(&document)?;
             let found = symptoms(&document, command.value("workload").unwrap_or_default());
             if found.iter().any(|symptom| self.is_wanted(symptom)) {
-                // Remember the slowest run of this trial that showed the failure.
                 if counts.hits == 0 || began.elapsed() > self.measured.length {
                     self.measured = MeasuredRun { length: began.elapsed(), time: candidate.time };
                 }

@@ -53,7 +53,6 @@ pub(crate) fn run(
         progress.show(sum.progress(simulation, planned));
         if sum.failed() {
             progress.show(busy("Shrinking", "what led to the violation"));
-            // The closure tells the shrinker whether the history of a smaller episode is still invalid.
             sum.smallest = shrink(&episode, |history| {
                 let judged = judge(history, &sum.options);
                 judged.is_ok_and(|document| document.verdict == Verdict::Invalid)

@@ -109,7 +109,6 @@ impl Filter {
             || self.sources.iter().any(|wanted| wanted == source)
     }
 
-    /// Returns whether `--grep` matches the text without its colour codes. Without `--grep`, every text matches.
     fn matches(&self, text: &[u8]) -> bool {
         let plain = || without_colours(&String::from_utf8_lossy(text)).into_owned();
         self.pattern.as_ref().is_none_or(|pattern| {
@@ -250,7 +249,6 @@ fn operations<'a>(
 fn merge(streams: Vec<Stream<'_>>) -> impl Iterator<Item = Result<OutputLine, Failure>> {
     let mut streams: Vec<_> = streams.into_iter().map(Iterator::peekable).collect();
     std::iter::from_fn(move || {
-        // The sort key of each stream's next item. An error counts as time 0.
         let heads = streams.iter_mut().enumerate().filter_map(|(position, stream)| {
             let time = stream.peek()?.as_ref().map_or(Some(Nanos(0)), |line| line.time);
             Some((time.is_none(), time, position))

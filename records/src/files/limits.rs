@@ -51,7 +51,6 @@ impl LimitNote {
         let note = Self { detail: masked(&self.detail), ..*self };
         let mut text = serde_json::to_string(&note)? + "\n";
         if file.metadata()?.len() == 0 {
-            // A new file starts with a header line.
             text = format!("{{\"limits\":{FORMAT}}}\n{text}");
         }
         file.write_all(text.as_bytes())

@@ -275,7 +275,7 @@ impl PlanRecord {
 
     /// Returns the settings from which the faults are drawn.
     pub fn schedule_settings(&self) -> faults::Settings {
-        // With several kinds of nodes, the kind that faults aim at gives the number of nodes and the budget.
+        // With several kinds of nodes, the first kind that faults aim at stands for the cluster.
         let watched = self.watched_kind();
         faults::Settings {
             classes: self.faults.clone(),

@@ -156,7 +156,6 @@ impl Streak {
         self.failed_until = self.failed_until.max(attempt.ended);
         self.asked_until = self.asked_until.max(attempt.ended);
         if self.success.is_none() {
-            // `scattered` is the span and the number of all failures, including those before a pause.
             let from = self.scattered.map_or(self.from, |(span, _)| span.from);
             let span = Wait { from, to: self.failed_until, has_ended: false };
             self.scattered = Some((span, self.failures() + 1));

@@ -66,7 +66,6 @@ impl Fault for Snapshot {
             let calls = context.nodes.iter().map(|&node| administration.snapshot(node));
             let results = run_all(calls.collect()).await;
             let taken: Vec<&SnapshotTaken> = results.iter().flatten().collect();
-            // The injection fails only if no node took a snapshot.
             match results.first() {
                 Some(Err(error)) if taken.is_empty() => Err(error.clone()),
                 _ => Ok(json!(taken)),

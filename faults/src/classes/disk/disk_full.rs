@@ -53,7 +53,6 @@ impl Fault for DiskFull {
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
-        // A target that exceeds the crash budget gets the weight 0.
         let fits =
             |target: Target, weight| if target.size(nodes) <= budget.crash { weight } else { 0 };
         let choices = [

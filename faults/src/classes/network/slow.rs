@@ -213,7 +213,7 @@ impl Fault for Slow {
 
 fn prove(deltas: &[TrafficDelta]) -> Evidence {
     let slowed = traffic::total(deltas, |counters| counters.slowed);
-    // Those of the slowed pieces that got less than the requested delay.
+    // `prompt` counts the pieces that got less than the requested delay, or none at all.
     let prompt = traffic::total(deltas, |counters| counters.prompt);
     let (effective, reason) = if deltas.is_empty() {
         (false, "it never took effect".to_owned())

@@ -35,7 +35,6 @@ fn simulate(args: &SimulateArgs, layers: Layers) -> Result<Exit, Failure> {
     let (document, smallest) = store::simulation::run(&simulation, layers, args.output.quiet)?;
     let exit = Exit::from(document.verdict);
     let text = if args.output.json {
-        // The JSON leaves all durations at zero.
         summary::json(&VerdictDocument { seconds: Seconds::default(), ..document })?
     } else {
         let again = repeat_command(&simulation, layers);

@@ -275,7 +275,6 @@ fn unwritable(error: serde_json::Error) -> Failure {
 fn verdict_line(document: &VerdictDocument, context: &Context, style: &Style) -> String {
     let total = document.totals();
     let mut parts = vec![context.workload.clone()];
-    // Leave out a length below half a millisecond, or beyond that of any run.
     let has_plausible_length =
         (0.0005..LONGEST_RUN_NANOS as f64 / 1e9).contains(&document.seconds.run);
     if has_plausible_length {

@@ -69,7 +69,6 @@ pub(in crate::verdicts) fn drop_useless_time(
     }
     for check in checks {
         check.drop_time_warnings();
-        // `TOO_SHORT` marks a check that has no hint but to run for longer. `remove` returns whether it was set.
         if check.is(CheckName::Coverage) || check.remove(fact::TOO_SHORT) {
             check.hints.clear();
         }

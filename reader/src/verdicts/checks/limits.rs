@@ -371,7 +371,6 @@ fn missing_files(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
 
 /// Finds an illegal instruction in an emulated machine. Behind a wrapper, only a log shows it.
 fn missing_instruction(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
-    // Return `None` unless the run was emulated.
     evidence.further.limits.iter().find(|note| note.limit == Limit::Emulated)?;
     let mut times = Vec::from_iter(first_logged(evidence, reports_illegal_instruction));
     let crash =

@@ -131,7 +131,6 @@ impl Origin {
         });
         let culprit = row_of(explanation.culprit);
         let contradicted = row_of(explanation.contradicted);
-        // If no operation is known to be contradicted, the last failed operation counts as the conflict.
         if let Some(row) = contradicted.or(failed)
             && let Some(completed) = row.completed
         {
@@ -308,8 +307,6 @@ impl Origin {
         receipts: &[Receipt],
     ) {
         let involved_nodes = [self.nodes.as_slice(), leaders].concat();
-        // For a handover between shards: whether it moved keys into the group that held the failed key. Otherwise
-        // `None`.
         let moves_key = |fault: &Injection| self.moves_key(receipt_of(fault, receipts)?);
         let is_near = |fault: &&Injection| {
             if let Some(has_moved_key) = moves_key(fault) {
@@ -415,7 +412,7 @@ impl Origin {
             more if files.len() >= RECORDED_FILES => format!("{named}, and at least {more} more"),
             more => and_more(&named, more),
         };
-        // With several nodes, the text reads "n1 and n2 lost unsynced data, n1 in FILES".
+        // With several nodes, the text reads "n1, n2 lost unsynced data, n1 in FILES".
         let example = if losers.len() > 1 { format!(", {node}") } else { String::new() };
         Some(format!("; {} lost unsynced data{example} in {named}", listed(losers)))
     }

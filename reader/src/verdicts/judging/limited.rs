@@ -100,7 +100,6 @@ pub(super) struct LimitedPipe<'a> {
 
 impl Read for LimitedPipe<'_> {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        // Wait for data in short polls, and check the limits between them. The first poll does not wait.
         let mut wait_ms = 0;
         loop {
             match poll(&mut [PollFd::new(self.pipe.as_fd(), PollFlags::POLLIN)], wait_ms) {

@@ -336,7 +336,7 @@ fn judge_since(
 
     let effects = model::effects(recorded, workload_check.as_ref(), options);
     let facts = Facts { effects: effects.as_ref(), ..facts };
-    // With several kinds of node, `watched` has only the roles and indexes of the kind that faults aim at.
+    // With several kinds of node, `watched` has only the roles and indexes of the first kind that faults aim at.
     let watched_kind = recorded.plan.as_ref().and_then(|plan| plan.watched_kind());
     let observations = &records::Observation::of_kind(facts.observations, watched_kind);
     let evidence = Evidence {

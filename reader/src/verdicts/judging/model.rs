@@ -63,7 +63,6 @@ pub(super) fn effects(
 ) -> Option<ModelEffects> {
     // Only a run has a plan, so a history from a file gets no effects.
     let model = recorded.plan.as_ref().and(recorded.model)?;
-    // Without a valid verdict, the search for effects gets only a short time.
     if search?.verdict != Verdict::Valid {
         return Some(brief_effects(model, &recorded.history, options));
     }

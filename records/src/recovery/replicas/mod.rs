@@ -93,7 +93,6 @@ impl Node {
         self.is_moving = self.has_index && self.index > 0 && index != self.index;
         self.has_moved |= self.is_moving;
         self.has_led |= role == Some(Role::Leader);
-        // A retired node is a former leader that keeps its log, but is set up to follow no other node.
         self.is_retired = self.has_led && commit == 0 && last > 0;
         self.is_silent = false;
         if self.has_index {

@@ -68,7 +68,6 @@ impl Exit {
         if other.rank() > self.rank() { other } else { self }
     }
 
-    /// Returns the severity of this outcome. When outcomes are combined, the highest rank wins.
     const fn rank(self) -> u8 {
         match self {
             Self::Valid => 0,

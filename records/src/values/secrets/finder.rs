@@ -95,7 +95,6 @@ impl Finder {
         for line in lines {
             self.add_line(name, line, is_confidential);
             self.add_logins(name, line);
-            // The words of a confidential line are added too, unless a word is nearly the whole line.
             let words = line.split([' ', '\t', '=', ':', ',', ';', '"', '\'']);
             let words = words.filter(|word| is_confidential && word.len() + 2 < line.len());
             words.for_each(|word| self.add_line(name, word, /* is_confidential */ false));

@@ -149,7 +149,6 @@ impl Secrets {
     pub(crate) fn mask_record(&self, record: &mut Value) {
         match record {
             Value::Object(fields) => fields.values_mut().for_each(|field| match field {
-                // Checks read codes such as `mismatch`, so a secret that is a plain word is not masked in them.
                 Value::String(code) if is_code(code) => self.mask_code(code),
                 _ => self.mask_record(field),
             }),

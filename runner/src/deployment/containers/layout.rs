@@ -153,8 +153,8 @@ fn choose_subnets<'a>(
     random: u32,
     neighbours: Neighbours<'_>,
 ) -> Result<BTreeMap<&'a str, Subnet>, Failure> {
-    let Neighbours { routes, networks, reserve } = neighbours;
     // `reserve` claims a subnet for this run, and returns `false` if another run has it.
+    let Neighbours { routes, networks, reserve } = neighbours;
     let mut chosen = fixed_subnets(project);
     for (key, subnet) in &chosen {
         if let Some((_, other)) = networks.iter().find(|(other, _)| other.overlaps(*subnet)) {

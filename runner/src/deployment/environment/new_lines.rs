@@ -39,7 +39,6 @@ impl NewLines {
         // If bytes were skipped, the first line may lack its beginning.
         let is_first_cut = *known < start;
         *known = start + end as u64 + 1;
-        // The token marks the lines that the harness itself has written.
         let is_of_node = |line: &&str| {
             !line.trim().is_empty() && (self.token.is_empty() || !line.contains(&self.token))
         };

@@ -93,7 +93,6 @@ fn copy_of(setup: &HostSetup) -> Result<(SystemCopy, Vec<Bundle>), Failure> {
                 .hint("move the file, and what its nodes need, to a folder of their own")
         })?,
     };
-    // A bare name is looked up on each host, and only a longer path is copied.
     let program = program.map(|path| match path.components().count() {
         1 => Ok(Place::Named(path)),
         _ => copy(&path, Bundle::of_file).map_err(|error| {

@@ -211,7 +211,6 @@ impl ProcessLog {
     /// Returns the process ID.
     pub(super) fn record_intent(&mut self, node: NodeId, intent: Intent) -> Option<i32> {
         if let (Intent::Stop, Some((log, _))) = (intent, self.outputs.get(&node)) {
-            // Remember how long the log was when the node was first told to stop.
             self.stopped_at.entry(node).or_insert_with(|| length(log));
         }
         if intent == Intent::PermitExit {

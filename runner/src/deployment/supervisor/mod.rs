@@ -558,13 +558,12 @@ impl Shared {
     }
 }
 
-/// Runs `executable supervisor` in a new session, with these descriptors inherited.
+/// Runs `executable guardian` in a new session, with these descriptors inherited.
 fn exec(executable: &Path, name: &str, inherited: &[(&str, RawFd)]) -> std::io::Result<Child> {
     let fds: Vec<RawFd> = inherited.iter().map(|(_, fd)| *fd).collect();
     let mut command = Command::new(executable);
     command
         .arg0(name)
-        // The name of the subcommand that runs the supervisor.
         .arg("guardian")
         .args(inherited.iter().map(|(flag, fd)| format!("--{flag}={fd}")))
         .stdin(Stdio::null())

@@ -22,7 +22,6 @@ pub(super) fn read(resolved: &Value, project: &mut Project) -> Result<(), Failur
     let variable_names =
         Vec::from_iter(granted.filter_map(|grant| text(&grant.source["environment"])));
     let variables = variables(&project.compose, &variable_names)?;
-    // Only a `pre_start` hook needs the service's variables, because it runs in a new container.
     let mut all_provisions = Vec::new();
     for name in project.services.keys() {
         let keys = &resolved["services"][name];
@@ -32,6 +31,7 @@ pub(super) fn read(resolved: &Value, project: &mut Project) -> Result<(), Failur
         let files = inline_files(name, resolved, project, &variables)?;
         all_provisions.push(Provisions {
             files,
+            // Only a `pre_start` hook needs the service's variables, because it runs in a new container.
             pre_start: hooks("pre_start", &keys["environment"]),
             post_start: hooks("post_start", &Value::Null),
             pre_stop: hooks("pre_stop", &Value::Null),

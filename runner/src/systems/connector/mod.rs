@@ -99,7 +99,6 @@ async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
 struct LenientReader<R>(R);
 
 impl<R: AsyncRead + Unpin> AsyncRead for LenientReader<R> {
-    /// Takes a close without `close_notify` for the end of the stream, as many servers omit it.
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

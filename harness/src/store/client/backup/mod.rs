@@ -48,7 +48,6 @@ pub(super) async fn execute(
     source.timeout = endpoints.timeout;
     source.follow = args.follow;
     let summary = match backup_files::take(&source, &args.file, stop, text::progress()).await {
-        // After a signal, this error counts as the interruption and not as a failure of the cluster.
         Err(error @ BackupError::Unavailable(_)) if is_stopped => {
             return Err(Failure {
                 exit: Exit::Interrupted,

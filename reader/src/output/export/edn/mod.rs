@@ -41,7 +41,6 @@ pub(crate) fn edn(history: &History, only: Option<&str>) -> Result<EdnExport, Fa
     let layout = Layout::new(history, only)?;
     let initial = layout.initial_writes();
     let marked = initial.iter().map(|event| (event, ", :initial? true"));
-    // Only the first line gets the settings, because it takes them out of the option.
     let mut settings = Some(format!(", :harness {}", layout.settings()));
     let lines = marked.chain(layout.events.iter().map(|event| (event, ""))).enumerate();
     let text = lines.map(|(index, (event, mark))| {

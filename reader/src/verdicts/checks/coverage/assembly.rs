@@ -10,7 +10,6 @@ use records::plan::PlanRecord;
 
 pub(in crate::verdicts) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     let plan = evidence.plan?;
-    // `watched` is like `facts`, but has the roles and indexes of only the kind of node that faults aim at.
     let Evidence { facts, watched, receipts, statements, .. } = evidence;
     let is_refuted = evidence.search.is_some_and(|search| search.verdict == Verdict::Invalid);
     let conditions =

@@ -36,7 +36,8 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
     for (statement, run) in runs(statements) {
         match &run.ending {
             Ending::Passed => {}
-            // A checking program must pass. A driver (`works`) may be stopped, and a fault may end any program.
+            // A checking program must not fail. A driver (`works`) may be stopped. Any other ending is excused only
+            // by a fault that stopped the program's node.
             Ending::Failed { .. } if run.role.checks() => breaches.push(breach(statement, run)),
             Ending::Stopped if run.role.works() => {}
             _ if facts.injections.iter().any(|fault| stops(fault, statement, run)) => {}

@@ -138,7 +138,6 @@ fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> C
     };
     let limit = short(facts.recovery_limit);
     let mut message = format!("{} after the last heal, limit {limit}", short(took));
-    // An earlier recovery is mentioned if it was slower, and took more than half of the limit.
     if machine.longest_earlier > took.max(facts.recovery_limit / 2) {
         message += &format!(" · {} after an earlier one", short(machine.longest_earlier));
     }

@@ -205,7 +205,6 @@ impl<T: Transport> RoutingClient<T> {
             Reply::Missing => Some(Value::Null),
             Reply::Empty => None,
             // The write has not been sent, whatever became of the read.
-            // So the error is definite. A wrong answer is passed on unchanged.
             Reply::Error(error) if error.code != WRONG_ANSWER => {
                 return Ok((
                     read_node,

@@ -138,8 +138,8 @@ impl KvClient for MaelstromClient {
                 if body["type"] == "error" {
                     return Err(answer::client_error(&body));
                 }
-                let mismatch = || PROTOCOL.error(format!("no answer to this: {body}"));
-                format.answer(invocation, &body).ok_or_else(mismatch)
+                let unfitting = || PROTOCOL.error(format!("no answer to this: {body}"));
+                format.answer(invocation, &body).ok_or_else(unfitting)
             });
             self.move_on(answer)
         })

@@ -57,7 +57,6 @@ async fn accept(listener: TcpListener, services: Arc<Mutex<Services>>) {
             }
             Err(_) => tokio::time::sleep(PAUSE).await,
         }
-        // Remove the finished tasks from the set.
         while served.try_join_next().is_some() {}
     }
 }

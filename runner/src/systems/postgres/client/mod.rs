@@ -170,8 +170,8 @@ impl PostgresClient {
     async fn begin(&mut self, node: NodeId, writes: bool) -> Result<Session, SqlError> {
         self.asked = Some(node);
         let needs_primary = self.reading_node(writes).is_none();
-        // `Session::begin` returns whether the server still has the role that the session has recorded.
         let is_suitable = |session: &Session| session.role == Role::Leader || !needs_primary;
+        // `Session::begin` returns whether the server still has the role that the session has recorded.
         if let Some(mut idle) = self.idle.remove(&node)
             && is_suitable(&idle)
             && matches!(idle.begin(self.isolation, writes).await, Ok(true))

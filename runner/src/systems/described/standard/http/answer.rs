@@ -195,7 +195,6 @@ impl AnswerRules {
             (Some(pointer), json) => json?.pointer(pointer)?.clone(),
             (None, Some(json)) if !self.is_base64 || json.is_string() => json.clone(),
             (None, _) => match answer.whole_text()?.trim() {
-                // The file sets a single `ok` against `missing`, so success means "present".
                 "" if f == "contains" && self.has_two_outcomes() => true.into(),
                 // A model may store an empty text.
                 "" if f == "read" && answer.status == 200 => "".into(),

@@ -193,7 +193,6 @@ async fn accept<F: Future<Output = ()> + Send + 'static>(
             }
             Err(_) => tokio::time::sleep(PAUSE).await,
         }
-        // Remove the finished tasks from the set.
         while served.try_join_next().is_some() {}
     }
 }
