@@ -25,7 +25,7 @@ pub(super) fn unjudged(evidence: &Evidence<'_>) -> Vec<String> {
 
 /// The results of starting a server on each crash state.
 #[derive(Default)]
-struct Trials<'a> {
+struct TrialTally<'a> {
     /// On how many states the server started and showed nothing wrong.
     started: u64,
     /// How many of those states also had their data judged.
@@ -48,7 +48,7 @@ struct FailedTrial<'a> {
     failure: &'a StateFailure,
 }
 
-impl<'a> Trials<'a> {
+impl<'a> TrialTally<'a> {
     fn new(records: &'a [StateRecord]) -> Self {
         let mut trials = Self::default();
         for record in records {
@@ -86,8 +86,8 @@ impl<'a> Trials<'a> {
 /// Returns the check, or the reasons why no state was judged.
 /// `has_own_model` says that the history is judged by the consistency model of the run's plan.
 fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<String>> {
-    let Trials { started, read, moments, mut failed, unknown, unconfirmed, given_up } =
-        Trials::new(records);
+    let TrialTally { started, read, moments, mut failed, unknown, unconfirmed, given_up } =
+        TrialTally::new(records);
     let doubts = unknown
         .first()
         .map(|why| and_more(&format!("a crash state proves nothing: {why}"), unknown.len() - 1));

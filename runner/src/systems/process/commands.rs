@@ -50,8 +50,8 @@ pub(in crate::systems) fn run_logged(
     is_over: &dyn Fn() -> bool,
     log: &dyn Fn(&[u8]),
 ) -> CommandOutput {
-    let stdout = RefCell::new(LineBuffer::default());
-    let stderr = RefCell::new(LineBuffer::default());
+    let stdout = RefCell::new(LineLogger::default());
+    let stderr = RefCell::new(LineLogger::default());
     let pass_on = |output: &CommandOutput, has_ended: bool| {
         stdout.borrow_mut().pass_on(&output.stdout, has_ended, log);
         stderr.borrow_mut().pass_on(&output.stderr, has_ended, log);
@@ -67,14 +67,14 @@ pub(in crate::systems) fn run_logged(
 
 /// Holds back the unfinished line of an output stream.
 #[derive(Default)]
-struct LineBuffer {
+struct LineLogger {
     /// How many bytes of the stream were taken so far.
     taken_bytes: usize,
     /// The bytes that were taken, but not logged yet.
     pending: Vec<u8>,
 }
 
-impl LineBuffer {
+impl LineLogger {
     /// Takes the new bytes from the `tail` of the stream, and logs the whole lines. Also logs the unfinished line if it
     /// is very long, or the stream has ended.
     fn pass_on(&mut self, tail: &Tail, has_ended: bool, log: &dyn Fn(&[u8])) {

@@ -18,13 +18,15 @@ pub(super) fn replay(facts: &Facts<'_>, claim: Claim, shards: &[ShardRecord]) ->
 
     let mut machine = Recovery::new(claim, facts.lost_time());
     let mut cluster_inputs = cluster_inputs.into_iter().peekable();
-    for (time, event) in client_events(&facts.history.operations) {
+    for (time, event) in operation_events(&facts.history.operations) {
         while let Some((earlier, input)) = cluster_inputs.next_if(|(other, _)| *other <= time) {
             machine.step(earlier, input);
         }
         let input = match event {
-            ClientEvent::Invoked => Input::Invoked,
-            ClientEvent::Completed(operation) => Input::Completed(attempt(facts, operation, time)),
+            OperationEvent::Invoked => Input::Invoked,
+            OperationEvent::Completed(operation) => {
+                Input::Completed(attempt(facts, operation, time))
+            }
         };
         machine.step(time, input);
     }
@@ -34,18 +36,19 @@ pub(super) fn replay(facts: &Facts<'_>, claim: Claim, shards: &[ShardRecord]) ->
     machine
 }
 
-enum ClientEvent<'a> {
+enum OperationEvent<'a> {
     Invoked,
     Completed(&'a Operation),
 }
 
 /// Returns the events of the operations, sorted by time. Invocations come before completions of the same time.
-fn client_events(operations: &[Operation]) -> Vec<(Nanos, ClientEvent<'_>)> {
-    let invocations = operations.iter().map(|operation| (operation.invoked, ClientEvent::Invoked));
+fn operation_events(operations: &[Operation]) -> Vec<(Nanos, OperationEvent<'_>)> {
+    let invocations =
+        operations.iter().map(|operation| (operation.invoked, OperationEvent::Invoked));
     let mut events = Vec::from_iter(invocations);
     for operation in operations {
         if let Some(time) = completed(operation) {
-            events.push((time, ClientEvent::Completed(operation)));
+            events.push((time, OperationEvent::Completed(operation)));
         }
     }
     events.sort_by_key(|(time, _)| *time);

@@ -53,7 +53,7 @@ struct Interval {
 }
 
 /// The state of a cluster that was restored from a backup.
-struct RestoredState {
+struct RestoredChanges {
     interval: Interval,
     /// The keys that differ from the previous restored state. `None` for a key that is gone.
     changes: BTreeMap<String, Option<String>>,
@@ -83,7 +83,7 @@ pub(crate) fn restores(facts: &Facts<'_>, receipts: &[Receipt]) -> Option<Check>
         match outcome {
             Some(RestoreOutcome::Restored { number, from, until, revision, changes }) => {
                 let interval = Interval { from, until, revision };
-                states.insert(number, RestoredState { interval, changes });
+                states.insert(number, RestoredChanges { interval, changes });
             }
             Some(RestoreOutcome::Unusable { at, reason }) => {
                 let claim = format!("was reported complete, but cannot be restored: {reason}");
@@ -106,7 +106,7 @@ pub(crate) fn restores(facts: &Facts<'_>, receipts: &[Receipt]) -> Option<Check>
 
 impl RestoreSummary {
     /// Compares each restored state with the history, and adds the result. The states are numbered from 1.
-    fn compare(&mut self, states: BTreeMap<u64, RestoredState>, accesses: &Accesses<'_>) {
+    fn compare(&mut self, states: BTreeMap<u64, RestoredChanges>, accesses: &Accesses<'_>) {
         let mut comparison = Comparison::new(accesses);
         for (expected_number, (number, state)) in (1_u64..).zip(states) {
             // The changes of a state mean nothing without all earlier states.
