@@ -105,7 +105,7 @@ impl Origin {
 
     /// Forgets the nodes and their leaders, which are those of the map in a cluster with shards.
     pub(super) fn without_leaders(self) -> Self {
-        Self { keys: self.keys, ..Self::default() }
+        Self { keys: self.keys, is_loss: self.is_loss, ..Self::default() }
     }
 
     pub(in crate::verdicts) fn of(check: &Check) -> Self {

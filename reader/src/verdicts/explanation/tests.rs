@@ -492,6 +492,19 @@ fn with_shards_a_fault_of_the_asked_node_comes_first() {
 }
 
 #[test]
+fn with_shards_a_lost_write_is_blamed_on_the_first_fault_of_its_node() {
+    let polls = [(0, "n2", "leader", 1)];
+    let input = input("kv", "read null; write 41; read null; n1:read null", &polls);
+    let mut checks = judge(&input, &CheckOptions::default()).unwrap().0.checks;
+    super::add_shards(&mut checks, &[]);
+    let injections = &[kill(1, 16, 17), kill(1, 18, 19), kill(2, 19, 20), kill(2, 21, 22)];
+    let facts = Facts { injections, ..Facts::of(&input.history) };
+    let mut origin = Origin::of(&checks[0]);
+    origin.name_faults(&checks[0], Nanos(25_000_000), &facts, &[]);
+    assert_eq!(json!(origin)["starts"], json!([16_000_000, 21_000_000]));
+}
+
+#[test]
 fn a_full_list_of_files_gives_only_a_lower_bound() {
     let mut receipts = [receipt("power-loss", "n2", 16, 17)];
     receipts[0].evidence = json!({"files": {"n2": vec!["db"; 20]}});
