@@ -35,7 +35,6 @@ impl<'a> StopCheck<'a> {
     /// Fails if the caller wants to stop. `at` is the offset that the pass has reached.
     #[inline]
     pub(crate) fn proceed(&self, at: usize) -> Result<(), HistoryError> {
-        // `due` is the offset at which `stop` is called next.
         if at < self.due.get() {
             return Ok(());
         }

@@ -95,7 +95,6 @@ impl<'a> OrderSearch<'a> {
             calls,
             before,
             seen: Table::default(),
-            // The worst score: no answered calls, and the greatest length.
             score: (0, std::cmp::Reverse(usize::MAX)),
             best: LongestOrder::default(),
         }

@@ -130,7 +130,6 @@ pub(crate) fn decide_with(
         }
         outcome
     });
-    // The name under which the algorithm is reported.
     let by = if has_cas { BLOCKS } else { ZONES };
     match settled {
         Ok(order) => Ok(Finding::Legal { by, order }),
@@ -187,7 +186,6 @@ fn arrange_all(
     if !mismatches_always_fit && sources.policy == AmbiguityPolicy::Decline {
         return Err(NoOrder::Declined(order::SEVERAL_ORDERS));
     }
-    // The history is known to be legal, and the order is built only if `certify` asks for it.
     if mismatches_always_fit && !certify {
         return Ok(Vec::new());
     }

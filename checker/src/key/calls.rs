@@ -214,7 +214,6 @@ impl<S: Spec> DynCalls for TypedCalls<S> {
                 Some(answer) if use_answers => Some(&answer.ret),
                 _ => None,
             };
-            // The shape says which states the call needs and leaves. The effect has their numbers.
             effects.push(known.effect(S::shape(&call.op, ret)));
         }
         self.states = known.states;

@@ -103,7 +103,6 @@ impl<S: Clone + PartialEq> Frontier<S> {
         self.masks.clear();
         self.states.append(&mut by.states);
         self.masks.append(&mut by.masks);
-        // Give memory back if the frontier has become much smaller.
         let most = KEPT_CAPACITY + 2 * self.states.len();
         let width = self.width();
         if self.states.capacity() > 2 * most {

@@ -249,7 +249,7 @@ impl Problem {
         rows.reserve(subset.len());
         events.clear();
         events.reserve(2 * subset.len());
-        // This empties `unknown`, and keeps its vectors for reuse.
+        // Keep the vectors of `unknown` for reuse.
         scratch.classes.append(&mut unknown);
         fields.clear();
         push_rows(&mut rows, history, subset, horizon, knowledge);

@@ -39,7 +39,6 @@ impl ShapeNumbers {
         leave: Postcondition<StateId>,
         next: u32,
     ) -> u32 {
-        // `few` is the array, and `many` is the hash table.
         let index = self.index(need, leave);
         let number = match index.and_then(|index| self.few.get_mut(index)) {
             Some(number) => number,

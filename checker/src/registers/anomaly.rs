@@ -70,8 +70,7 @@ pub struct Anomaly {
 }
 
 impl Anomaly {
-    /// Creates an anomaly in which `read` contradicts the operation `other`. `path` is the only
-    /// case of its proof.
+    /// Creates an anomaly of `read`, with `path` as the only case of its proof.
     pub(super) fn of_read(
         kind: AnomalyKind,
         read: u32,

@@ -144,7 +144,6 @@ impl Checker<'_> {
             {
                 return Ok(Some(anomaly));
             }
-            // After the event `last`, the session must not go back to a value that it had seen.
             if self.has_monotonic_reads {
                 self.view(place).last = Some(event);
             }

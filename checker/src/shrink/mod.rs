@@ -334,7 +334,6 @@ impl<'a, 'b> Shrinker<'a, 'b> {
         }
         self.dependencies.shields_reads = true;
         self.attempt(&conflicting)?;
-        // Reads keep their shields only if the set is still large.
         self.dependencies.shields_reads = self.best.len() > SINGLES_UP_TO_CALLS;
         Ok(())
     }

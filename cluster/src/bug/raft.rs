@@ -246,7 +246,6 @@ impl Rules for BuggyRules {
     }
 
     /// Checks the lease from a heartbeat round that left at `sent` and was confirmed at `heard`.
-    /// `replace` uses the result of its closure only if that bug is enabled.
     fn is_lease_valid(
         &mut self,
         lease: Lease,
@@ -273,8 +272,6 @@ impl Rules for BuggyRules {
         self.replace(Bug::SnapshotNotRetried, true, |_| false)
     }
 
-    /// Returns the quorum of `configuration`. `replace` uses the result of its closure only if that
-    /// bug is enabled.
     fn quorum(&mut self, configuration: &Configuration) -> Quorum {
         let right = Quorum::of(configuration);
         let answer = self.replace(Bug::JointNewOnly, right, |_| {

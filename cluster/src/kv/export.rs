@@ -116,7 +116,6 @@ struct BlockPacker<I>(I);
 impl<I: Iterator<Item = Vec<u8>>> Iterator for BlockPacker<I> {
     type Item = Vec<u8>;
 
-    /// Joins the next encoded records into a block.
     fn next(&mut self) -> Option<Vec<u8>> {
         let mut block = self.0.next()?;
         // The last record may make the block larger than `BLOCK`. Otherwise, a record that does not
@@ -305,7 +304,8 @@ impl Import {
         let Import { head, mut keys, oldest, table } = self;
         let (applied, evicted) = head?;
         if oldest.is_none() {
-            // The export has no recent changes, so watches can start only after it.
+            // The export predates revisions and lists no changes, so watches can start only after
+            // it.
             keys.recent = RecentChanges::new(applied + 1);
         }
         // Implements the bug `watch-skips-gap`: the changes are lost, but the list claims to be

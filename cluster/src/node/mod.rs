@@ -331,7 +331,6 @@ impl Listeners {
     }
 
     /// Binds the listener for metrics if `options` ask for one. Requests are measured only then.
-    /// Returns the addresses of all listeners, the new listener, and the metrics of requests.
     async fn complete(
         &self,
         options: &Options,

@@ -106,7 +106,6 @@ fn encode_envelope(envelope: &Envelope) -> Vec<u8> {
 
 /// Cuts an append down to [`ENTRIES`] entries and [`COMMAND_BYTES`], and removes all addresses.
 fn shorten(append: &proto::Append) -> proto::Append {
-    // Keep the first entries and the very last entry.
     let (first, rest) = append.entries.split_at(append.entries.len().min(ENTRIES - 1));
     let mut entries: Vec<_> = first.iter().chain(rest.last()).cloned().collect();
     let mut bytes = 0;

@@ -268,7 +268,7 @@ impl Group {
         }
     }
 
-    /// Makes the next usable member the relay. Falls back on the member `usable`.
+    /// Makes the next usable member the relay. The member `usable` is known to be usable.
     fn choose_relay(&mut self, usable: NodeId, now: Micros, outputs: &mut Vec<Output>) -> NodeId {
         let candidates = self.followers.iter().filter(|(_, follower)| follower.uses_relays(now));
         // Take the lowest ID above the last relay, or else start again from the lowest ID.

@@ -247,8 +247,6 @@ impl Calls {
         let awaited = if call.number == task.latest_attempt { task.awaited } else { None };
         match reply {
             Ok(response) if call.number >= task.first_attempt => {
-                // The current request is answered. Remember the leader, and reset the task for its
-                // next request.
                 if let Some((group, _)) = awaited {
                     self.guesses.insert(group, Guess::Is(from));
                 }

@@ -355,8 +355,6 @@ impl Clients {
         self.schedule_next(next, number, queue);
     }
 
-    /// Counts an unknown outcome for the call's key, or notes the value that the key has after a
-    /// success.
     fn update_key(&mut self, call: Call, kind: Kind, value: Option<i64>) {
         let Some(key) = self.keys.iter_mut().find(|key| key.name == call.key()) else { return };
         key.unknown += u64::from(kind == Kind::Info);

@@ -127,7 +127,6 @@ impl World {
 
     /// Handles a new leader. Returns its downtime if an event fault crashes it.
     pub(super) fn crash_after_election(&mut self, id: NodeId, term: u64) -> Option<Time> {
-        // If this fault is armed, crash the other nodes that voted for the new leader.
         if let Some(down) = self.event_faults.electors.take() {
             for voter in 1..=self.nodes.len() as NodeId {
                 let voted = self.nodes[place(voter)].disk.hard_state;

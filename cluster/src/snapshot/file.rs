@@ -94,7 +94,6 @@ impl SnapshotHeader {
         if crc32c::crc32c(covered) != u32_at(crc, 0) {
             return Err(damage("the checksum of its header is wrong"));
         }
-        // Format 1 has the same structure, with fewer kinds of records.
         if ![1, FORMAT].contains(&format) {
             let message = format!("it has format {format}; this program reads {FORMAT}");
             return Err(damage(message));

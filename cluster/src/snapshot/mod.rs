@@ -100,7 +100,7 @@ impl SnapshotFiles {
     }
 
     /// Removes all leftover files, and makes the newest snapshot durable. It must have been read.
-    /// `renew_parts` rewrites partially received snapshots, so that a later sync covers them.
+    /// Also rewrites partially received snapshots, so that a later sync covers them.
     pub(crate) fn tidy(&self) -> Result<(), SnapshotError> {
         let names = self.disk.names().map_err(|e| self.failed("list", "the data directory", e))?;
         if names.iter().any(|name| name == TEMPORARY_NAME) {

@@ -153,7 +153,6 @@ impl Wal {
             return Err(AppendError::Latched(message.clone()));
         }
         let mut queue = self.shared.queue();
-        // `held` counts the batches that the thread has taken but cannot write yet.
         if queue.batches.len() + self.shared.held.load(Ordering::Relaxed) >= QUEUE_BATCHES {
             return Err(AppendError::Full);
         }

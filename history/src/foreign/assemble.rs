@@ -329,7 +329,6 @@ impl<'a> ClientProcesses<'a> {
 
     /// Assigns a process number to a transaction that was recorded without one.
     fn unnamed_process(&mut self, kind: Kind) -> Result<u64, String> {
-        // The invocation leaves its new number in `unnamed`, and the completion takes it out.
         let open = self.unnamed.take();
         match (kind, open) {
             (Kind::Invoke, None) => {

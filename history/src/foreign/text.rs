@@ -63,7 +63,6 @@ impl<'a> Text<'a> {
                 problem: "this is not UTF-8 text".to_owned(),
             }
         })?;
-        // The cursor begins at offset 0, on line 1.
         Ok(Self { text, cursor: Cell::new((0, 1)), stop: StopCheck::new(stop), marks_sets: false })
     }
 

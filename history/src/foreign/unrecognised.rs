@@ -222,7 +222,6 @@ fn lines(text: &Text<'_>, at: usize) -> Option<Unrecognised> {
 
 /// Explains a damaged operation of `history.txt`, or one with other separators or quotes.
 fn operation(text: &Text<'_>, line: &Line<'_>) -> Option<Unrecognised> {
-    // A line that is recognised as it stands needs no explanation.
     if txt::looks_like(line.text) {
         return None;
     }

@@ -131,7 +131,6 @@ impl Generator for ModelGenerator {
         let reads = Vec::from_iter(self.rows.iter().filter(|row| caller.reads_only && row.is_read));
         let row = if reads.is_empty() { draw(&self.rows, random) } else { *draw(&reads, random) };
         let latest = self.latest.entry(key.clone()).or_default();
-        // `$recent` becomes one of the key's latest numbers, and `$unique` takes the next number.
         let value = filled(draw(&row.arguments, random), &mut |placeholder| {
             if placeholder == RECENT {
                 return *latest - random.below(RECENT_NUMBERS.min(*latest));

@@ -75,8 +75,6 @@ impl ModelProcess {
         let (owner, dropped) = mpsc::channel::<()>();
         let (report, spawned) = mpsc::channel();
         std::thread::Builder::new().name("model".to_owned()).spawn(move || {
-            // `bind`, if given, takes the place of `Command::new`, and makes the program a bound
-            // process.
             let mut command = bind.unwrap_or(Command::new)(program);
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
             let _ = report.send(command.spawn());

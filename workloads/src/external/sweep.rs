@@ -123,9 +123,7 @@ impl Sweeper<'_> {
     }
 
     /// Opens the calls that start up to `time`.
-    ///
-    /// Each open call gets a *slot*: a bit in masks such as `unknown`, which marks the calls
-    /// without an answer. Returns `None` if the bits run out.
+    /// Returns `None` if the [`Slots`] run out.
     fn admit(&mut self, time: u64) -> Option<()> {
         while let Some(call) = self.calls.get(self.found.started).filter(|call| call.start <= time)
         {
@@ -220,7 +218,6 @@ impl Sweeper<'_> {
 
     /// Adds a configuration to the frontier, which keeps none that another one makes superfluous.
     fn add(&mut self, new: Configuration) -> Option<()> {
-        // Comparing with this many configurations costs one step of the budget.
         const CONFIGURATIONS_PER_STEP: usize = 8;
         self.spend(self.frontier.len() / CONFIGURATIONS_PER_STEP)?;
         let unknown = self.unknown;

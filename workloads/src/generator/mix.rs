@@ -78,7 +78,6 @@ impl Generator for MixGenerator {
         let key = self.keys.draw(random);
         self.keys.count_operation(&key);
         let drawn = &self.rows[random.weighted(self.rows.iter().map(|(_, weight, _)| *weight))];
-        // A read-only caller ignores the draw, if the table has a `read`.
         let read = self.rows.iter().find(|(f, ..)| caller.reads_only && *f == "read");
         let (f, _, argument) = *read.unwrap_or(drawn);
         let latest = self.latest.entry(key.clone()).or_default();

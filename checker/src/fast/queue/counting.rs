@@ -67,8 +67,7 @@ impl MissingItems {
         self.total += i64::from(*balance > 0);
     }
 
-    /// Updates the counts when a call starts. A take accounts for a missing copy of its item. `total`
-    /// counts all missing copies, and `explained` how many the calls of unknown outcome can have taken.
+    /// Updates the counts when a call starts.
     fn call_started(&mut self, kind: StepKind) {
         match kind {
             StepKind::Take(item) => {

@@ -309,8 +309,8 @@ impl<'a> MatchSearch<'a> {
         }
     }
 
-    /// Returns the completed enqueues that ended before a position, with items still in the
-    /// queue. `None` if there are too many. `by_end` files all enqueues under item 0.
+    /// Returns the completed enqueues that ended before a position and whose items are still in the
+    /// queue. `None` if there are too many.
     fn enqueued_before(
         &mut self,
         position: u32,
@@ -530,7 +530,6 @@ impl<'a> MatchSearch<'a> {
         }
     }
 
-    /// Marks an enqueue as unused in its lists. `by_end` files all enqueues under item 0.
     fn put_back(&mut self, put: u32) {
         self.is_used[put as usize] = false;
         let item = self.item(put);

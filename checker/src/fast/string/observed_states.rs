@@ -84,8 +84,6 @@ pub(super) struct ObservedStates<'a> {
 }
 
 impl<'a> ObservedStates<'a> {
-    /// Begins with the empty string as the only state. `earliest` is the write or append that ended
-    /// first.
     pub(super) fn new(calls: &'a [Call<Text>], texts: Texts<'a>) -> Self {
         let end = |place: &u32| calls[*place as usize].answer.as_ref().map(|answer| answer.end);
         let answered = texts.all().iter().copied().filter(|place| end(place).is_some());

@@ -25,7 +25,6 @@ impl Paths {
         cost: impl Fn(u32, &Edge) -> Option<u32>,
         budget: &mut Budget<'_>,
     ) -> Result<Self, Halt> {
-        // Filling the array is charged as one step for every 16 vertices.
         budget.spend(graph.len() as u64 / 16)?;
         let mut found = vec![Arrival { cost: NONE, last_edge: NONE }; graph.len()];
         found[from as usize].cost = 0;

@@ -48,7 +48,6 @@ impl Operations<'_> {
         text: &[u8],
         mut parse_next: impl FnMut(&[u8]) -> Option<(ValueId, usize)>,
     ) -> &mut Self {
-        // Reads of a transaction that may not have committed prove nothing.
         if !self.is_observation() {
             return self;
         }

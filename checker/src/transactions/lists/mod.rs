@@ -90,7 +90,6 @@ impl<'a> Component<'a> {
     ) -> Self {
         members.sort_unstable();
         let mut new = Self { dependencies, members, holds: None };
-        // If snapshot isolation holds here, the weaker levels need no check.
         new.holds = new.snapshots(levels, budget);
         new
     }
@@ -164,7 +163,6 @@ impl<'a> Component<'a> {
             Isolation::Snapshot => Visibility::Everything,
             _ => return Ok(None),
         };
-        // An anomaly that violates this level is already known.
         if findings.is_broken(level) {
             return Ok(None);
         }

@@ -70,7 +70,6 @@ impl ListReads<'_> {
         self.add_proof(kind, transactions, Proof::Access { txn, key, value, other });
     }
 
-    /// Records an anomaly, unless an anomaly of its kind is already known.
     fn add_proof(&mut self, kind: AnomalyKind, mut transactions: Vec<TxnId>, proof: Proof) {
         if self.found.iter().any(|anomaly| anomaly.kind == kind) {
             return;

@@ -36,7 +36,6 @@ fn longest_shortcut(
     let start = cycle[first];
     let limit = cycle.len().min(first + LONGEST);
     for last in (first + 1..limit).rev() {
-        // A shortcut must not lead from a transaction to itself.
         if cycle[last].to == start.from {
             continue;
         }

@@ -121,7 +121,6 @@ fn hand_on_bits(
 ) -> Result<(), Halt> {
     let start = edges.partition_point(|&(to, _)| to < span.start);
     let end = edges.partition_point(|&(to, _)| to < span.end);
-    // Eight edges are charged as one step.
     budget.spend((end - start) as u64 / 8)?;
     for &(to, from) in &edges[start..end] {
         bits[to] |= bits[from];

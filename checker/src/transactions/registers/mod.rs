@@ -143,7 +143,6 @@ impl<'a> Registers<'a> {
             return Ok(Some(cases::of_cycle(self, level, &graph.links(&cycle)).into()));
         }
         let Some(visibility) = visibility else { return Ok(None) };
-        // An anomaly that violates this level is already known.
         if findings.is_broken(level) {
             return Ok(None);
         }

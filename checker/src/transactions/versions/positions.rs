@@ -40,7 +40,6 @@ impl Positions {
             let highest = list.iter().copied().max().unwrap_or(0);
             new.lowest.push(lowest);
             let width = (highest - lowest) as usize + 1;
-            // An array may use four slots for each value, and a few more for short lists.
             let is_dense = !list.is_empty() && width <= 4 * list.len() + 16;
             if is_dense {
                 new.dense.resize(dense_start + width, 0);
@@ -65,7 +64,6 @@ impl Positions {
     /// Returns the position of a value, or `None` if the list does not have it.
     #[inline]
     pub(super) fn of(&self, key: KeyId, value: ValueId) -> Option<u32> {
-        // A key without a range of `dense` keeps its positions in `sparse`.
         let part = self.from[key as usize] as usize..self.from[key as usize + 1] as usize;
         let place = if part.is_empty() {
             self.sparse.get(&(key, value)).copied()

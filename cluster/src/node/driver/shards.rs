@@ -108,7 +108,6 @@ impl Driver {
                 return None;
             }
             _ => {
-                // Any other request is checked only if it proposes a map.
                 let map = proposed_map(kind)?;
                 let refusal = refusal_of_map(&map, voters, &self.silent_voters());
                 if refusal.is_none() {

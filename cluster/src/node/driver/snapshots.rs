@@ -145,8 +145,6 @@ impl Snapshots {
         self.since.bytes += entries.iter().map(|entry| entry.payload.size() as u64).sum::<u64>();
     }
 
-    /// Checks whether to start a snapshot: on request, after a failure at the time `retry`, and
-    /// otherwise when the log `since` the last snapshot has reached the size `every`.
     fn is_due(&self) -> bool {
         let is_time = match self.retry {
             Some(retry) => time::Instant::now() >= retry,

@@ -195,7 +195,6 @@ impl Transport {
     pub(crate) fn set_configuration(&mut self, configuration: &Configuration) {
         self.addresses.set_configuration(configuration);
         let members = configuration.members();
-        // Give every link an expiry time, and then clear it for the members.
         for link in self.links.values_mut() {
             link.until.get_or_insert(Instant::now() + LINGER);
         }

@@ -86,8 +86,7 @@ impl Clients {
         }
     }
 
-    /// Draws a transaction, or reads all keys if `reads_everything` is set. Chances are per
-    /// thousand.
+    /// Draws a transaction. Chances are per thousand.
     fn transaction(&mut self) -> Transaction {
         if self.reads_everything {
             let range = KeyRange { start: Bytes::new(), end: Bytes::new() };

@@ -76,8 +76,6 @@ struct LastReads {
 }
 
 impl LastReads {
-    /// Notes whether any read is marked as final, when the latest read began, and when the last
-    /// acknowledged change ended.
     fn of<'a>(
         reads: impl Iterator<Item = &'a Operation>,
         changes: impl Iterator<Item = &'a Operation>,

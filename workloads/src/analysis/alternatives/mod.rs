@@ -231,7 +231,6 @@ fn other_initial_values(
         return None;
     }
     let InitialValues { values, decided } = initial_values::find(case, judgement)?;
-    // Keys that are valid alone may conflict if a process used several at the same timestamp.
     if case.history.has_equal_times && case.has_keys() && !is_legal_from(case, &values) {
         return None;
     }

@@ -141,7 +141,6 @@ impl Explainer<'_> {
         let has_mistake = !advice.is_empty();
         let (settled, advice) =
             self.explain_until_stable(history, explanation).unwrap_or((violation.clone(), advice));
-        // The key, the algorithm and the claim of minimality stay those of the original violation.
         let Violation { key, by, exact, .. } = violation;
         *violation = Violation { key: key.take(), by, exact: *exact, ..settled };
         let count = advice.len();

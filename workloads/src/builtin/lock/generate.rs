@@ -50,8 +50,8 @@ impl LockClient {
         excluded: &[String],
     ) -> (&'static str, Option<&(String, u64)>) {
         let uses_stale = self.stale.is_some() && random.below(OPERATIONS_PER_STALE_USE) == 0;
-        // `stale` is a lock that the client has lost, with its old token. `mix` has the weight of
-        // each function.
+        // `stale` is the lock that the client held before, with its old token. `mix` has the weight
+        // of each function.
         let (mix, lock): (&[(&str, u64)], _) = match (&self.held, &self.lease) {
             _ if uses_stale => (&[("write", 2), ("release", 1)], &self.stale),
             (_, None) => return ("grant", None),

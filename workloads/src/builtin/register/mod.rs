@@ -105,7 +105,6 @@ impl Workload for Registers {
         }
     }
 
-    /// Judges by the weaker promise that the header states, or returns `None` if there is none.
     fn judge_transactions(
         &self,
         history: &History,

@@ -70,7 +70,6 @@ impl MixedTransactions {
     /// Creates the generator. `write` is the function of a write step: `append` or `w`.
     pub(super) fn new(settings: &Settings, write: &'static str) -> Self {
         let next_key = FIRST_KEY + settings.keys.max(1) as u64;
-        // Each key comes with the number of writes that it has left.
         let active = (FIRST_KEY..next_key).map(|key| (key, MOST_STEPS)).collect();
         let streams = WorkerStreams::new(settings.seed);
         let emphasis = Emphasis::Usual;

@@ -69,8 +69,6 @@ fn gaps(adds: &[Add], reads: &[Read]) -> Vec<Gap> {
     let mut gaps: Vec<Gap> = Vec::new();
     let mut value = 0;
     for (place, read) in reads.iter().enumerate() {
-        // The latest start among the reads so far: `after` excludes this read, and `from` includes
-        // it.
         let after = gaps.last().map_or(0, |gap| gap.from);
         let from = after.max(read.start);
         match gaps.last_mut() {

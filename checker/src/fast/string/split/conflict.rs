@@ -72,8 +72,6 @@ fn wrong_length(
 struct AppendedBytes(Vec<(u64, usize)>);
 
 impl AppendedBytes {
-    /// Sorts the appends by `time_of`, and pairs each time with the total length of the texts so
-    /// far.
     fn new(texts: &Texts<'_>, appends: &[Append], time_of: fn(&Span) -> u64) -> Self {
         let answered = appends.iter().filter(|append| time_of(&append.span) < u64::MAX);
         let mut sums: Vec<(u64, usize)> =

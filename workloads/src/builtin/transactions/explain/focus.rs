@@ -44,7 +44,6 @@ pub(in crate::builtin::transactions) enum Which {
 impl Which {
     /// Returns the place of the chosen read. `reads` has the place of each read in its transaction, and its values.
     fn choose(&self, reads: &[(usize, Vec<String>)]) -> Option<usize> {
-        // An equal read ranks highest, then a read that starts with the wanted values.
         let agreement =
             |read: &[String], wanted: &[String]| (read == wanted, read.starts_with(wanted));
         let reads = reads.iter();

@@ -93,8 +93,6 @@ struct ShownElements {
 }
 
 impl ShownElements {
-    /// Stores the last list of each key, sorted, in one array. `starts` says where each list
-    /// begins.
     fn new(last_reads: &[(TxnId, &[ValueId])]) -> Self {
         let mut elements = Vec::new();
         let mut starts = vec![0];
