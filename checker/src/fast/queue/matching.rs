@@ -20,10 +20,15 @@
 //! A guess may turn out to be wrong hundreds of calls later. The search then backtracks to a call
 //! that involved the stuck items, and chooses again at random, with a fixed seed. It gives up after
 //! many failures, and never reports that a history is illegal.
+//!
+//! This file chooses and undoes removals. `backtracking` drives the search, and `linearize` builds
+//! the order.
 
-use super::empty_answers::EmptyTimes;
+mod backtracking;
+mod linearize;
+
 use super::timeline::{NO_END, Operations, Step, StepKind, Timeline};
-use crate::{Budget, Halt, sort};
+use crate::{Budget, Halt};
 
 /// The backtracking limit per call of the history.
 const FAILURES_PER_CALL: u64 = 4;
@@ -33,14 +38,6 @@ const MOST_FAILURES: u64 = 30_000;
 const FIRST_FAILURES: u64 = 500;
 /// The maximum number of items to remove at once in order to reach a given item or empty the queue.
 const MAX_ITEMS_REMOVED_AT_ONCE: usize = 1_000;
-/// The probability, in percent, of a random choice instead of the best one while retrying after a
-/// backtrack.
-const RANDOM_CHOICE_PERCENT: u64 = 3;
-/// The probability, in percent, of backtracking to a call that involved the conflicting items.
-const GUIDED_BACKTRACK_PERCENT: u64 = 80;
-/// The probability, in percent, that a failure also changes the guesses of when the queue was
-/// empty.
-const MOVED_EMPTY_TIMES_PERCENT: u64 = 50;
 
 /// An item that left the queue, or a call that found the queue empty.
 #[derive(Clone, Copy, Debug)]
@@ -208,97 +205,6 @@ impl<'a> MatchSearch<'a> {
             }
         }
         Ok(search)
-    }
-
-    /// Tries to put all calls in order. Returns false after too many failures.
-    fn run(
-        &mut self,
-        timeline: &Timeline,
-        most_failures: u64,
-        budget: &mut Budget<'_>,
-    ) -> Result<bool, Halt> {
-        let items = self.last_failure.len();
-        let mut empty_times = EmptyTimes::new(timeline, items, budget)?;
-        let random = &mut Random(1 + self.attempt);
-        let mut now = 0;
-        let mut farthest = 0;
-        let mut since_progress = 0;
-        let mut backtracked_to = u32::MAX;
-        while (now as usize) < timeline.events.len() {
-            budget.spend(1)?;
-            let (step, is_end) = timeline.events[now as usize];
-            let ends_take = is_end && matches!(self.steps[step as usize].kind, StepKind::Take(_));
-            // Choose at random always where the search resumes, and sometimes while it redoes
-            // a part. Elsewhere the chance is 1 %, or 0 in the first attempt.
-            let random_percent = match now {
-                _ if now == backtracked_to => 100,
-                _ if now <= farthest && since_progress > 0 => RANDOM_CHOICE_PERCENT,
-                _ => u64::from(self.attempt > 0),
-            };
-            let matched =
-                !ends_take || self.match_dequeue(now, step, random_percent, random, budget)?;
-            let may_hold_items = empty_times.steps_at(now).next().is_none();
-            let fits = matched && (may_hold_items || self.remove_all(now, budget)?);
-            if fits {
-                for empty in empty_times.steps_at(now) {
-                    self.trail.push((now, Removal::FoundEmpty { empty }));
-                }
-                now += 1;
-                continue;
-            }
-            if now > farthest {
-                farthest = now;
-                since_progress = 0;
-            }
-            since_progress += 1;
-            self.failures += 1;
-            if self.failures >= most_failures {
-                return Ok(false);
-            }
-            now = self.backtrack_position(now, since_progress, random);
-            backtracked_to = now;
-            self.undo(now);
-            if random.percent(MOVED_EMPTY_TIMES_PERCENT) {
-                empty_times
-                    .guess_again(now..farthest, self.steps, &mut |limit| random.below(limit));
-            }
-        }
-        Ok(true)
-    }
-
-    /// Returns the position to backtrack to: before a call that involved the conflicting items, or
-    /// a random earlier position. The longer the search makes no progress, the further it
-    /// backtracks.
-    fn backtrack_position(&self, now: u32, since_progress: u64, random: &mut Random) -> u32 {
-        // Every 400th failure without progress is unguided, and its reach has no cap.
-        let is_long_jump = since_progress.is_multiple_of(400);
-        let reach = if is_long_jump { since_progress } else { 20 + 10 * since_progress.min(300) };
-        let mut position = now.saturating_sub(1 + random.below(reach) as u32);
-        if !is_long_jump && random.percent(GUIDED_BACKTRACK_PERCENT) {
-            let mut removals_to_undo = 1 + random.below(4 + since_progress / 4);
-            for (at, removal) in self.trail.iter().rev() {
-                if *at < now && self.was_involved(removal) {
-                    position = *at;
-                    removals_to_undo -= 1;
-                    if removals_to_undo == 0 {
-                        break;
-                    }
-                }
-            }
-        }
-        position
-    }
-
-    /// Returns whether the removed item was blamed for the latest failure.
-    fn was_involved(&self, removal: &Removal) -> bool {
-        match removal {
-            Removal::Taken { put, .. }
-            | Removal::TakenByUnknown { put }
-            | Removal::Drained { put } => {
-                self.last_failure[self.item(*put) as usize] == self.failures
-            }
-            Removal::UnknownDrain { .. } | Removal::FoundEmpty { .. } => false,
-        }
     }
 
     /// Returns the item of an enqueue or a dequeue.
@@ -539,61 +445,5 @@ impl<'a> MatchSearch<'a> {
         }
         self.puts.mark_unused_from(item, rank);
         self.by_end.mark_unused_from(0, self.rank_by_end[put as usize]);
-    }
-
-    /// Returns an order of all calls that happened.
-    ///
-    /// Removals happened at known positions. Enqueues are in the order in which their items came
-    /// out. Each enqueue takes effect at the latest of three moments: its start, the moment of the
-    /// previous enqueue, and the moment after the queue was last empty.
-    fn calls(&self, operations: &Operations) -> Vec<u32> {
-        const REMOVAL: u8 = 0;
-        const PUT: u8 = 1;
-        // The sort key: the position, the turn in the trail, then removals before puts.
-        let mut order: Vec<((u32, u32, u8), u32)> = Vec::with_capacity(self.steps.len());
-        // The `(position, turn)` before which the next enqueue cannot take effect.
-        let mut latest = (0, 0);
-        let put_in = |put: u32, latest: &mut (u32, u32)| {
-            let Step { start, place, .. } = self.steps[put as usize];
-            *latest = (start, 0).max(*latest);
-            let (position, turn) = *latest;
-            ((position, turn, PUT), place)
-        };
-        let mut unknown = self.unknown_takes.iter();
-        for (turn, (at, removal)) in (1..).zip(&self.trail) {
-            let taker = match removal {
-                Removal::Taken { put, take } => {
-                    order.push(put_in(*put, &mut latest));
-                    // A drain is a single call. It takes effect where it found the queue empty.
-                    let place = self.steps[*take as usize].place;
-                    if operations.is_drain(place) {
-                        continue;
-                    }
-                    take
-                }
-                Removal::TakenByUnknown { put } => {
-                    order.push(put_in(*put, &mut latest));
-                    let Some(take) = unknown.next() else { continue };
-                    take
-                }
-                Removal::Drained { put } => {
-                    order.push(put_in(*put, &mut latest));
-                    continue;
-                }
-                Removal::UnknownDrain { drain: empty } | Removal::FoundEmpty { empty } => {
-                    latest = (*at, turn).max(latest);
-                    empty
-                }
-            };
-            order.push(((*at, turn, REMOVAL), self.steps[*taker as usize].place));
-        }
-        let mut left: Vec<u32> = self.by_end.steps[0].clone();
-        left.retain(|put| !self.is_used[*put as usize]);
-        sort::by_key(&mut left, |put| self.steps[*put as usize].start.into());
-        order.extend(left.into_iter().map(|put| put_in(put, &mut latest)));
-        // The sort is stable, so enqueues at the same moment keep their order.
-        order.sort_by_key(|(moment, _)| *moment);
-        let places = order.into_iter().map(|(_, place)| place);
-        places.filter(|place| *place != super::timeline::NO_CALL).collect()
     }
 }
