@@ -40,6 +40,10 @@ pub struct CrashState {
     pub form: usize,
     /// What has survived, as a sentence.
     pub survived: String,
+    /// Whether the state is from the server's first start. Its result is then `Started`, or `Unknown` with how the
+    /// server exited, so that a release without this field does not accuse the server either.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_first_start: bool,
 }
 
 impl CrashState {

@@ -59,6 +59,8 @@ pub struct StartSettings {
     pub has_disks: bool,
     /// The plan's time for a recovery. With distant hosts, it is longer than the one that a system file claims.
     pub recovery_limit: Duration,
+    /// The node whose disk keeps crash states of its first start, if any.
+    pub first_start_node: Option<NodeId>,
 }
 
 impl From<Settings> for StartSettings {
@@ -78,6 +80,7 @@ impl From<Settings> for StartSettings {
             hosts: None,
             has_disks: false,
             recovery_limit: Duration::ZERO,
+            first_start_node: None,
         }
     }
 }

@@ -178,6 +178,7 @@ fn deploy(folder: &Path, machine: &Arc<Machine>) -> Result<Deployment, DeployErr
         hosts: None,
         has_disks: false,
         recovery_limit: Duration::ZERO,
+        first_start_node: None,
     };
     let launcher = FakeLauncher { machine: Arc::clone(machine), logs };
     Deployment::launch(settings, Arc::new(|| Nanos(0)), &drop, |settings, running| {

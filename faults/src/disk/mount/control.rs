@@ -70,6 +70,7 @@ impl Mount {
             WatchCommand::Limitations => return self.report_limitations(),
             WatchCommand::HoldNext(kind) => self.late_operation = Some(kind),
             WatchCommand::EndSetUp => {
+                self.watch.end_first_start();
                 if let Some(set_up) = self.set_up.take() {
                     set_up.end(&mut self.tree);
                 }

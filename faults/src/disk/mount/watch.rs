@@ -107,6 +107,14 @@ impl Watch {
         }
     }
 
+    /// Forgets all of a watched first start but its snapshots. Strikes would wait in vain for its moments.
+    pub(super) fn end_first_start(&mut self) {
+        if self.snapshots.end_first_start() {
+            let snapshots = std::mem::take(&mut self.snapshots);
+            *self = Self { controller: self.controller, snapshots, ..Self::default() };
+        }
+    }
+
     pub(super) fn is_holding(&self) -> bool {
         self.sightings.reached.is_some()
     }

@@ -46,6 +46,11 @@ impl Snapshot {
         Self { tree, seed, forms: OnceLock::new() }
     }
 
+    /// Creates a snapshot that loses nothing. It has states 0 and 1, which are equal.
+    pub(super) fn without_loss(tree: Tree) -> Self {
+        Self { tree, seed: 0, forms: OnceLock::from(vec![None, None]) }
+    }
+
     /// Returns the state with this number, and a sentence that says what has survived.
     pub(super) fn state(&self, number: usize) -> Option<(Tree, String)> {
         let form = *self.forms.get_or_init(|| self.choose_forms()).get(number)?;

@@ -3,8 +3,10 @@
 //! The disk clones its tree at a moment, which shares all pages. The controller takes one such *snapshot* at a time, the
 //! least tried and rarest first. `forms` draws the states that a snapshot can leave, and `export` writes one to a folder.
 //! Both run on a thread of their own, so the node does not wait for them.
+//! `first_start` keeps the snapshots from before the work.
 
 mod export;
+mod first_start;
 mod forms;
 #[cfg(test)]
 mod tests;
@@ -14,6 +16,7 @@ use super::model::content::PAGE;
 use super::{StateCommand, StateReply};
 use crate::moments::Moment;
 use crate::random::Random;
+use first_start::FirstStart;
 use forms::Snapshot;
 use nix::time::{ClockId, clock_gettime};
 use std::collections::{BTreeMap, BTreeSet};
@@ -96,6 +99,7 @@ pub(super) struct Snapshots {
     tried: BTreeSet<Moment>,
     turns: BTreeMap<Situation, u64>,
     waiting: BTreeMap<Situation, WaitingSnapshot>,
+    first_start: FirstStart,
     current: Option<Arc<Snapshot>>,
     baseline: Option<Arc<Snapshot>>,
     writer: AssertUnwindSafe<Option<JoinHandle<StateReply>>>,
@@ -124,8 +128,20 @@ impl Snapshots {
                 return self.start_writer(snapshot, form, folder);
             }
             StateCommand::Poll => return self.poll_writer(),
+            StateCommand::BeginFirstStart => self.first_start.is_in_progress = true,
+            StateCommand::NextOfFirstStart => {
+                if let Some((moment, time, tree)) = self.first_start.waiting.pop_front() {
+                    self.current = Some(Arc::new(Snapshot::without_loss(tree)));
+                    return StateReply::Current(moment, time);
+                }
+            }
         }
         StateReply::Nothing
+    }
+
+    /// Takes no more snapshots of the first start. Returns whether they were being taken.
+    pub(super) fn end_first_start(&mut self) -> bool {
+        std::mem::take(&mut self.first_start.is_in_progress)
     }
 
     /// Starts a thread that writes state number `form` of a snapshot to `folder`.
@@ -204,7 +220,7 @@ impl Snapshots {
     }
 
     /// Counts a moment before its operation is carried out, and may keep a snapshot of it. Does
-    /// nothing before [`StateCommand::Start`].
+    /// nothing before [`StateCommand::Start`], except during a first start.
     ///
     /// Snapshots are kept per situation: the moment, with the last change of a name or length and
     /// the number of syncs since. A snapshot expires once [`WRITTEN_LIMIT_BYTES`] were written
@@ -215,6 +231,9 @@ impl Snapshots {
         moment: &Moment,
         write: Option<DividedWrite<'_>>,
     ) {
+        if self.first_start.is_in_progress && !self.is_behind {
+            self.first_start.observe(tree, moment);
+        }
         if self.random.is_none() {
             return;
         }

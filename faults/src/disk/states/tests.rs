@@ -94,6 +94,31 @@ fn a_tried_moment_after_a_rare_change_comes_before_a_new_pair_of_common_operatio
 }
 
 #[test]
+fn a_first_start_keeps_its_first_changes_in_order_and_loses_nothing() {
+    let mut snapshots = Snapshots::default();
+    let (tree, file) = grown_file();
+    let moment = |verb: &str, number: usize| Moment::Between(None, format!("{verb} {number}"));
+    snapshots.observe(&tree, &moment("create", 0), None);
+    snapshots.execute(StateCommand::BeginFirstStart);
+    for number in 0..100 {
+        for verb in ["write", "write", "sync"] {
+            snapshots.observe(&tree, &moment(verb, number), None);
+        }
+    }
+    assert!(snapshots.end_first_start());
+    snapshots.execute(StateCommand::Start(1));
+    assert_eq!(snapshots.execute(StateCommand::Next), StateReply::Nothing);
+    for number in 0..first_start::SNAPSHOT_LIMIT {
+        let next = snapshots.execute(StateCommand::NextOfFirstStart);
+        assert!(matches!(next, StateReply::Current(at, _) if at == moment("write", number)));
+    }
+    let (state, _) = snapshots.current.as_ref().unwrap().state(1).unwrap();
+    assert_eq!(state.read(file, 0, 1).unwrap(), [2]);
+    snapshots.observe(&tree, &moment("remove", 0), None);
+    assert_eq!(snapshots.execute(StateCommand::NextOfFirstStart), StateReply::Nothing);
+}
+
+#[test]
 fn a_folder_gets_the_bytes_modes_and_links_of_its_state() {
     let (mut tree, file) = grown_file();
     let folder = tempfile::tempdir().unwrap();

@@ -47,9 +47,8 @@ pub(super) async fn try_during(
     work: impl Future<Output = Result<EndReason, Failure>>,
 ) -> Result<EndReason, Failure> {
     let nodes = nodes_that_lose_power(run.plan);
-    let is_wanted = run.plan.pacing.strikes_moments && run.plan.time >= LEAST_TIME;
     let Some(moments) = moments else { return work.await };
-    if !is_wanted || nodes.is_empty() {
+    if !is_wanted(run.plan) || nodes.is_empty() {
         return work.await;
     }
     let cancellation = Cancellation(Arc::default());
@@ -97,9 +96,22 @@ pub(super) async fn try_during(
     }
 }
 
+fn is_wanted(plan: &Plan) -> bool {
+    plan.pacing.strikes_moments && plan.time >= LEAST_TIME
+}
+
+/// Returns the node whose first start gives crash states, if the run tries any.
+pub(super) fn first_start_node(plan: &Plan) -> Option<NodeId> {
+    if !is_wanted(plan) || !plan.pacing.tests_first_start {
+        return None;
+    }
+    nodes_that_lose_power(plan).first().copied()
+}
+
 fn trial_settings(run: &RunContext<'_>, cancellation: &Cancellation) -> TrialSettings {
     TrialSettings {
         plan: run.plan.clone(),
+        first_start_node: first_start_node(run.plan),
         workload: run.workload,
         header: run.header.clone(),
         recorder: Arc::clone(&run.worker_context.recorder),

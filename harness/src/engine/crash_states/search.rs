@@ -12,6 +12,9 @@
 //!
 //! No states are taken while a fault wipes, replaces or upgrades the node, or after its files were
 //! damaged.
+//!
+//! The states of a first start never accuse, because a correct server may refuse a half-initialised folder. They are
+//! not used as controls either.
 
 use super::past::{Expectation, Past};
 use super::trial::{Patience, Trial, TrialSettings};
@@ -46,6 +49,8 @@ const VAIN_LIMIT: u32 = 8;
 /// A first trial may take so many times as long as the slowest one that passed.
 const SLOWNESS_LIMIT: u32 = 5;
 const LEAST_LIMIT: Duration = Duration::from_secs(3);
+/// After a state of the first start, the other states get so many times as long as it took.
+const FIRST_START_PAUSE_FACTOR: u32 = 3;
 const RUN_ENDED: &str = "the run ended before that was confirmed";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -94,6 +99,14 @@ impl TriedSyncs {
     }
 }
 
+/// The progress through the states of a node's first start.
+struct FirstStartProgress {
+    node: NodeId,
+    next_trial: Instant,
+    /// Until a state has passed, an exit may only mean that the restart command cannot initialise a folder.
+    has_passed: bool,
+}
+
 pub(super) struct Search<'a> {
     settings: &'a TrialSettings,
     sandbox: Sandbox,
@@ -110,6 +123,8 @@ pub(super) struct Search<'a> {
     slowest: BTreeMap<NodeId, Duration>,
     /// The confirmed failures. A state that fails like one of them is passed over.
     failures: Vec<StateFailure>,
+    /// `None` if no states of a first start are left to try.
+    first_start: Option<FirstStartProgress>,
 }
 
 impl<'a> Search<'a> {
@@ -139,6 +154,11 @@ impl<'a> Search<'a> {
             vain_snapshots: BTreeMap::new(),
             slowest: BTreeMap::new(),
             failures: Vec::new(),
+            first_start: settings.first_start_node.map(|node| FirstStartProgress {
+                node,
+                next_trial: Instant::now(),
+                has_passed: false,
+            }),
         })
     }
 
@@ -219,7 +239,51 @@ impl<'a> Search<'a> {
                 nodes.pop();
             }
             self.rest(rest);
+            self.try_first_start()?;
         }
+        Ok(())
+    }
+
+    /// Tries the next state of the first start, if one is due. The first exit that comes twice ends these trials.
+    fn try_first_start(&mut self) -> Result<()> {
+        // After a failure, the sandbox holds the failed state.
+        if self.is_over() {
+            return Ok(());
+        }
+        let began = Instant::now();
+        // A baseline shows that the server can run in the sandbox.
+        let due = self.first_start.take_if(|progress| {
+            progress.next_trial <= began && self.baselines.contains_key(&progress.node)
+        });
+        let Some(mut progress) = due else { return Ok(()) };
+        let Some(mut case) = self.next_case(progress.node, StateCommand::NextOfFirstStart)? else {
+            return Ok(());
+        };
+        case.state.form = CrashState::WHOLE;
+        let patience = self.first_patience(progress.node);
+        match self.attempt(&mut case, patience)? {
+            Some(TrialResult::Started) => {
+                progress.has_passed = true;
+                self.record(&case, TrialResult::Started);
+            }
+            Some(TrialResult::Invalid(failure))
+                if failure.kind == StateFailureKind::Exit && progress.has_passed =>
+            {
+                if let Some(TrialResult::Invalid(again)) = self.attempt(&mut case, patience)?
+                    && again.kind == failure.kind
+                {
+                    let result = match &case.doubt {
+                        Some(why) => again.doubted(why),
+                        None => TrialResult::Unknown(again.what),
+                    };
+                    self.record(&case, result);
+                    return Ok(());
+                }
+            }
+            _ => {}
+        }
+        progress.next_trial = Instant::now() + began.elapsed() * FIRST_START_PAUSE_FACTOR;
+        self.first_start = Some(progress);
         Ok(())
     }
 
@@ -234,6 +298,7 @@ impl<'a> Search<'a> {
     /// Takes the next snapshot of a node, and returns its first state. Returns `None` if there is no snapshot, if a
     /// fault has damaged or replaced the node's files, or if the node's incarnation at that time is unknown.
     fn next_case(&mut self, node: NodeId, command: StateCommand) -> Result<Option<Case>> {
+        let is_first_start = command == StateCommand::NextOfFirstStart;
         let StateReply::Current(moment, time) = self.sandbox.tell(node, command)? else {
             return Ok(None);
         };
@@ -254,7 +319,8 @@ impl<'a> Search<'a> {
         self.baselines.retain(|node, case| self.past.is_undisturbed(*node, case.state.time));
         let reads = self.final_reads();
         let expectation = self.past.expectation(time, reads, &mut self.random).map(Rc::new);
-        let state = CrashState { node, time, moment, form: 0, survived: String::new() };
+        let state =
+            CrashState { node, time, moment, form: 0, survived: String::new(), is_first_start };
         let case = Case { state, spec, expectation, is_baseline: false, doubt: None };
         Ok(self.past.is_undisturbed(node, time).then_some(case))
     }
@@ -465,7 +531,11 @@ impl<'a> Search<'a> {
             Error::other(format!("cannot copy the folders of {}: {error}", state.node))
         })?;
         let mut trial = Trial::start(self.settings, &self.sandbox, spec, patience)?;
-        let result = trial.run(expectation.as_deref());
+        let result = if state.is_first_start {
+            trial.run_without_clients()
+        } else {
+            trial.run(expectation.as_deref())
+        };
         if let TrialResult::Invalid(failure) = &result {
             let changed_file = changes.used().map(|path| {
                 format!("{} is outside `{{data}}` and has changed since", path.display())
@@ -477,7 +547,8 @@ impl<'a> Search<'a> {
     }
 
     fn record(&self, case: &Case, result: TrialResult) {
-        if !matches!(result, TrialResult::Unknown(_) | TrialResult::Unconfirmed(_)) {
+        let is_judged = !matches!(result, TrialResult::Unknown(_) | TrialResult::Unconfirmed(_));
+        if is_judged && !case.state.is_first_start {
             let mut log = self.links.moments.lock().unwrap_or_else(PoisonError::into_inner);
             log.catalog.count_state(&case.state.moment);
         }

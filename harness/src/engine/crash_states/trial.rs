@@ -42,6 +42,7 @@ const PANIC_TIME: Duration = Duration::from_millis(300);
 /// What all trials of a run share.
 pub(super) struct TrialSettings {
     pub(super) plan: Plan,
+    pub(super) first_start_node: Option<NodeId>,
     pub(super) workload: &'static dyn Workload,
     pub(super) header: Header,
     pub(super) recorder: Arc<Recorder>,
@@ -105,6 +106,11 @@ impl<'a> Trial<'a> {
     pub(super) fn run(&mut self, expectation: Option<&Expectation>) -> TrialResult {
         let ended = if self.settings.asks_clients() { self.ask(expectation) } else { self.watch() };
         ended.unwrap_or_else(|early| early)
+    }
+
+    /// Like [`Self::run`], but even a single node only has to keep running.
+    pub(super) fn run_without_clients(&self) -> TrialResult {
+        self.watch().unwrap_or_else(|early| early)
     }
 
     /// Says why a failure of this trial cannot accuse the server, even if it is confirmed.

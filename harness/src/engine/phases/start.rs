@@ -12,7 +12,7 @@ use crate::engine::observer::{ClusterView, Nodes, Observer};
 use crate::engine::signals::Signals;
 use crate::engine::waiting::show_wait;
 use crate::engine::worker::{Clients, WorkerContext, affinity, with_reuse};
-use crate::engine::{Host, NewClient, Options, load, promises};
+use crate::engine::{Host, NewClient, Options, crash_states, load, promises};
 use faults::Capability;
 use history::{Header, NodeId};
 use records::event::{Event, Phase, Sink};
@@ -377,6 +377,7 @@ fn settings(
         relays: plan.faults.iter().any(|class| faults::registry::needs(class, Capability::Message)),
         shared_network: plan.shared_network.is_some(),
         has_proxies_in_namespaces: false,
+        first_start_node: crash_states::first_start_node(plan),
         folder: Some(folder.clone()),
         capture: options.capture.then(|| folder.capture()),
         hosts: plan.host_setup(),

@@ -39,6 +39,8 @@ struct TrialTally<'a> {
     unconfirmed: Option<&'a str>,
     /// Why the run stopped trying states.
     given_up: Option<&'a str>,
+    /// The warning about a state of the first start. These states count nowhere else.
+    first_start: Option<String>,
 }
 
 struct FailedTrial<'a> {
@@ -55,6 +57,11 @@ impl<'a> TrialTally<'a> {
             match record {
                 StateRecord::GivenUp { why } => {
                     trials.given_up.get_or_insert(why.as_str());
+                }
+                StateRecord::Trial { state, result } if state.is_first_start => {
+                    if let TrialResult::Unknown(what) = result {
+                        trials.first_start.get_or_insert_with(|| first_start_warning(state, what));
+                    }
                 }
                 StateRecord::Trial { state, result } => trials.add(state, result),
             }
@@ -83,11 +90,26 @@ impl<'a> TrialTally<'a> {
     }
 }
 
+fn first_start_warning(state: &CrashState, what: &str) -> String {
+    format!(
+        "on the files of a crash in its first start ({}), {what}; this is a bug only if the server should start unattended after such a crash",
+        state.moment.describe()
+    )
+}
+
 /// Returns the check, or the reasons why no state was judged.
 /// `has_own_model` says that the history is judged by the consistency model of the run's plan.
 fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<String>> {
-    let TrialTally { started, read, moments, mut failed, unknown, unconfirmed, given_up } =
-        TrialTally::new(records);
+    let TrialTally {
+        started,
+        read,
+        moments,
+        mut failed,
+        unknown,
+        unconfirmed,
+        given_up,
+        first_start,
+    } = TrialTally::new(records);
     let doubts = unknown
         .first()
         .map(|why| and_more(&format!("a crash state proves nothing: {why}"), unknown.len() - 1));
@@ -123,6 +145,7 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
     } else {
         check.warnings.extend(doubts);
     }
+    check.warnings.extend(first_start);
     check.warnings.extend(given_up.map(|why| format!("crash states were given up: {why}")));
     Ok(check)
 }
@@ -199,7 +222,14 @@ mod tests {
     fn last_check(results: Vec<TrialResult>, has_own_model: bool) -> Check {
         let moment = Moment::DuringWrite("a".to_owned());
         let survived = String::new();
-        let state = CrashState { node: NodeId(1), time: Nanos(1), moment, form: 0, survived };
+        let state = CrashState {
+            node: NodeId(1),
+            time: Nanos(1),
+            moment,
+            form: 0,
+            survived,
+            is_first_start: false,
+        };
         let records =
             results.into_iter().map(|result| StateRecord::Trial { state: state.clone(), result });
         let coverage =
@@ -223,6 +253,34 @@ mod tests {
     }
 
     #[test]
+    fn an_exit_on_a_state_of_the_first_start_only_warns() {
+        let trial = |is_first_start, result| {
+            let moment = Moment::Between(None, "create id".to_owned());
+            let survived = String::new();
+            let state = CrashState {
+                node: NodeId(1),
+                time: Nanos(1),
+                moment,
+                form: 1,
+                survived,
+                is_first_start,
+            };
+            StateRecord::Trial { state, result }
+        };
+        let records = [
+            trial(false, TrialResult::Valid),
+            trial(true, TrialResult::Started),
+            trial(true, TrialResult::Unknown("n1 crashed: no id".to_owned())),
+        ];
+        let check = judge(&records, true).unwrap();
+        assert_eq!(check.verdict, Verdict::Valid);
+        assert!(check.facts["started"] == 1 && check.facts["undecided"] == 0, "{check:?}");
+        let warning = "on the files of a crash in its first start (before the creation of `id`), n1 crashed: no id; \
+                       this is a bug only if the server should start unattended after such a crash";
+        assert_eq!(check.warnings, [warning]);
+    }
+
+    #[test]
     fn a_wrong_answer_accuses_only_under_the_model_that_judged_it() {
         let verdict = |kind, has_own_model| {
             let failure = StateFailure { kind, what: String::new(), details: Vec::new() };
@@ -238,7 +296,14 @@ mod tests {
         let suspects_kill = |moment: &str, form| {
             let moment = moment.to_owned().try_into().unwrap();
             let survived = String::new();
-            let state = CrashState { node: NodeId(1), time: Nanos(1), moment, form, survived };
+            let state = CrashState {
+                node: NodeId(1),
+                time: Nanos(1),
+                moment,
+                form,
+                survived,
+                is_first_start: false,
+            };
             let kind = StateFailureKind::Exit;
             let what = String::new();
             let details = Vec::new();

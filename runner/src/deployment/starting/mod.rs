@@ -29,7 +29,7 @@ use super::process_log::ProcessLog;
 use super::traffic::{Running, Traffic};
 use super::{Clock, DeployError, Deployment, Inner, LOG_LINES, NodeProcess, StartSettings};
 use crate::systems::{NodeAddresses, NodeSpec};
-use faults::disk::WatchCommand;
+use faults::disk::{StateCommand, WatchCommand};
 use history::NodeId;
 use parking_lot::Mutex;
 use records::disks::CAPACITY_GIB;
@@ -108,6 +108,13 @@ impl Inner {
 
     /// Starts a node for the first time.
     pub(super) fn spawn_first(&self, node: NodeId) -> Result<NodeProcess, DeployError> {
+        if self.settings.first_start_node == Some(node)
+            && self.settings.hosts.is_none()
+            && let Some(disks) = self.launcher.disks()
+        {
+            // If the disk does not answer, the search for crash states reports that later.
+            let _ = disks.watch(node, WatchCommand::States(StateCommand::BeginFirstStart));
+        }
         self.spawn(node, Step::Start)
     }
 
