@@ -260,7 +260,11 @@ impl<'a> Search<'a> {
             return Ok(());
         };
         case.state.form = CrashState::WHOLE;
-        let patience = self.first_patience(progress.node);
+        let mut patience = self.first_patience(progress.node);
+        if !progress.has_passed {
+            // On the earliest states, the server repeats its whole initialisation.
+            patience.limit = self.full_limit();
+        }
         match self.attempt(&mut case, patience)? {
             Some(TrialResult::Started) => {
                 progress.has_passed = true;

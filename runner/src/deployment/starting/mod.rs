@@ -114,6 +114,8 @@ impl Inner {
         {
             // If the disk does not answer, the search for crash states reports that later.
             let _ = disks.watch(node, WatchCommand::States(StateCommand::BeginFirstStart));
+            // The work folder is new, and must not seem to have changed after the first states.
+            std::thread::sleep(sandbox::FILE_TIME_ERROR * 2);
         }
         self.spawn(node, Step::Start)
     }

@@ -39,7 +39,7 @@ const CHANGED_LIMIT_BYTES: u64 = 1 << 20;
 /// The most changed files whose use is watched.
 const WATCHED_LIMIT: usize = 32;
 /// The times of files come from a coarse clock.
-const FILE_TIME_ERROR: Duration = Duration::from_millis(20);
+pub(super) const FILE_TIME_ERROR: Duration = Duration::from_millis(20);
 
 pub struct Sandbox {
     /// Declared before the traffic, so that a server ends before its network does.
