@@ -56,13 +56,12 @@ impl Audits {
         Self { auditor, task }
     }
 
-    /// Runs an audit immediately. `after_failure`, an audit that is impossible (for example, because the nodes are gone)
-    /// is not an error.
+    /// Runs an audit immediately. If it `may_be_impossible`, as when the nodes are gone, only a bypass is an error.
     ///
     /// # Errors
     /// When this or an earlier audit found such a connection, or when the audit is not possible.
-    pub(in crate::engine) async fn audit(&self, after_failure: bool) -> Result<(), Failure> {
-        let audited = self.auditor.audit(after_failure).await;
+    pub(in crate::engine) async fn audit(&self, may_be_impossible: bool) -> Result<(), Failure> {
+        let audited = self.auditor.audit(may_be_impossible).await;
         self.found().map_or(audited, Err)
     }
 
