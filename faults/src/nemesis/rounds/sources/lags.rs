@@ -70,8 +70,6 @@ impl RoundSource for Lags {
     /// Promotes the node that has returned from a long absence, or else proposes another absence.
     fn propose(&mut self, run: &mut RunState<'_>, log: &mut MomentLog) -> Option<Proposal> {
         let composer = &mut run.composer;
-        // `length` is that of the next long absence, and zero until a short absence has been
-        // measured. `is_exhausted` means that even the longest absence showed nothing new.
         let is_short = self.length.is_zero()
             || self.length > run.left
             || self.is_exhausted && composer.random.chance(95);

@@ -3,7 +3,7 @@
 //! A series remembers the names of its themes and pairs. A new theme is the most novel of some random candidates, so the
 //! series works through all combinations without a fixed order, which parallel runs would have to agree on.
 
-use super::composer::Composer;
+use super::composer::{BRIEF, Composer};
 use super::convalescence::loses_files;
 use super::experience::Experience;
 use super::pairs::{count_new, remember};
@@ -83,8 +83,10 @@ pub(super) fn choose(
     let affordable = composer.settings.work / FAILOVERS;
     let shortest = composer.failover.max(run.restart.unwrap_or_default() * 2);
     let length = wanted.min(affordable).max(shortest);
-    let longest_action =
-        composer.any_magnitude(composer.failover / 8, composer.failover * 4).min(length);
+    // An action should leave time for its repetition, but may always last for a failover.
+    let upper_bound = (length / 2).clamp(composer.failover, composer.failover * 4);
+    let lower_bound = (composer.failover / 16).max(BRIEF);
+    let longest_action = composer.any_magnitude(lower_bound, upper_bound);
     // A class may need writes for its first effect, and a rebuilt node to show that it follows.
     let needs_writes = actions
         .iter()
