@@ -271,6 +271,7 @@ async fn with_leases_the_leader_is_silenced_in_each_way_for_longer_than_an_elect
 
 /// Returns the successions of a run.
 async fn successions(mut environment: FakeEnvironment) -> Vec<Vec<Entry>> {
+    environment.switched_off = &["theme", "absence"];
     explore(&environment, &["partition", "kill", "slow"], 1).await;
     let log = log(&mut environment);
     let rounds = log.sources.iter().zip(&log.strikes).filter(|(source, _)| *source == "succession");
@@ -280,14 +281,26 @@ async fn successions(mut environment: FakeEnvironment) -> Vec<Vec<Entry>> {
 #[tokio::test(start_paused = true)]
 async fn a_leader_is_deposed_before_its_predecessor_returns_only_in_a_durable_system() {
     for (crash, is_durable) in [(3, true), (1, false)] {
-        let mut round = successions(cluster(3, crash)).await.remove(0);
-        assert_eq!(round.last().unwrap().fault, "slow");
-        round.retain(|entry| entry.target == Target::Leader);
-        assert!(round.len() > 2, "{round:?}");
-        for pair in round.windows(2) {
-            assert_eq!(pair[1].trigger.latest() < pair[0].latest_end(), is_durable, "{pair:?}");
+        let mut has_overlap = false;
+        for mut round in successions(cluster(3, crash)).await {
+            round.retain(|entry| entry.target == Target::Leader);
+            assert!(round.len() > 2, "{round:?}");
+            has_overlap |=
+                round.windows(2).any(|pair| pair[1].trigger.latest() < pair[0].latest_end());
         }
+        assert_eq!(has_overlap, is_durable);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn deposed_leaders_return_during_and_after_slow_elections() {
+    let rounds = successions(cluster(3, 3)).await;
+    assert_eq!(rounds[0].last().unwrap().fault, "slow");
+    let depositions = rounds.iter().flatten().filter(|entry| entry.target == Target::Leader);
+    let failover = Duration::from_secs(2);
+    let lengths = Vec::from_iter(depositions.map(|entry| entry.duration));
+    assert!(lengths.iter().any(|length| *length < failover), "{lengths:?}");
+    assert!(lengths.iter().any(|length| *length > failover * 3 / 2), "{lengths:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -205,6 +205,23 @@ impl<'a> RoundBuilder<'a> {
         self.add_delays(delay_ms);
     }
 
+    /// Deposes so many leaders in a row, each of which returns during the election. All nodes then vote, so rival
+    /// candidates can each hope for a majority.
+    pub(super) fn add_contests(&mut self, leaders: usize) {
+        // Beyond 66 ms, `slow` with its jitter counts against the budget.
+        let delay_ms = 40 + self.random.below(27);
+        let longest = USUAL_ELECTION * 3 / 2 + ms(4 * delay_ms);
+        let mut time = ms(200);
+        for _ in 0..leaders {
+            let trigger = Trigger::At { time };
+            let Some(fault) = self.unseating(trigger, /* may_kill */ false) else { return };
+            let duration = self.random.between(USUAL_ELECTION, longest);
+            self.add_unless_active(Entry { duration, ..fault });
+            time += duration + self.random.between(USUAL_ELECTION, longest);
+        }
+        self.add_delays(delay_ms);
+    }
+
     /// Cuts off or restarts a follower, too briefly for an election.
     fn interrupt_follower(&mut self, trigger: Trigger) {
         let cut = divide(PartitionShape::Isolate, Target::Follower, NOW, (100, 400));

@@ -140,15 +140,27 @@ impl Round {
     }
 }
 
+/// When the deposed leaders of a succession return.
+#[derive(Clone, Copy)]
+pub(crate) enum LeaderReturn {
+    AfterElection,
+    DuringElection,
+}
+
 /// Draws faults that depose up to so many leaders in a row, for a system with this failover time.
 pub(crate) fn succession(
     leaders: usize,
+    returns: LeaderReturn,
     failover: Duration,
     settings: &Settings,
     random: &mut Random,
 ) -> Vec<Entry> {
+    let leaders = leaders.min(MOST_LEADERS);
     let mut builder = RoundBuilder::new(settings, random);
-    builder.add_succession(leaders.min(MOST_LEADERS));
+    match returns {
+        LeaderReturn::AfterElection => builder.add_succession(leaders),
+        LeaderReturn::DuringElection => builder.add_contests(leaders),
+    }
     let mut schedule = builder.finish("succession", USUAL_ELECTION).schedule;
     let factor = failover.div_duration_f64(USUAL_ELECTION * 2);
     // Longer delays would only make every operation time out.

@@ -7,7 +7,7 @@ use super::source::{Proposal, RoundSource, RunState};
 use crate::entry::{Entry, LoadMix};
 use crate::moments::MomentLog;
 use crate::nemesis::scope::Scope;
-use crate::schedule::rounds::succession;
+use crate::schedule::rounds::{LeaderReturn, succession};
 use std::time::Duration;
 
 pub(super) const NAME: &str = "succession";
@@ -47,7 +47,10 @@ impl RoundSource for Successions {
             let mut patterns = composer.patterns.iter();
             patterns.any(|other| other.fault == *class && other.kind() == pattern.kind())
         });
-        let mut entries = succession(leaders, composer.failover, &settings, &mut composer.random);
+        let returns =
+            composer.pick(&[LeaderReturn::AfterElection, LeaderReturn::DuringElection])?;
+        let mut entries =
+            succession(leaders, returns, composer.failover, &settings, &mut composer.random);
         // A stale read shows on a busy key, and a lost write on a key that is not overwritten soon.
         let mix = composer.pick(&[LoadMix::Contention, LoadMix::Growth, LoadMix::Growth])?;
         for entry in &mut entries {
