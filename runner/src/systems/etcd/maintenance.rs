@@ -4,11 +4,15 @@ use super::api::{HashKvRequest, RangeRequest, Stub};
 use crate::systems::Choice;
 use faults::{OwnClass, Random};
 use prost::Message;
+use std::time::Duration;
 use tonic::Status;
 use tonic::codegen::http::uri::PathAndQuery;
 
 const COMPACT: &str = "compact";
 const BACKUP: &str = "backup";
+/// The longest wait for each call of a compaction. etcd drops a proposal in an election, but says so only after seven
+/// seconds, and no further faults would be played meanwhile.
+const CALL_LIMIT: Duration = Duration::from_millis(1500);
 
 #[derive(Clone, PartialEq, Eq, Message)]
 struct CompactionRequest {
@@ -46,16 +50,21 @@ async fn back_up(mut stub: Stub, mut random: Random) -> Result<String, Status> {
 
 /// Compacts up to any revision after the last compaction. All members delete in the background, after the answer.
 async fn compact(mut stub: Stub, mut random: Random) -> Result<String, Status> {
-    let oldest = stub.hash_kv(HashKvRequest {}).await?.compact_revision.max(0) + 1;
+    let oldest = limited(stub.hash_kv(HashKvRequest {})).await?.compact_revision.max(0) + 1;
     // Any key will do, because only the revision in the header is needed.
-    let read = stub.range(RangeRequest { key: vec![0], range_end: Vec::new() }).await?;
+    let read = limited(stub.range(RangeRequest { key: vec![0], range_end: Vec::new() })).await?;
     let newest = read.header.map_or(0, |header| header.revision);
     // The draw favours the extremes: keeping no old revision, or all of them.
     let kept_revisions = random.extreme(u64::try_from(newest - oldest).unwrap_or(0));
     let revision = newest.saturating_sub_unsigned(kept_revisions);
     let path = PathAndQuery::from_static("/etcdserverpb.KV/Compact");
-    let compacted = stub.call(path, CompactionRequest { revision }).await;
+    let compacted = limited(stub.call(path, CompactionRequest { revision })).await;
     compacted.map(|()| format!("compacted up to revision {revision} of {newest}"))
+}
+
+async fn limited<T>(call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+    let late = || Status::deadline_exceeded(format!("no answer within {CALL_LIMIT:?}"));
+    tokio::time::timeout(CALL_LIMIT, call).await.map_err(|_| late())?
 }
 
 /// Returns the thresholds that this version accepts. Without a version, returns those that all versions accept.
@@ -79,6 +88,18 @@ pub(super) fn thresholds(version: Option<&str>) -> Vec<Choice> {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
+    use crate::systems::etcd::api::channel;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_compaction_soon_gives_up_on_a_silent_member() {
+        let member = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let stub = Stub::new(channel(member.local_addr().unwrap(), Duration::from_secs(60)));
+        let compaction = perform(stub, COMPACT, Random::new(1, 1));
+        let ended = tokio::time::timeout(Duration::from_secs(2), compaction).await.unwrap();
+        assert_eq!(ended.unwrap_err().message(), "no answer within 1.5s");
+    }
+
     #[test]
     fn a_version_gets_only_the_flags_that_it_knows() {
         for (version, last) in [
@@ -88,7 +109,7 @@ mod tests {
             (Some("3.5.14"), "--experimental-snapshot-catchup-entries"),
             (Some("3.6.0"), "--snapshot-catchup-entries"),
         ] {
-            assert_eq!(super::thresholds(version).pop().unwrap().name, last);
+            assert_eq!(thresholds(version).pop().unwrap().name, last);
         }
     }
 }
