@@ -59,7 +59,7 @@ pub struct StartSettings {
     pub has_disks: bool,
     /// The plan's time for a recovery. With distant hosts, it is longer than the one that a system file claims.
     pub recovery_limit: Duration,
-    /// The node whose disk keeps crash states of its first start, if any.
+    /// If set, this node's disk keeps snapshots during the first start, for crash states.
     pub first_start_node: Option<NodeId>,
 }
 

@@ -215,7 +215,7 @@ impl<'a> MatchSearch<'a> {
         }
     }
 
-    /// Returns the completed enqueues that ended before a position and whose items are still in the
+    /// Returns the enqueues that completed before a position, if their items are still in the
     /// queue. `None` if there are too many.
     fn enqueued_before(
         &mut self,

@@ -248,7 +248,7 @@ fn needs_peers(id: NodeId) -> String {
     format!("belongs to a node with peers: start node {id} with `--peer` for every other founder")
 }
 
-/// Finds the founders of a marked directory whose node has heard no member. The node may have had
+/// Finds the founders of a marked directory if the node has heard from no member. It may have had
 /// peers, so a start without peers is refused unless a snapshot or the log has a configuration.
 fn assume(config: &Config, recovered: &Recovered) -> Result<Founders, String> {
     if let Some(founders) = from_log(recovered) {

@@ -100,7 +100,7 @@ fn is_wanted(plan: &Plan) -> bool {
     plan.pacing.strikes_moments && plan.time >= LEAST_TIME
 }
 
-/// Returns the node whose first start gives crash states, if the run tries any.
+/// Returns the node on which the run tests crashes during the first start, if any.
 pub(super) fn first_start_node(plan: &Plan) -> Option<NodeId> {
     if !is_wanted(plan) || !plan.pacing.tests_first_start {
         return None;
