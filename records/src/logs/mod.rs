@@ -4,15 +4,17 @@
 //! nanoseconds, the log was this many bytes long. [`LogReader`] gives each line the first time at which its first byte
 //! was there.
 //!
-//! `fatal_error`, `logged_error` and `cross_device` find in such lines why a program has ended.
+//! `fatal_error`, `logged_error`, `sanitizer` and `cross_device` find in such lines why a program has ended.
 
 pub mod cross_device;
 pub mod fatal_error;
 mod logged_error;
 mod reader;
+mod sanitizer;
 
 pub use logged_error::error_message;
 pub use reader::{LogLine, LogReader};
+pub use sanitizer::is_sanitizer_report;
 
 use std::path::PathBuf;
 

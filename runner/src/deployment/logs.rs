@@ -4,7 +4,8 @@
 use super::supervisor::LEFT_PROCESSES;
 use crate::systems::ProtocolMarks;
 use history::NodeId;
-use records::fatal_error::{self, is_rust_panic, is_sanitizer_report};
+use records::fatal_error::{self, is_rust_panic};
+use records::logs::is_sanitizer_report;
 use records::lost_output::{LostOutput, OutputTotals};
 use records::values::text::without_colours;
 use std::fs::File;

@@ -212,7 +212,7 @@ fn restart_hint(facts: &Facts<'_>) -> Option<String> {
 }
 
 pub(crate) fn is_sanitizer_report(log: &[String]) -> bool {
-    log.first().is_some_and(|line| fatal_error::is_sanitizer_report(line))
+    log.first().is_some_and(|line| records::logs::is_sanitizer_report(line))
 }
 
 fn with_reason(exit: String, log: &[String]) -> String {
