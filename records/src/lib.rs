@@ -37,10 +37,7 @@ pub use files::revision::{Revision, RevisionHeader};
 pub use files::statement::{
     Assertion, AssertionKind, Ending, ProgramRole, ProgramRun, Stated, Statement,
 };
-pub use files::{
-    crash_states, deployment, disks, growth, inventory, limits, lost_output, messages, moments,
-    shards, stall,
-};
+pub use files::*;
 pub use folder::json_lines::{JsonLines, read_lines};
 pub use folder::record::{self, Record};
 pub use folder::{
