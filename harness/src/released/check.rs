@@ -10,4 +10,6 @@ pub mod verb {
     pub use reader::commands::check::execute;
 }
 
+const KEEPS_DAMAGE: bool = false;
+
 declare_judging! { {} { statements: Vec::new(), waits: None, model: None, further: Default::default(), } }

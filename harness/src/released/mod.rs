@@ -95,10 +95,7 @@ pub mod terminal {
 
 #[doc(hidden)]
 #[deprecated(note = "use `harness::verdicts`")]
-pub mod verdict {
-    pub use reader::verdicts::Verdict as Ruling;
-    pub use reader::verdicts::*;
-}
+pub mod verdict;
 
 #[doc(hidden)]
 #[deprecated(note = "use `harness::engine`")]

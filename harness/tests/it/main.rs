@@ -39,6 +39,7 @@ mod plan;
 mod postgres;
 mod promises;
 mod recorded;
+mod released;
 mod report;
 mod shards;
 mod simulate;

@@ -5,6 +5,27 @@ pub(crate) mod checks;
 mod verdicts;
 
 use crate::commands::cli::{CheckArgs, ReportArgs, WithModel};
+use crate::verdicts::judging::CheckInput;
+use history::Nanos;
+use records::{Stated, Statement};
+
+impl CheckInput {
+    /// Repeats each damaged record as a note and as a gap in the statements, for the released inputs that lack the field
+    /// `further`. A run with a gap is never valid.
+    pub fn with_damage_as_gaps(mut self) -> Self {
+        for damage in &self.further.damage {
+            let text = format!("{} {}", damage.file, damage.problem);
+            self.notes.push(text.clone());
+            self.statements.push(Statement {
+                time: Nanos(0),
+                source: self.name.clone(),
+                node: None,
+                what: Stated::Gap { text },
+            });
+        }
+        self
+    }
+}
 
 impl From<WithModel<Self>> for CheckArgs {
     fn from(new: WithModel<Self>) -> Self {

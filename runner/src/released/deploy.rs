@@ -32,6 +32,37 @@ impl From<Settings> for crate::deployment::Settings {
     }
 }
 
+crate::predecessor! {
+    #[derive(Clone)]
+    StartSettings of crate::deployment::StartSettings {
+        clock: crate::recording::recorder::RunClock,
+        system: crate::systems::SharedSystem,
+        nodes: BTreeMap<NodeId, NodePaths>,
+        node: crate::systems::NodeSettings,
+        slow_node: Option<NodeId>,
+        relays: bool,
+        shared_network: bool,
+        has_proxies_in_namespaces: bool,
+        folder: Option<records::RunFolder>,
+        capture: Option<PathBuf>,
+        hosts: Option<HostSetup>,
+        has_disks: bool,
+        recovery_limit: std::time::Duration,
+    } new { typed_secrets: Vec::new(), first_start_node: None, }
+}
+
+impl StartSettings {
+    pub fn has_stamped_logs(&self) -> bool {
+        crate::deployment::StartSettings::from(self.clone()).has_stamped_logs()
+    }
+}
+
+impl From<crate::deployment::Settings> for StartSettings {
+    fn from(settings: crate::deployment::Settings) -> Self {
+        crate::deployment::StartSettings::from(settings).into()
+    }
+}
+
 impl Deployment {
     #[must_use]
     pub fn system(&self) -> &'static dyn System {

@@ -372,7 +372,7 @@ impl RunObserver for NemesisHooks {
         }
         drop(state);
         let reported = self.view.leader().map(|leader| leader.node);
-        reported.or_else(|| self.recorder.service().sole_writer())
+        reported.or_else(|| self.recorder.service().last_sole_writer())
     }
 
     fn leaders(&self) -> Vec<NodeId> {

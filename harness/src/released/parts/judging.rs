@@ -6,9 +6,10 @@ pub use reader::verdicts::judging::{
 };
 
 /// Declares the input and the output of the checks, and their functions, for the `Plan` that is in scope. The input has
-/// the `$private` fields of its successor, and lacks those that get a `$default`.
+/// the `$kept` fields of its successor, and lacks those that get a `$default`. The constant `KEEPS_DAMAGE` in scope says
+/// whether the input keeps the field `further`, which names the damaged records.
 macro_rules! declare_judging {
-    ($(#[$attribute:meta])? { $($private:ident: $type:ty,)* } { $($absent:ident: $default:expr,)* }) => {
+    ($(#[$attribute:meta])? { $($visibility:vis $kept:ident: $type:ty,)* } { $($absent:ident: $default:expr,)* }) => {
         use reader::verdicts::{VerdictDocument, judging};
         use records::RunFolder;
         use records::values::exit::Failure;
@@ -25,11 +26,12 @@ macro_rules! declare_judging {
             pub observations: Vec<records::Observation>,
             pub revisions: Option<Vec<records::Revision>>,
             pub notes: Vec<String>,
-            $($private: $type,)*
+            $($visibility $kept: $type,)*
         }
 
         impl From<judging::CheckInput> for CheckInput {
             fn from(new: judging::CheckInput) -> Self {
+                let new = if KEEPS_DAMAGE { new } else { new.with_damage_as_gaps() };
                 Self {
                     name: new.name,
                     plan: new.plan.map(Plan::from),
@@ -38,7 +40,7 @@ macro_rules! declare_judging {
                     observations: new.observations,
                     revisions: new.revisions,
                     notes: new.notes,
-                    $($private: new.$private,)*
+                    $($kept: new.$kept,)*
                 }
             }
         }
@@ -63,7 +65,7 @@ macro_rules! declare_judging {
                     observations: self.observations.clone(),
                     revisions: self.revisions.clone(),
                     notes: self.notes.clone(),
-                    $($private: self.$private.clone(),)*
+                    $($kept: self.$kept.clone(),)*
                     $($absent: $default,)*
                 }
             }
@@ -118,6 +120,8 @@ macro_rules! declare_judging {
     };
 }
 pub(in crate::released) use declare_judging;
+
+const KEEPS_DAMAGE: bool = true;
 
 declare_judging! {
     #[non_exhaustive]

@@ -28,7 +28,6 @@ pub enum CheckName {
     Shards,
     Promises,
     History,
-    Records,
     Run,
 }
 

@@ -41,10 +41,11 @@ impl Deployment {
     #[doc(hidden)]
     pub fn start_reporting(
         supervisor: Supervisor,
-        settings: StartSettings,
+        settings: impl Into<StartSettings>,
         clock: Clock,
         on_wait: OnWait<'_>,
     ) -> Result<Self, Failure> {
+        let settings = settings.into();
         if let Some(setup) = settings.hosts.clone() {
             return hosts::start(&setup, settings, clock, on_wait);
         }

@@ -20,7 +20,6 @@ use nix::errno::Errno;
 use nix::sys::statvfs::{FsFlags, fstatvfs};
 use records::crash_states::StateFolder;
 use records::{node_work_folder, shared_folder};
-use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fs::{self, File, FileTimes, Permissions};
 use std::io::{self, Error, Read};
@@ -28,6 +27,7 @@ use std::net::SocketAddr;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 const WRITE_LIMIT: Duration = Duration::from_secs(60);
@@ -56,7 +56,7 @@ pub struct SandboxServer<'a> {
     port: Option<SocketAddr>,
     earlier_packets: u64,
     /// The length of the log when it was last searched for a panic.
-    searched_bytes: Cell<u64>,
+    searched_bytes: AtomicU64,
 }
 
 /// What the live node has changed outside its data folder since a state, each with its copy if that is watched.
@@ -165,7 +165,7 @@ impl Sandbox {
             process: NodeProcess { node, pid },
             port,
             earlier_packets,
-            searched_bytes: Cell::new(0),
+            searched_bytes: AtomicU64::new(0),
         })
     }
 
@@ -268,10 +268,11 @@ impl SandboxServer<'_> {
     }
 
     /// Returns the lines of a new panic or abort in the log. A wrapper may have started the server again.
+    #[doc(hidden)]
     pub fn panic(&self) -> Option<Vec<String>> {
         let log = self.sandbox.folder.log.path();
         let length = fs::metadata(&log).ok()?.len();
-        if self.searched_bytes.replace(length) == length {
+        if self.searched_bytes.swap(length, Ordering::Relaxed) == length {
             return None;
         }
         let marks = &self.sandbox.live.tested_system().profile().nodes.crash_marks;

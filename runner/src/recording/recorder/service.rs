@@ -77,12 +77,12 @@ impl Service {
 
     /// Returns the node that accepted the last write, unless another one accepted a write shortly before. A pause of
     /// the clients changes nothing.
-    pub fn sole_writer(&self) -> Option<NodeId> {
+    #[doc(hidden)]
+    pub fn last_sole_writer(&self) -> Option<NodeId> {
         // Each node has the times of its latest operations. `None` stands for never, and is less than any time.
-        let known_nodes =
-            || self.nodes.iter().filter_map(|(node, latest)| Some(((*node)?, latest)));
-        let (writer, latest) = known_nodes().max_by_key(|(_, latest)| latest.ok_write)?;
-        let others = || known_nodes().filter(|(node, _)| *node != writer).map(|(_, latest)| latest);
+        let (writer, latest) = self.known_nodes().max_by_key(|(_, latest)| latest.ok_write)?;
+        let others =
+            || self.known_nodes().filter(|(node, _)| *node != writer).map(|(_, latest)| latest);
         // Nodes that have refused no write may just not have been asked, so they must have been silent for longer.
         let is_other_refusing = others().any(|other| other.failed_write > other.ok_write);
         let window_nanos =
@@ -91,6 +91,20 @@ impl Service {
         let window_start = Nanos(last_write.0.saturating_sub(window_nanos));
         let has_other_writer = others().any(|other| other.ok_write > Some(window_start));
         if has_other_writer { None } else { Some(writer) }
+    }
+
+    /// Returns the node that has lately accepted writes while another turned them down, if there is one.
+    #[deprecated(note = "finds no node while the clients pause")]
+    pub fn sole_writer(&self, now: Nanos) -> Option<NodeId> {
+        let since = Some(Nanos(now.0.saturating_sub(SOLE_WRITER_NANOS)));
+        let writers = self.known_nodes().filter(|(_, latest)| latest.ok_write > since);
+        let [(writer, _)] = Vec::from_iter(writers)[..] else { return None };
+        let mut others = self.known_nodes().filter(|(node, _)| *node != writer);
+        others.any(|(_, latest)| latest.failed_write > since).then_some(writer)
+    }
+
+    fn known_nodes(&self) -> impl Iterator<Item = (NodeId, &LatestOperations)> {
+        self.nodes.iter().filter_map(|(node, latest)| Some(((*node)?, latest)))
     }
 }
 
@@ -104,14 +118,14 @@ mod tests {
         let mut service = Service::default();
         let second = |n: u64| Nanos(n * 1_000_000_000);
         service.add(Some(NodeId(1)), true, Kind::Ok, second(1));
-        assert_eq!(service.sole_writer(), Some(NodeId(1)), "no other node ever wrote");
+        assert_eq!(service.last_sole_writer(), Some(NodeId(1)), "no other node ever wrote");
         service.add(Some(NodeId(2)), true, Kind::Ok, second(5));
         service.add(Some(NodeId(3)), false, Kind::Ok, second(5));
-        assert_eq!(service.sole_writer(), None, "the others were not asked");
+        assert_eq!(service.last_sole_writer(), None, "the others were not asked");
         service.add(Some(NodeId(1)), true, Kind::Fail, second(5));
-        assert_eq!(service.sole_writer(), Some(NodeId(2)));
+        assert_eq!(service.last_sole_writer(), Some(NodeId(2)));
         service.add(Some(NodeId(3)), true, Kind::Ok, second(5));
-        assert_eq!(service.sole_writer(), None, "two nodes accept writes");
+        assert_eq!(service.last_sole_writer(), None, "two nodes accept writes");
     }
 
     #[test]

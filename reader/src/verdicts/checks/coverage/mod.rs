@@ -8,7 +8,7 @@
 mod assembly;
 pub(super) mod classes;
 mod conditions;
-pub mod failover;
+pub(crate) mod failover;
 pub(super) mod moments;
 pub(super) mod outages;
 mod parts;

@@ -1,0 +1,84 @@
+//! The module `verdict`, through which 0.5.0 exported all of `reader::verdicts::judging`.
+
+pub use reader::verdicts::Verdict as Ruling;
+pub use reader::verdicts::*;
+
+pub mod judging {
+    use crate::released::parts::judging::declare_judging;
+    pub use reader::verdicts::judging::{
+        CheckOptions, STDIN, certificate, crash_states, error_document, is_finished, locate,
+        model_flag, original_directory, read_cluster_events, read_verdict, resident_bytes, threads,
+        try_model,
+    };
+    use records::plan::{OwnWorkload, PlanRecord as Plan};
+
+    const KEEPS_DAMAGE: bool = false;
+
+    declare_judging! {
+        {
+            pub statements: Vec<records::Statement>,
+            pub waits: Option<Vec<records::recovery::WaitRecord>>,
+            pub model: Option<&'static workloads::ExternalModel>,
+        }
+        { further: Default::default(), }
+    }
+
+    impl CheckInput {
+        pub fn of_history(name: String, history: history::History) -> Self {
+            judging::CheckInput::of_history(name, history).into()
+        }
+    }
+
+    pub fn judge_folder_of(
+        folder: &RunFolder,
+        own: OwnWorkload,
+        options: &CheckOptions,
+    ) -> Result<CheckOutput, Failure> {
+        judging::judge_folder_of(folder, own, options).map(CheckOutput::from)
+    }
+
+    pub mod failover {
+        pub const FAILOVER_EVIDENCE: &str = "failover_ms";
+
+        pub fn measured(receipt: &faults::Receipt) -> Option<std::time::Duration> {
+            receipt.failover()
+        }
+    }
+
+    pub mod shortfall {
+        use reader::verdicts::judging::shortfall as successor;
+
+        pub struct Shortfall {
+            pub remedy: Remedy,
+            pub text: String,
+        }
+
+        #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Remedy {
+            Patience,
+            Round(Option<String>),
+            Operations,
+        }
+
+        /// Returns only the shortfalls that would make the verdict unknown.
+        pub fn find(
+            folder: &records::RunFolder,
+            own: records::plan::OwnWorkload,
+            waiting_since: Option<history::Nanos>,
+            are_links_unused: bool,
+        ) -> Vec<Shortfall> {
+            let found = successor::find(folder, own, waiting_since, are_links_unused);
+            found.into_iter().filter_map(required).collect()
+        }
+
+        fn required(shortfall: successor::Shortfall) -> Option<Shortfall> {
+            let remedy = match shortfall.remedy {
+                successor::Remedy::Patience => Remedy::Patience,
+                successor::Remedy::Round(class) => Remedy::Round(class),
+                successor::Remedy::Operations => Remedy::Operations,
+                successor::Remedy::OptionalRound(_) => return None,
+            };
+            Some(Shortfall { remedy, text: shortfall.text })
+        }
+    }
+}
