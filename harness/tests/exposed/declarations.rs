@@ -5,14 +5,38 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+/// Who may rely on a name.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Visibility {
+    Private,
+    /// Public, with `#[doc(hidden)]`.
+    Hidden,
+    Public,
+    /// Public and deprecated. Such an alias is released even if it is hidden.
+    Deprecated,
+}
+
+impl Visibility {
+    /// Returns the visibility of a path with these two steps.
+    ///
+    /// As in cargo-semver-checks, a deprecated step outweighs a hidden one.
+    pub(crate) fn and(self, other: Self) -> Self {
+        let by_weight = [Self::Private, Self::Deprecated, Self::Hidden];
+        by_weight.into_iter().find(|step| [self, other].contains(step)).unwrap_or(Self::Public)
+    }
+
+    pub(crate) fn is_released(self) -> bool {
+        matches!(self, Self::Public | Self::Deprecated)
+    }
+}
+
 /// A name in a module, a type or a trait.
 pub(crate) struct Declaration {
     /// The name of a function ends in `()`, because a module or a field may share it. That of a glob import is `*`.
     pub(crate) name: String,
     /// The path that a `use` names. Empty for a definition.
     pub(crate) import: Vec<String>,
-    /// Whether it is public and not hidden.
-    pub(crate) is_visible: bool,
+    pub(crate) visibility: Visibility,
     pub(crate) file: PathBuf,
 }
 
@@ -49,6 +73,7 @@ impl Declarations {
     ) {
         let mut declared = Vec::new();
         for item in items(tokens, ITEM_ENDS) {
+            let item = item.predecessor().unwrap_or(item);
             let name = item.name();
             let path = format!("{module}::{name}");
             match item.tokens[0].text {
@@ -92,6 +117,7 @@ const ITEM_ENDS: &[&str] = &[";", "{"];
 struct Item<'a> {
     is_public: bool,
     is_hidden: bool,
+    is_deprecated: bool,
     /// What follows the attributes and the visibility. Never empty.
     tokens: &'a [Token<'a>],
 }
@@ -117,7 +143,15 @@ impl<'a> Item<'a> {
             return None;
         }
         let is_public = prefix.last().is_some_and(|token| token.text == "pub");
-        Some(Self { is_public, is_hidden: has_attribute("doc", "hidden"), tokens })
+        let is_deprecated =
+            prefix.iter().any(|token| texts(&token.inner).starts_with(&["deprecated"]));
+        Some(Self { is_public, is_hidden: has_attribute("doc", "hidden"), is_deprecated, tokens })
+    }
+
+    /// Returns the struct that a call of `predecessor!` declares. It may shadow its successor.
+    fn predecessor(&self) -> Option<Self> {
+        let [.., "predecessor", "!", "{"] = texts(self.tokens)[..] else { return None };
+        Some(Self { is_public: true, ..Self::parse(self.body()?)? })
     }
 
     fn name(&self) -> String {
@@ -141,18 +175,24 @@ impl<'a> Item<'a> {
     }
 
     fn declaration(&self, file: &Path) -> Declaration {
-        let is_visible = self.is_public && !self.is_hidden;
-        Declaration { name: self.name(), import: Vec::new(), is_visible, file: file.into() }
+        let visibility = match self {
+            Self { is_public: false, .. } => Visibility::Private,
+            Self { is_deprecated: true, .. } => Visibility::Deprecated,
+            Self { is_hidden: true, .. } => Visibility::Hidden,
+            _ => Visibility::Public,
+        };
+        Declaration { name: self.name(), import: Vec::new(), visibility, file: file.into() }
     }
 
-    /// Returns the fields, variants, methods or constants in the body.
+    /// Returns the fields, variants, methods or constants in the body. No alias releases a hidden member.
     fn members(&self, file: &Path) -> Vec<Declaration> {
         let keyword = self.tokens[0].text;
         let ends = if matches!(keyword, "struct" | "enum") { &[","] } else { ITEM_ENDS };
         let mut members = items(self.body().unwrap_or_default(), ends);
         for member in &mut members {
             member.is_public |= matches!(keyword, "enum" | "trait");
-            member.is_hidden |= self.is_hidden;
+            member.is_hidden |= keyword == "impl" && self.is_hidden;
+            member.is_public &= member.is_deprecated || !member.is_hidden;
         }
         members.iter().map(|member| member.declaration(file)).collect()
     }

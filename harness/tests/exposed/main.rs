@@ -2,9 +2,10 @@
 //!
 //! These crates make items public for each other, and `harness` re-exports some of their types and modules. So a new
 //! method, field, variant or function there is released unless it is hidden. `items.txt` lists those that are meant to be.
+//! A module with a deprecated alias releases even its hidden functions and types, because `.ci/released` counts them.
 //!
 //! The test reads the sources, because rustdoc's JSON needs an unstable option and a build: `tokens` splits them,
-//! `declarations` finds the names, and `paths` follows the imports. It does not see what macros declare, implementations of
+//! `declarations` finds the names, and `paths` follows the imports. It does not see what most macros declare, implementations of
 //! traits, the fields of tuples and variants, or the members behind a type alias.
 
 mod declarations;
@@ -12,7 +13,7 @@ mod paths;
 mod tokens;
 
 use declarations::Declarations;
-use paths::visible_paths;
+use paths::released_paths;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -26,7 +27,7 @@ fn harness_exposes_only_the_listed_items_of_its_parts() {
         let folder = root.join(name).join("src");
         declarations.read_file(name, &folder.join("lib.rs"), &folder);
     }
-    let exposed = visible_paths(declarations, "harness");
+    let exposed = released_paths(declarations, "harness");
     let list = std::fs::read_to_string(root.join(LIST)).expect("the list");
     let listed: BTreeSet<&str> = list.lines().collect();
 
@@ -41,6 +42,7 @@ fn harness_exposes_only_the_listed_items_of_its_parts() {
         added.is_empty(),
         "The next release would have to keep these items for good:\n\n{}\n\n\
          Make each `pub(crate)`, or `#[doc(hidden)]` if another crate needs it. \
+         If it is hidden already, its path is a deprecated alias: move it to a module without one. \
          If it is meant for users, add its path to {LIST}.",
         added.join("\n")
     );
@@ -49,14 +51,14 @@ fn harness_exposes_only_the_listed_items_of_its_parts() {
     assert!(
         lost.is_empty(),
         "`harness` no longer shows these items:\n\n{}\n\n\
-         Keep each at its path with a re-export. If it was never released, or stays as a hidden alias, remove it from {LIST}.",
+         Keep each at its path with a re-export. If it was never released, or stays as a deprecated alias, remove it from {LIST}.",
         lost.join("\n")
     );
 }
 
 #[test]
 fn items_are_found_through_imports_unless_they_are_hidden() {
-    let mut source = r##"
+    let source = r##"
         pub use inner::{Plan as Renamed, open::*};
         mod check {}
         mod inner {
@@ -76,11 +78,8 @@ fn items_are_found_through_imports_unless_they_are_hidden() {
             }
         }
     "##;
-    let mut declarations = Declarations::default();
-    let nowhere = Path::new("");
-    declarations.read_module("a", &tokens::take_group(&mut source), nowhere, nowhere);
     assert_eq!(
-        Vec::from_iter(visible_paths(declarations, "a").into_keys()),
+        paths_in(source),
         [
             "a::Mode",
             "a::Mode::Fast",
@@ -92,4 +91,28 @@ fn items_are_found_through_imports_unless_they_are_hidden() {
             "a::check()"
         ]
     );
+}
+
+#[test]
+fn a_deprecated_alias_releases_hidden_items_but_no_hidden_members() {
+    let source = r#"
+        #[doc(hidden)] #[deprecated(note = "use `new`")] pub use new as old;
+        pub mod new {
+            pub fn shown() {}
+            #[doc(hidden)] pub struct Settings { pub seed: u8, #[doc(hidden)] pub hidden: u8 }
+            pub(crate) fn internal() {}
+        }
+    "#;
+    assert_eq!(
+        paths_in(source),
+        ["a::new", "a::new::shown()", "a::old::Settings", "a::old::Settings::seed"]
+    );
+}
+
+/// Returns the released paths of a crate `a` with this source.
+fn paths_in(mut source: &str) -> Vec<String> {
+    let mut declarations = Declarations::default();
+    let nowhere = Path::new("");
+    declarations.read_module("a", &tokens::take_group(&mut source), nowhere, nowhere);
+    released_paths(declarations, "a").into_keys().collect()
 }

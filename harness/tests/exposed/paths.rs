@@ -1,14 +1,14 @@
 //! Follows imports, to find the paths under which a crate shows its own items and those of others.
 
-use crate::declarations::{Declaration, Declarations};
+use crate::declarations::{Declaration, Declarations, Visibility};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 /// The definition that a name leads to.
 struct Definition {
     path: String,
-    /// Whether the definition, and each import on the way to it, is visible.
-    is_visible: bool,
+    /// The visibility of the definition, together with the imports on the way to it.
+    visibility: Visibility,
     file: PathBuf,
 }
 
@@ -18,30 +18,22 @@ impl Definition {
     }
 }
 
-/// Returns each visible path of a crate, with the file that defines the item.
-pub(crate) fn visible_paths(declarations: Declarations, name: &str) -> BTreeMap<String, PathBuf> {
+/// Returns the released paths of a crate, each with the file that defines the item.
+///
+/// A path through a deprecated alias is included only if the item has no current path.
+pub(crate) fn released_paths(declarations: Declarations, name: &str) -> BTreeMap<String, PathBuf> {
     let Declarations { mut scopes, impls } = declarations;
     for block in impls {
         if let Some(scope) = Resolver::new(&scopes).scope_at(&block.module, &block.type_path) {
             scopes.entry(scope).or_default().extend(block.members);
         }
     }
-    let mut resolver = Resolver::new(&scopes);
-    let mut found = BTreeMap::new();
-    let mut pending = vec![(name.to_owned(), name.to_owned())];
-    while let Some((public_path, scope)) = pending.pop() {
-        for name in resolver.visible_names(&scope) {
-            for definition in resolver.look_up(&scope, name) {
-                if definition.is_visible {
-                    let suffix = if definition.is_function() { "()" } else { "" };
-                    let path = format!("{public_path}::{name}{suffix}");
-                    found.insert(path.clone(), definition.file);
-                    pending.push((path, definition.path));
-                }
-            }
-        }
-    }
-    found
+    let mut found = Resolver::new(&scopes).released_definitions(name);
+    let is_current = |definition: &Definition| definition.visibility == Visibility::Public;
+    let current = found.values().filter(|definition| is_current(definition));
+    let current = BTreeSet::from_iter(current.map(|definition| definition.path.clone()));
+    found.retain(|_, definition| is_current(definition) || !current.contains(&definition.path));
+    found.into_iter().map(|(path, definition)| (path, definition.file)).collect()
 }
 
 struct Resolver<'a> {
@@ -55,17 +47,39 @@ impl<'a> Resolver<'a> {
         Self { scopes, following: Vec::new() }
     }
 
+    /// Returns what each released path of a crate leads to.
+    fn released_definitions(&mut self, name: &str) -> BTreeMap<String, Definition> {
+        let mut found = BTreeMap::new();
+        let mut pending = vec![(name.to_owned(), name.to_owned(), Visibility::Public)];
+        while let Some((public_path, scope, of_scope)) = pending.pop() {
+            for name in self.public_names(&scope) {
+                for definition in self.look_up(&scope, name) {
+                    let visibility = of_scope.and(definition.visibility);
+                    if visibility.is_released() {
+                        let suffix = if definition.is_function() { "()" } else { "" };
+                        let path = format!("{public_path}::{name}{suffix}");
+                        pending.push((path.clone(), definition.path.clone(), visibility));
+                        found.insert(path, Definition { visibility, ..definition });
+                    }
+                }
+            }
+        }
+        found
+    }
+
     fn members(&self, scope: &str) -> &'a [Declaration] {
         self.scopes.get(scope).map_or(&[], Vec::as_slice)
     }
 
-    fn visible_names(&mut self, scope: &str) -> BTreeSet<&'a str> {
+    fn public_names(&mut self, scope: &str) -> BTreeSet<&'a str> {
         let mut names = BTreeSet::new();
-        for member in self.members(scope).iter().filter(|member| member.is_visible) {
+        for member in
+            self.members(scope).iter().filter(|member| member.visibility != Visibility::Private)
+        {
             if member.name != "*" {
                 names.insert(member.name.trim_end_matches("()"));
             } else if let Some(source) = self.scope_at(scope, &member.import) {
-                names.extend(self.visible_names(&source));
+                names.extend(self.public_names(&source));
             }
         }
         names
@@ -101,7 +115,7 @@ impl<'a> Resolver<'a> {
                 }
                 None => found.push(Definition {
                     path: format!("{scope}::{}", member.name),
-                    is_visible: member.is_visible,
+                    visibility: member.visibility,
                     file: member.file.clone(),
                 }),
             }
@@ -134,7 +148,7 @@ impl<'a> Resolver<'a> {
         let mut found = source.map(|scope| self.look_up(&scope, name)).unwrap_or_default();
         self.following.pop();
         for definition in &mut found {
-            definition.is_visible &= import.is_visible;
+            definition.visibility = definition.visibility.and(import.visibility);
         }
         found
     }
