@@ -45,4 +45,5 @@ def join(crates: list[dict[str, Any]]) -> dict[str, Any]:
 
 
 if __name__ == "__main__":
-    json.dump(join([json.loads(Path(path).read_text()) for path in sys.argv[1:]]), sys.stdout)
+    # `dumps` is many times faster than `dump`, which encodes in Python.
+    print(json.dumps(join([json.loads(Path(path).read_text()) for path in sys.argv[1:]])))
