@@ -194,6 +194,7 @@ pub(crate) fn check_system(system: &str, has_hosts: bool) -> Result<(), Failure>
     }
 }
 
+#[cfg(target_arch = "x86_64")]
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -220,7 +221,6 @@ mod tests {
     }
 
     #[test]
-    #[cfg(target_arch = "x86_64")]
     fn a_replay_keeps_the_timing_unless_it_searches_for_a_failure() {
         let top = tempfile::tempdir().unwrap();
         let mut record = Record::example();
@@ -253,7 +253,6 @@ mod tests {
     }
 
     #[test]
-    #[cfg(target_arch = "x86_64")]
     fn what_cannot_be_exact_is_refused_by_name() {
         let top = tempfile::tempdir().unwrap();
         let native = run_in(top.path(), "native", None);
