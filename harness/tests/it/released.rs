@@ -17,12 +17,18 @@ fn a_deprecated_input_shows_a_damaged_record() {
     }
     let folder = RunFolder::open(copy.path()).unwrap();
     let options = CheckOptions::default();
-    let verdict_of = |input: CheckInput| judge(&input, &options).unwrap().0.verdict;
-    assert_eq!(verdict_of(CheckInput::from_folder(&folder).unwrap()), Verdict::Valid);
+    let assertions_of = |input: CheckInput| {
+        let (document, _) = judge(&input, &options).unwrap();
+        document.checks.iter().find(|check| check.name == "assertions").map(|check| check.verdict)
+    };
+    assert_eq!(assertions_of(CheckInput::from_folder(&folder).unwrap()), None);
 
     fs::write(copy.path().join("assertions.jsonl"), "{\"assertions\":99}\n").unwrap();
-    assert_eq!(verdict_of(CheckInput::from_folder(&folder).unwrap()), Verdict::Unknown);
-    assert_eq!(verdict_of(judge_folder(&folder, &options).unwrap().recorded), Verdict::Unknown);
+    assert_eq!(assertions_of(CheckInput::from_folder(&folder).unwrap()), Some(Verdict::Unknown));
+    assert_eq!(
+        assertions_of(judge_folder(&folder, &options).unwrap().recorded),
+        Some(Verdict::Unknown)
+    );
 
     // The oldest input has no statements, and can only warn.
     let notes = harness::check::CheckInput::from_folder(&folder).unwrap().notes;
