@@ -1,10 +1,12 @@
-//! The deprecated inputs of the checks, which have no field for damaged records.
+//! Deprecated items that have behaviour of their own.
 
 #![allow(deprecated, reason = "these tests hold the released interface")]
 
+use harness::recorder::Service;
 use harness::records::RunFolder;
 use harness::verdict::judging::{CheckInput, CheckOptions, judge, judge_folder};
 use harness::verdicts::Verdict;
+use history::{Kind, Nanos, NodeId};
 use std::fs;
 use tempfile::TempDir;
 
@@ -33,4 +35,18 @@ fn a_deprecated_input_shows_a_damaged_record() {
     // The oldest input has no statements, and can only warn.
     let notes = harness::check::CheckInput::from_folder(&folder).unwrap().notes;
     assert!(notes.concat().contains("assertions.jsonl cannot be read"), "{notes:?}");
+}
+
+#[test]
+fn a_sole_writer_needs_a_recent_write_and_a_refusal_by_another_node() {
+    let at = |millis: u64| Nanos(millis * 1_000_000);
+    let is_write = true;
+    let mut service = Service::default();
+    service.add(Some(NodeId(1)), is_write, Kind::Ok, at(4500));
+    assert_eq!(service.sole_writer(at(4600)), None, "no node has refused a write");
+    service.add(Some(NodeId(2)), is_write, Kind::Ok, at(5000));
+    service.add(Some(NodeId(1)), is_write, Kind::Fail, at(5200));
+    assert_eq!(service.sole_writer(at(5300)), None, "both nodes have written lately");
+    assert_eq!(service.sole_writer(at(5700)), Some(NodeId(2)));
+    assert_eq!(service.sole_writer(at(6100)), None, "the last write is too old");
 }
