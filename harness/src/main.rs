@@ -4,6 +4,8 @@ fn main() -> std::process::ExitCode {
     #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
     use_built_in_name_services();
     #[cfg(target_os = "linux")]
+    reader::output::terminal::program::register("");
+    #[cfg(target_os = "linux")]
     return harness::commands::main_with_code().1.into();
     #[cfg(not(target_os = "linux"))]
     reader::commands::main().into()

@@ -9,6 +9,7 @@ use crate::exact;
 use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getpid, getppid};
+use reader::output::terminal::program;
 use reader::verdicts::VerdictDocument;
 use reader::verdicts::judging::error_document;
 use records::values::duration;
@@ -142,7 +143,8 @@ async fn execute(
     mut is_stopping: watch::Receiver<bool>,
 ) -> Result<RunEnd, String> {
     let mut command = Command::new("/proc/self/exe");
-    command.arg0("harness").args(run.words()).env_remove("COLUMNS").stdin(Stdio::null());
+    // The child names the program in its errors, which a series shows.
+    command.arg0(program::path()).args(run.words()).env_remove("COLUMNS").stdin(Stdio::null());
     // Ctrl-C must not reach the child, which would report a run that was cut short.
     command.process_group(0).kill_on_drop(true);
     let parent = getpid();

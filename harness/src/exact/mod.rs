@@ -199,7 +199,9 @@ pub(crate) fn show_comparison(folder: &RunFolder, is_quiet: bool) {
         terminal::announce(false, "recorded", &difference.recorded);
         terminal::announce(false, "replayed", &difference.replayed);
         let cause = text::first_of(changed).unwrap_or_else(|| {
-            "no recorded input has changed; see `harness help shrinking`".to_owned()
+            terminal::program::in_advice(
+                "no recorded input has changed; see `harness help shrinking`",
+            )
         });
         terminal::announce(false, "", &cause);
     } else if *is_exact {

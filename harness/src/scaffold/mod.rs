@@ -193,9 +193,10 @@ fn print_next_steps(
     let model = if names.contains(&"model.py") { " --model ./model.py" } else { "" };
     let written = names.join(", ");
     let system = names[0];
+    let program = terminal::program::word_after_cd();
     terminal::to_stdout(&format!(
-        "Wrote {written}. {step}:\n\n  cd {folder}\n{build}  harness run --system {system}{model} --rate 100\n\n\
-         `harness help {help_page}` explains the files.\n"
+        "Wrote {written}. {step}:\n\n  cd {folder}\n{build}  {program} run --system {system}{model} --rate 100\n\n\
+         `{program} help {help_page}` explains the files.\n"
     ))
 }
 

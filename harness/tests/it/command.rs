@@ -17,10 +17,12 @@ use std::sync::LazyLock;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 
 /// The `PATH` of all commands. It prefers the system's Python if that can run the examples: the tests start hundreds of
-/// interpreters, and each takes several times as long through a version manager such as pyenv.
+/// interpreters, and each takes several times as long through a version manager such as pyenv. It has the program
+/// under test, so printed commands start with `harness`.
 pub(crate) static PATH: LazyLock<String> = LazyLock::new(|| {
     let python = "/usr/bin/python3";
-    let usual = std::env::var("PATH").unwrap();
+    let programs = Path::new(env!("CARGO_BIN_EXE_harness")).parent().unwrap();
+    let usual = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
     let check = ["-c", "import sys; sys.exit(sys.version_info < (3, 11))"];
     if !Command::new(python).args(check).status().is_ok_and(|status| status.success()) {
         return usual;

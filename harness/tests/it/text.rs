@@ -110,3 +110,37 @@ fn a_printed_command_can_be_pasted() {
         assert!(place.read(&format!("{name}.report.html")).contains("INVALID"));
     }
 }
+
+#[test]
+fn printed_commands_start_this_program_although_another_is_on_the_path() {
+    let place = Place::new();
+    let folder = place.directory.path();
+    place.script("old/harness", "#!/bin/sh\nexit 9\n");
+    place.file("h", invalid_history("`harness help`"));
+    let link = folder.join("A build with spaces, whose name fills a line");
+    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_harness"), link).unwrap();
+    let paste = |script: &str, code: i32| {
+        let mut shell = Command::new("sh");
+        shell.args(["-ec", script]).current_dir(folder).env("COLUMNS", "50");
+        shell.env("PATH", format!("{}/old:/usr/bin:/bin", folder.display()));
+        let left = Left::of(shell.output().unwrap());
+        assert_eq!(left.code, code, "{script}: {left:?}");
+        left.stdout + &left.stderr
+    };
+    let last_span = |text: &str| text.rsplit('`').nth(1).unwrap().to_owned();
+
+    let summary = paste("./A* check h", 1);
+    let (proof, report) = summary.split_once("Report").unwrap();
+    assert!(proof.contains("`harness help`") && !proof.contains("build"), "{proof}");
+    paste(report, 0);
+
+    let error = paste("./A* help 'harness x'", 254);
+    assert!(error.contains("`harness x`"), "{error}");
+    paste(&last_span(&paste("./A* --unheard-of", 254)), 0);
+    let json = paste("./A* check h --memory 1KiB --json || true", 0);
+    assert!(json.contains("`harness ") && !json.contains("build"), "{json}");
+
+    let init = paste("./A* init 'my store'", 0);
+    let steps = init.split("\n\n").nth(1).unwrap();
+    paste(&format!("{steps} --help\n{}", last_span(&init)), 0);
+}

@@ -51,6 +51,7 @@ enum Command {
 /// Executes the command line of this process, and prints the failure if there is one.
 #[must_use]
 pub fn main() -> Exit {
+    terminal::program::register(ABSENT);
     let outcome = guarded(|| {
         refuse_absent_command()?;
         match cli::parse(Cli::command, std::env::args_os())? {

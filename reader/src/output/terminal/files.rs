@@ -1,6 +1,7 @@
 //! The output of `harness check` for several files: a few lines for each, and a count of the
 //! verdicts.
 
+use super::program;
 use super::status::count;
 use super::style::Style;
 use super::summary::INDENT;
@@ -73,7 +74,7 @@ pub fn totals(endings: &[FileResult], style: &Style) -> String {
     let files = count(endings.len() as u64, "file");
     let mut text = format!("────────────\n{:>12} {files}: {}\n", "Summary", parts.join(", "));
     if of(FileResult::Judged(Verdict::Invalid)) > 0 {
-        let proof = style.path("harness check FILE");
+        let proof = style.path(&program::in_command("harness check FILE"));
         text.push_str(&format!("{:>12} {proof}   one file alone shows its proof\n", "Proof"));
     }
     style.plain(&text)

@@ -13,6 +13,8 @@ mod levels;
 pub mod listing;
 mod log;
 mod output;
+#[doc(hidden)]
+pub mod program;
 pub mod progress;
 pub mod status;
 pub mod style;
@@ -194,7 +196,11 @@ pub fn failure(failure: &Failure) {
 fn render_failure(failure: &Failure, style: &Style) -> String {
     let style = style.unbroken_in_pipes();
     let paragraph = |prefix: &str, text: &str| style.hanging(prefix, text) + "\n";
-    let mut text = paragraph(&format!("{} ", style.bad("error:")), &failure.message);
+    let message = match failure.exit {
+        Exit::Usage => program::in_usage_error(&failure.message),
+        _ => failure.message.clone(),
+    };
+    let mut text = paragraph(&format!("{} ", style.bad("error:")), &message);
     for line in detail_lines(failure) {
         text.push_str(&paragraph("  ", &style.dim(&line)));
     }

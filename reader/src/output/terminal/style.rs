@@ -2,7 +2,7 @@
 //! context. On a dumb terminal, ASCII characters also replace the drawing characters.
 
 use super::output::{colour_code, split_colour};
-use super::wrap;
+use super::{program, wrap};
 use crate::verdicts::Verdict;
 use records::values::text::Controls;
 use std::io::IsTerminal;
@@ -56,9 +56,11 @@ impl Style {
     }
 
     /// Returns `prefix` followed by `text`, wrapped with a hanging indent of the prefix's width. Control
-    /// characters are escaped, so a newline in a quoted name does not start a line of its own.
+    /// characters are escaped, so a newline in a quoted name does not start a line of its own. The commands in a
+    /// hint name this program.
     #[doc(hidden)]
     pub fn hanging(&self, prefix: &str, text: &str) -> String {
+        let text: &str = if prefix.contains("hint:") { &program::in_advice(text) } else { text };
         wrap::hanging(&escaped(&self.plain(prefix)), &escaped(&self.plain(text)), self.width())
     }
 
@@ -74,7 +76,7 @@ impl Style {
     pub fn command(&self, word: &str, command: &str) -> String {
         let label = format!("{word:>12} ");
         let width = self.width() - 2;
-        let lines = wrap::command_lines(command, width - label.len());
+        let lines = wrap::command_lines(&program::in_command(command), width - label.len());
         let lines: Vec<String> = lines.iter().map(|line| self.path(line)).collect();
         wrap::indented(&label, &lines, width).replace('\n', " \\\n")
     }

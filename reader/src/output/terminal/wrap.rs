@@ -135,8 +135,10 @@ pub(super) fn lines(text: &str, columns: usize, keeps_paths: bool) -> Vec<String
 fn is_command(text: &str) -> bool {
     let span = text.split_once('`').and_then(|(_, rest)| rest.rsplit_once('`'));
     span.is_some_and(|(span, _)| {
-        let program = span.split_once(' ').map(|(program, _)| program);
-        let is_name = |name: &str| name.bytes().all(|byte| byte.is_ascii_lowercase());
+        let program = word_ends(span).find(|end| *end < span.len()).map(|end| &span[..end]);
+        let is_name = |name: &str| {
+            name.contains('/') || name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-')
+        };
         (span.starts_with('-') || program.is_some_and(is_name)) && !span.contains('…')
     })
 }
@@ -152,7 +154,7 @@ fn words(text: &str, columns: usize, keeps_commands: bool) -> impl Iterator<Item
 }
 
 /// Splits a text after each space that is neither escaped by a backslash nor between backticks.
-fn split_outside_backticks(text: &str) -> impl Iterator<Item = &str> {
+pub(super) fn split_outside_backticks(text: &str) -> impl Iterator<Item = &str> {
     let mut is_quoted = false;
     let mut is_escaped = false;
     text.split_inclusive(move |c: char| {

@@ -1,6 +1,7 @@
 //! Describes backups, restores and their progress in words.
 
 use crate::store::node::backup_files::{Progress, Restored, Summary, Target};
+use reader::output::terminal::program;
 use reader::output::terminal::progress::{self as screen, busy};
 use reader::output::terminal::status::count;
 use records::values::text::shell_path;
@@ -70,7 +71,8 @@ pub(super) fn restored(target: &Target, restored: &Restored) -> String {
     for (id, data) in &restored.directories {
         let _ = write!(
             text,
-            "  harness node --id {id} --data {}",
+            "  {} node --id {id} --data {}",
+            program::word(),
             shell_path(&data.display().to_string())
         );
         for (other, address) in &target.founders {

@@ -7,7 +7,7 @@ use super::goal::LeaderView;
 use super::survey::Survey;
 use crate::store::client::endpoints::Endpoints;
 use crate::store::client::printer::Printer;
-use reader::output::terminal::to_stderr;
+use reader::output::terminal::{program, to_stderr};
 use records::values::exit::{Exit, Failure};
 use runner::systems::reference::members::{MemberKind, MemberView, NodeView};
 use serde::Serialize;
@@ -39,14 +39,16 @@ pub(super) async fn execute(endpoints: &Endpoints, printer: Printer) -> Result<E
     let view = best_view(&survey, endpoints)?;
     print_members(view, &survey, printer)?;
     for id in &survey.forgetful {
-        to_stderr(&format!(
+        to_stderr(&program::in_advice(&format!(
             "node {id} has lost entries that it had stored. If it runs on an old copy of its data \
              directory, start it on the current one. Otherwise run \
              `harness client members replace {id} NEW_ID`\n"
-        ));
+        )));
     }
     if !view.is_leader() {
-        to_stderr("if a majority is lost for good, see `harness help operations`\n");
+        to_stderr(&program::in_advice(
+            "if a majority is lost for good, see `harness help operations`\n",
+        ));
         return Ok(Exit::Invalid);
     }
     Ok(Exit::Valid)

@@ -23,7 +23,7 @@ use super::printer::Printer;
 use args::{MembersCommand, NewNodeArgs};
 use goal::Goal;
 use procedure::{Milestone, Procedure};
-use reader::output::terminal::to_stderr;
+use reader::output::terminal::{program, to_stderr};
 use records::values::exit::{Exit, Failure};
 use runner::systems::reference::members::{LeaderRequest, MemberKind, NodeView};
 use serde_json::json;
@@ -45,7 +45,8 @@ pub(super) async fn execute(
             let is_voter = view.member(id).is_some_and(|member| member.kind == MemberKind::Voter);
             if !is_voter {
                 print_learner(printer, &view, (id, address), &node, procedure.has_changed)?;
-                to_stderr(&format!("`harness client members promote {id}` makes it a voter\n"));
+                let advice = format!("`harness client members promote {id}` makes it a voter\n");
+                to_stderr(&program::in_advice(&advice));
                 return Ok(Exit::Valid);
             }
             (format!("node {id} is a voter"), json!({"id": id, "kind": "voter"}))
@@ -124,8 +125,8 @@ fn print_learner(
 ) -> Result<(), Failure> {
     let words = start::start_command(leader, id, address, args);
     let line: Vec<String> = words.iter().map(|word| history::shell_word(word)).collect();
-    let text =
-        format!("node {id} is a learner; unless it runs, start it with\n  {}\n", line.join(" "));
+    let command = program::in_command(&line.join(" "));
+    let text = format!("node {id} is a learner; unless it runs, start it with\n  {command}\n");
     printer
         .print(&text, &json!({"id": id, "kind": "learner", "start": words, "changed": has_changed}))
 }
@@ -134,9 +135,9 @@ fn print_learner(
 fn retire(id: u64, leader: &NodeView) -> String {
     match leader.shards {
         None => format!("stop node {id} if it runs, and do not use its number again"),
-        Some(_) => format!(
+        Some(_) => program::in_advice(&format!(
             "if node {id} runs, keep it running until it holds no shard: `harness client shards` \
              then no longer lists it. Stop it afterwards, and do not use its number again"
-        ),
+        )),
     }
 }
