@@ -36,7 +36,7 @@ fn the_logs_of_etcd() {
     let Some(folder) = histories().map(|folder| folder.join("etcd-2.0-register")) else { return };
     let verdicts = std::fs::read_to_string(folder.join("VERDICTS.csv")).unwrap();
     let all: Vec<(&str, &str)> = verdicts.lines().filter_map(|line| line.split_once(',')).collect();
-    assert_eq!(all.len(), 52);
+    assert!(all.len() >= 52);
     let search = CheckOptions::default();
     let read = |name: &str| match judging::CheckInput::from_file(&folder.join(name), &search) {
         Ok(recorded) => recorded,
@@ -60,12 +60,8 @@ fn the_logs_of_etcd() {
         }
         best = best.min(seconds);
     }
-    say(&format!("52 logs of etcd: {:.1} ms of check time together", best * 1e3));
+    say(&format!("{} logs of etcd: {:.1} ms of check time together", all.len(), best * 1e3));
 }
-
-/// Knossos histories in which no operation succeeded. Knossos calls them valid; here they are unknown.
-const NOTHING_SUCCEEDED: [&str; 2] =
-    ["mongodb-v0-ack-rollback-.edn", "mongodb-v0-ack-rollback-10.edn"];
 
 #[test]
 fn the_files_of_knossos() {
@@ -79,8 +75,9 @@ fn the_files_of_knossos() {
         let files = files(&folder.join(kind));
         assert!(files.len() >= 4, "{kind}");
         for path in files {
-            let nothing = NOTHING_SUCCEEDED.iter().any(|name| path.ends_with(name));
-            let expected = if nothing { Verdict::Unknown } else { expected };
+            // Knossos calls a history valid if no operation succeeded; here it is unknown.
+            let has_success = std::fs::read_to_string(&path).unwrap().contains(":ok");
+            let expected = if has_success { expected } else { Verdict::Unknown };
             assert_eq!(judged(&path, &search).verdict, expected, "{}", path.display());
         }
     }

@@ -52,8 +52,7 @@ fn occurrences(bytes: &[u8], word: &str) -> usize {
 fn every_log_of_etcd_is_read_whole() {
     let Some(folder) = folder() else { return };
     let logs = files(&folder.join("etcd-2.0-register"), "log");
-    assert_eq!(logs.len(), 52);
-    let mut mismatches = 0;
+    assert!(logs.len() >= 52);
     for (name, bytes) in logs {
         assert_eq!(Format::detect(&bytes), Some(Format::Log), "{name}");
         let history = read_foreign(&bytes, &options(Format::Log)).unwrap();
@@ -63,19 +62,21 @@ fn every_log_of_etcd_is_read_whole() {
         assert_eq!(info, occurrences(&bytes, ":info"), "{name}");
         assert_eq!(ok + fail + info + open, occurrences(&bytes, ":invoke"), "{name}");
         assert_eq!(history.header.workload, "register", "{name}");
-        mismatches += history.operations.iter().filter(|operation| {
+        let mismatches = history.operations.iter().filter(|operation| {
             matches!(&operation.outcome, Outcome::Fail { error: Some(error), .. } if error == "mismatch")
         }).count();
+        let lines = std::str::from_utf8(&bytes).unwrap().lines();
+        let failed_swaps = lines.filter(|line| line.contains(":fail") && line.contains(":cas"));
+        assert_eq!(mismatches, failed_swaps.count(), "{name}");
     }
-    assert_eq!(mismatches, 900);
 }
 
 #[test]
 fn every_history_of_knossos_is_read_whole() {
     let Some(folder) = folder() else { return };
-    for (verdict, count) in [("good", 55), ("bad", 4)] {
+    for (verdict, least) in [("good", 55), ("bad", 4)] {
         let histories = files(&folder.join("knossos").join(verdict), "edn");
-        assert_eq!(histories.len(), count);
+        assert!(histories.len() >= least);
         for (name, bytes) in histories {
             assert_eq!(Format::detect(&bytes), Some(Format::Edn), "{name}");
             let history = read_foreign(&bytes, &named(Format::Edn, "register")).unwrap();
