@@ -1,5 +1,5 @@
 name: harness
-description: Tests a distributed system under faults, and uploads the runs that did not pass.
+description: Tests a distributed system under faults, and uploads the masked files of the runs that did not pass.
 inputs:
   system:
     description: A system file, or the name of a built-in system
@@ -24,17 +24,30 @@ outputs:
     description: valid, invalid, unknown or error
     value: ${{ steps.run.outputs.verdict }}
   results:
-    description: The folder with the runs that did not pass
+    description: The folder with the runs that did not pass, including files whose secrets are not masked
     value: ${{ steps.run.outputs.results }}
 runs:
   using: composite
   steps:
+    - name: Prepare the runner
+      id: prepare
+      shell: bash
+      run: bash "$GITHUB_ACTION_PATH/.ci/action-prepare"
+    - id: cache
+      if: steps.prepare.outputs.key != ''
+      uses: actions/cache/restore@v5
+      with: { path: "${{ runner.temp }}/harness-program", key: "${{ steps.prepare.outputs.key }}" }
     - name: Install harness
+      if: steps.prepare.outputs.key != ''
       shell: bash
       env:
         ACTION_REF: ${{ github.action_ref }}
         ACTION_REPOSITORY: ${{ github.action_repository }}
-      run: bash "$GITHUB_ACTION_PATH/.ci/action-install"
+      run: bash "$GITHUB_ACTION_PATH/.ci/action-install" "$RUNNER_TEMP/harness-program"
+    # actions/cache would save only after a job that passed.
+    - if: steps.prepare.outputs.key != '' && steps.cache.outputs.cache-hit != 'true'
+      uses: actions/cache/save@v5
+      with: { path: "${{ runner.temp }}/harness-program", key: "${{ steps.prepare.outputs.key }}" }
     - name: Test under faults
       id: run
       shell: bash
@@ -47,10 +60,19 @@ runs:
         INPUT_ARGUMENTS: ${{ inputs.arguments }}
         INPUT_ALLOW_UNKNOWN: ${{ inputs.allow-unknown }}
       run: bash "$GITHUB_ACTION_PATH/.ci/action-run"
-    - name: Upload the runs that did not pass
+    - name: Copy the masked files of the runs that did not pass
+      id: copy
       if: always() && steps.run.outputs.results != '' && steps.run.outputs.verdict != 'valid'
-      uses: actions/upload-artifact@v4
+      shell: bash
+      env:
+        RESULTS: ${{ steps.run.outputs.results }}
+      run: |
+        folder=$(mktemp -d "$RUNNER_TEMP/harness-upload.XXXXXX")
+        bash "$GITHUB_ACTION_PATH/examples/ci/copy-masked.sh" "$RESULTS" "$folder"
+        echo "folder=$folder" >>"$GITHUB_OUTPUT"
+    - if: always() && steps.copy.outputs.folder != ''
+      uses: actions/upload-artifact@v6
       with:
         name: ${{ inputs.artifact }}
-        path: ${{ steps.run.outputs.results }}
+        path: ${{ steps.copy.outputs.folder }}
         if-no-files-found: ignore

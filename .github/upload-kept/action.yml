@@ -12,5 +12,5 @@ runs:
       run: |
         shopt -s nullglob
         sudo tar --sparse -czf kept.tar.gz --files-from=/dev/null /tmp/ci.* target/tmp/* || [ $? = 1 ]
-    - uses: actions/upload-artifact@v4
+    - uses: actions/upload-artifact@v6
       with: { name: "failed-${{ inputs.name }}", path: kept.tar.gz }

@@ -19,12 +19,12 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       - name: Find the version of Rust
         id: rust
         run: echo "version=$(rustc --version | cut -d ' ' -f 2)" >> "$GITHUB_OUTPUT"
       - name: Cache dependencies and build output
-        uses: actions/cache@v4
+        uses: actions/cache@v5
         with:
           path: |
             ~/.cargo/registry
@@ -35,7 +35,7 @@ jobs:
       - name: Allow user namespaces
         run: sudo -n sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       # .ci/run installs actionlint, ESLint, TypeScript, Go and mdBook with it.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       # The runner is an ordinary user with sudo, so the checks that need root are listed as skipped. The night runs them.
       - name: Run the steps of the lanes
         timeout-minutes: 50
@@ -47,7 +47,7 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       - name: Install the commands that only read
         run: cargo install --locked --path harness --root "$RUNNER_TEMP"
       - name: Check and report stored runs

@@ -18,7 +18,7 @@ jobs:
     outputs:
       steps: ${{ steps.list.outputs.steps }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       # Real servers run on Debian 12, whose packages are the versions that examples/servers/README.md describes.
       - id: list
         shell: bash
@@ -30,7 +30,7 @@ jobs:
           done | jq --slurp --compact-output .)
           echo "steps=$steps" >> "$GITHUB_OUTPUT"
       - run: .ci/package
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with: { name: harness, path: target/package/*.tar.gz* }
   step:
     name: ${{ matrix.step }}
@@ -48,10 +48,10 @@ jobs:
         run: apt-get update && apt-get install -y bzip2 ca-certificates git python3 python3-venv sudo
       - if: ${{ !matrix.image }}
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with: { fetch-depth: 0 }
-      - uses: mamba-org/setup-micromamba@v2
-      - uses: actions/download-artifact@v4
+      - uses: mamba-org/setup-micromamba@v3
+      - uses: actions/download-artifact@v7
         with: { name: harness, path: target }
       # `monitoring` builds its own program, because it preloads a library, which the static binary would ignore.
       - if: matrix.step != 'monitoring'

@@ -1,4 +1,5 @@
-# A night in four shards, for .gitlab-ci.yml. The image holds harness and the system under test.
+# A night in four shards, for .gitlab-ci.yml. Put your nightly.toml and copy-masked.sh beside it. The image holds harness and
+# the system under test. For system files and disk faults, a Docker runner needs `privileged = true` in its config.toml.
 default:
   image: registry.example.com/my-system-with-harness
 
@@ -7,7 +8,14 @@ shard:
   rules:
     - if: $CI_PIPELINE_SOURCE == "schedule"
   script:
-    - harness nightly nightly.toml --shard "$CI_NODE_INDEX/$CI_NODE_TOTAL" --seed "${CI_PIPELINE_IID}000" --results shards
+    - harness nightly nightly.toml --shard "$CI_NODE_INDEX/$CI_NODE_TOTAL" --seed "${CI_PIPELINE_IID}000" --results shard
+  after_script:
+    - bash copy-masked.sh shard shards
+  # What the shard has learned, for the next night.
+  cache:
+    key: moments-$CI_NODE_INDEX
+    when: always
+    paths: [shard/moments.json]
   # The job `merge` fails on a bad verdict.
   allow_failure: true
   artifacts:

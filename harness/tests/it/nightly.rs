@@ -4,7 +4,7 @@ use crate::command::{Left, Place};
 use crate::described::place_to_run;
 use crate::wait::{PATIENCE, comes_true};
 use serde_json::{Value, json};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// The flags of a run that fails within moments, without any fault.
@@ -134,6 +134,7 @@ fn the_action_keeps_a_failed_run_and_evaluates_no_input() {
             ("GITHUB_OUTPUT", "output"),
             ("GITHUB_STEP_SUMMARY", "summary"),
             ("INPUT_FAULTS", "none"),
+            ("INPUT_WORKLOAD", "kv"),
             // The defaults of action.yml.
             ("INPUT_SYSTEM", "reference"),
             ("INPUT_TIME", "1m"),
@@ -148,8 +149,27 @@ fn the_action_keeps_a_failed_run_and_evaluates_no_input() {
     assert_eq!(std::fs::read_dir(results).unwrap().count(), 1);
     assert!(place.read("summary").contains("Broken promise"));
     let run = std::fs::read_dir(results).unwrap().next().unwrap().unwrap().path();
+    let run = copy_masked(&run, &folder.join("upload"));
     let left = step(&format!("--replay {} --fail-fast --results 'my runs'", run.display()));
     assert_eq!(left.code, 1, "{left:?}");
     assert_eq!(std::fs::read_dir(folder.join("my runs")).unwrap().count(), 1);
     assert!(step("--bug \"$(echo x)\"").stderr.contains("unknown bug `$(echo x)`"));
+    let left = step("--min-time 5s --model missing.py");
+    assert!(
+        left.stderr.contains("`--model`: system"),
+        "no input conflicts with the flags: {left:?}"
+    );
+}
+
+/// Copies a run as the action does for its upload, and returns the copy. Checks that it has all records, and no file of a node.
+fn copy_masked(run: &Path, upload: &Path) -> PathBuf {
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/ci/copy-masked.sh");
+    assert!(Command::new(script).args([run.parent().unwrap(), upload]).status().unwrap().success());
+    let copy = upload.join(run.file_name().unwrap());
+    for entry in std::fs::read_dir(run).unwrap() {
+        let name = entry.unwrap().file_name();
+        assert!(copy.join(&name).exists(), "{script} does not list {}", name.display());
+    }
+    assert!(run.join("nodes/n1/data").exists() && !copy.join("nodes/n1/data").exists());
+    copy
 }
