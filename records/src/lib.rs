@@ -62,3 +62,5 @@ pub const UNKNOWN_ERROR: &str = "unknown-error";
 pub const NO_PEER_TRAFFIC: &str = "the nodes sent each other nothing in the whole run, so no fault between them could affect them";
 /// How the reason ends for a class that a plan omits only for lack of time. This text never changes.
 pub const LEFT_TO_OTHER_SEEDS: &str = "other seeds play these";
+/// How the reason begins for a class that a plan omits only because a machine cannot inject it. This text never changes.
+pub const UNAVAILABLE_HERE: &str = "unavailable here, because ";

@@ -22,8 +22,7 @@ const RUN_FLAGS: [(&str, &str); 7] = [
     ("Output", "json quiet results capture prove"),
 ];
 
-const FIRST_FLAGS: &str =
-    "system nodes workload faults time fail_fast until_failure seed replay exact bug json";
+const FIRST_FLAGS: &str = "system nodes workload rate faults time min_time fail_fast until_failure seed replay exact bug json";
 
 /// Returns the whole command line, with its help.
 pub(crate) fn command() -> Command {

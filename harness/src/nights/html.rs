@@ -143,7 +143,7 @@ fn moments(summary: &NightSummary<'_>) -> Markup {
             }
         }
     };
-    table(&["command", "seen", "struck", "never struck", "growth"], rows)
+    table(&["command", "reached", "tested", "never tested", "growth"], rows)
 }
 
 fn all_runs(summary: &NightSummary<'_>) -> Markup {

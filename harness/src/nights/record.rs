@@ -51,6 +51,9 @@ pub(crate) struct RunRecord {
     pub(crate) effective_faults: u64,
     /// The classes of the faults that had an effect.
     pub(crate) effective_classes: BTreeSet<String>,
+    /// Which classes the machine could not inject, and why.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unavailable: Vec<String>,
     /// Whether a seeded bug changed the behaviour of a node.
     pub(crate) is_bug_triggered: bool,
     /// How many moments had been seen and struck by the end of this run, with those of earlier runs.
@@ -101,6 +104,7 @@ impl RunRecord {
             leaders_unobserved: document.leader_changes().is_none(),
             effective_faults: effective.iter().map(|(_, class)| class.effective).sum(),
             effective_classes: effective.into_iter().map(|(name, _)| name.clone()).collect(),
+            unavailable: document.unavailable_classes(),
             moments: document.moments().map(|moments| [moments.seen, moments.struck]),
             is_bug_triggered: document.coverage.marks.values().any(|mark| mark.triggered > 0),
         }

@@ -166,7 +166,10 @@ impl<'a> NightSummary<'a> {
         let unseen = self.unseen_known.iter().map(move |id| {
             ("Not seen", format!("the known failure {id}, in {nights}; check its id, or remove it"))
         });
-        gaps.chain(missed).chain(unseen)
+        let runs = self.combinations.iter().flat_map(|combination| &combination.runs);
+        let unavailable = BTreeSet::from_iter(runs.flat_map(|run| &run.unavailable));
+        let warnings = unavailable.into_iter().map(|text| ("Warning", text.clone()));
+        gaps.chain(warnings).chain(missed).chain(unseen)
     }
 
     /// Returns the labelled commands to copy for the example of a cause.

@@ -12,7 +12,6 @@ use records::RunFolder;
 use records::event::{Event, Sink};
 use records::values::exit::{Exit, Failure};
 use runner::plans::Plan;
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -145,7 +144,7 @@ pub(super) fn announce(plan: &Plan, screen: &dyn Sink) {
     announce_omissions(plan, screen);
 }
 
-/// Shows the operations that the system lacks, and then the omitted faults, grouped by reason.
+/// Shows the operations that the system lacks, and then the omitted faults.
 fn announce_omissions(plan: &Plan, screen: &dyn Sink) {
     if let Some(workload) = plan.workload() {
         let supported = plan.functions(workload);
@@ -154,12 +153,7 @@ fn announce_omissions(plan: &Plan, screen: &dyn Sink) {
             screen.emit(Duration::ZERO, Event::Omitted { fault: (*f).to_owned(), reason });
         }
     }
-    let mut omitted: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for omission in &plan.omitted {
-        omitted.entry(&omission.reason).or_default().push(&omission.fault);
-    }
-    for (reason, faults) in omitted {
-        let omitted = Event::Omitted { fault: faults.join(", "), reason: reason.to_owned() };
-        screen.emit(Duration::ZERO, omitted);
+    for event in terminal::omissions(plan) {
+        screen.emit(Duration::ZERO, event);
     }
 }

@@ -124,7 +124,7 @@ fn who_sees(folder: &str) -> usize {
 }
 
 #[test]
-fn without_fuse_the_run_is_refused_with_a_hint() {
+fn without_fuse_a_named_fault_is_refused_and_all_faults_warn() {
     if !has_root("the test hides /dev/fuse") || !has_disks() {
         return;
     }
@@ -133,12 +133,14 @@ fn without_fuse_the_run_is_refused_with_a_hint() {
         let from = Some("/dev/null");
         let none = None::<&str>;
         mount(from, "/dev/fuse", none, MsFlags::MS_BIND, none).unwrap();
-        Place::new().harness("run --faults disk-slow --time 5s")
+        ["disk-slow --time 5s", "all --time 3s --nodes 1 --rate 50 --json"]
+            .map(|faults| Place::new().harness(&format!("run --faults {faults}")))
     });
-    let left = refused.join().unwrap();
+    let [left, all] = refused.join().unwrap();
     assert_eq!(left.code, 254, "{left:?}");
     assert!(left.stderr.contains("FUSE cannot be mounted here"), "{left:?}");
     assert!(left.stderr.contains("/dev/fuse"), "{left:?}");
+    assert!(all.stdout.contains("cannot be tested: FUSE cannot be mounted here"), "{all:?}");
 }
 
 /// Root gives an ordinary user a `/dev/fuse` that it may open, in a mount namespace of this test. The nodes of the store have

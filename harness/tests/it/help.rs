@@ -21,13 +21,13 @@ fn without_arguments_the_short_help_is_the_error() {
 }
 
 #[test]
-fn the_short_help_of_run_has_a_dozen_flags_in_groups() {
+fn the_short_help_of_run_has_few_flags_in_groups() {
     let flags = |help: &str| {
         let help = Place::new().harness(help).stdout;
         assert!(help.contains("\nFaults:\n") && help.contains("\nClients:\n"), "{help}");
         help.lines().filter(|line| line.starts_with("      --")).count()
     };
-    assert_eq!(flags("run -h"), 12);
+    assert_eq!(flags("run -h"), 14);
     assert!(flags("run --help") > 35);
 }
 

@@ -180,6 +180,20 @@ pub fn without_colours(text: &str) -> Cow<'_, str> {
     plain.into()
 }
 
+/// Formats a number with thousands separators: `73,110`.
+#[must_use]
+pub fn thousands(number: u64) -> String {
+    let digits = number.to_string();
+    let mut text = String::new();
+    for (at, digit) in digits.chars().enumerate() {
+        if at > 0 && (digits.len() - at).is_multiple_of(3) {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,11 +1,12 @@
 //! Selects the classes of faults that `--faults` names, and says why a class cannot be used.
 
-use super::machines::Machines;
+use super::machines::{Machines, local};
 use super::schedule::entries::find_fault;
 use super::schedule::kinds;
 use super::{Omitted, Request, choice, scaling};
 use crate::systems::System;
 use faults::{Fault, NodeKind};
+use records::UNAVAILABLE_HERE;
 use records::plan::workload::why_not_compared;
 use records::values::exit::Failure;
 use records::values::seed::Seed;
@@ -34,6 +35,9 @@ pub(super) enum UnusableClass {
     /// The class cannot be injected, or its effect cannot be seen.
     #[error("{0}")]
     Ineffective(String),
+    /// The class fits the system, but a machine lacks the means to inject it.
+    #[error("{0}")]
+    Unavailable(String),
 }
 
 /// Returns whether `--faults` is `all` or `swarm`, so that the seed chooses the classes.
@@ -98,10 +102,15 @@ fn all_usable_faults(
         // Fast rounds ignore `left_out_of_all`. A system that does not expect message faults is ruled out below.
         let reason_to_omit = if !has_fast_rounds && let Some(why) = fault.left_out_of_all() {
             Some(why.to_owned())
-        } else if let Err(why) = applicable(*fault) {
-            Some(why.to_string())
         } else {
-            system.profile().faults.why_only_by_name(fault.power()).map(str::to_owned)
+            let only_by_name = system.profile().faults.why_only_by_name(fault.power());
+            match applicable(*fault) {
+                Err(UnusableClass::Unavailable(why)) if only_by_name.is_none() => {
+                    Some(format!("{UNAVAILABLE_HERE}{why}"))
+                }
+                Err(why) => Some(why.to_string()),
+                Ok(()) => only_by_name.map(str::to_owned),
+            }
         };
         match reason_to_omit {
             None => {
@@ -129,6 +138,7 @@ fn named_faults(
             let problem = match why {
                 UnusableClass::NotSurvived(_) => "is no fair test",
                 UnusableClass::Ineffective(_) => "would have no effect",
+                UnusableClass::Unavailable(_) => "cannot be tested",
             };
             Failure::usage(format!("`--faults {name}` {problem}: {why}"))
                 .hint("`--faults none` runs without faults, `--faults all` uses the available ones")
@@ -146,9 +156,13 @@ pub(super) fn check_applicable(
     kinds: &[NodeKind],
 ) -> Result<(), UnusableClass> {
     check_profile(fault, system)?;
-    machines.allow(fault, system).map_err(UnusableClass::Ineffective)?;
+    if fault.needs_packets() && !local::can_use_packets(system) {
+        return local::check_packets(system).map_err(UnusableClass::Ineffective);
+    }
     kinds::admit_any(fault, kinds, &system.profile().nodes.kinds)
-        .map_err(UnusableClass::Ineffective)
+        .map_err(UnusableClass::Ineffective)?;
+    // The machine is asked last, so that it is blamed only if another machine would help.
+    machines.allow(fault, system).map_err(UnusableClass::Unavailable)
 }
 
 /// Checks that the system allows this class and claims to survive it, on any machine. The error says why not.

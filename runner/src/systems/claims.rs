@@ -81,7 +81,8 @@ impl FaultProfile {
         if fault.needs_backups() && self.try_backup.is_none() {
             return Some(format!("the harness cannot back it up (system `{system}`)"));
         }
-        if let Some((_, why)) = self.impossible.iter().find(|(class, _)| *class == fault.name()) {
+        // The last reason counts, because no claim in a file removes an obstacle that was found later.
+        if let Some((_, why)) = self.impossible.iter().rfind(|(class, _)| *class == fault.name()) {
             return Some((*why).to_owned());
         }
         let capability = fault.power();

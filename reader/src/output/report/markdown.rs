@@ -14,7 +14,7 @@ pub(crate) fn markdown(inputs: &Inputs, page: &Page) -> String {
     let rows = checks
         .rows
         .iter()
-        .map(|check| [check.name.clone(), check.verdict.to_string(), check.message.clone()]);
+        .map(|check| [check.title().to_owned(), check.verdict.to_string(), check.message.clone()]);
     blocks.push(table(["check", "verdict", "finding"], rows));
     blocks.extend(checks.skipped.iter().map(|line| format!("{}.", escape(line))));
     blocks.extend(page.notes.iter().map(|note| format!("Note: {}", escape(note))));

@@ -145,9 +145,20 @@ fn others(check: &Check) -> Option<String> {
 }
 
 /// Returns the name and the verdict of a check, followed by `text`.
-pub(super) fn row(check: &Check, text: &str, style: &Style) -> String {
+fn row(check: &Check, text: &str, style: &Style) -> String {
+    aligned_row(check, text, 0, style)
+}
+
+/// Like [`row`], among rows whose longest name has `longest_title` characters.
+pub(super) fn aligned_row(
+    check: &Check,
+    text: &str,
+    longest_title: usize,
+    style: &Style,
+) -> String {
+    let width = longest_title.max(12);
     let word = check.verdict.to_string();
     let word = if check.verdict == Verdict::Invalid { word.to_uppercase() } else { word };
     let word = style.ruling(check.verdict, &format!("{word:<7}"));
-    style.hanging(&format!("  {:<12}  {word}  ", check.title()), &printable(text))
+    style.hanging(&format!("  {:<width$}  {word}  ", check.title()), &printable(text))
 }

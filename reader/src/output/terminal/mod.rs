@@ -27,11 +27,11 @@ mod tests;
 
 use parking_lot::Mutex;
 use records::event::{Event, Sink};
+use records::plan::PlanRecord;
 use records::values::characters::Lookalike;
 use records::values::exit::{Exit, Failure};
 use records::values::secrets::Secrets;
 use std::backtrace::Backtrace;
-use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::time::Duration;
 use style::Style;
@@ -64,8 +64,8 @@ struct ScreenState {
     drawn: bool,
     /// When progress was last shown, as a time since the start of the run.
     last_progress: Option<Duration>,
-    /// How many faults of each class have been injected.
-    faults: BTreeMap<String, u64>,
+    /// How many faults have been injected.
+    faults: u64,
 }
 
 /// The times that decide whether a progress event gets a line when the terminal cannot redraw.
@@ -103,10 +103,10 @@ impl Terminal {
 
     /// Returns the text for an event at time `at`, or `None` if it is not shown. Progress events are rate-limited.
     ///
-    /// Updates `state`: the counts of faults, the time of the last progress line, and whether a live line is on screen.
+    /// Updates `state`: the count of faults, the time of the last progress line, and whether a live line is on screen.
     fn show(&self, state: &mut ScreenState, at: Duration, event: &Event) -> Option<String> {
-        if let Event::Injected { fault, .. } = event {
-            *state.faults.entry(fault.clone()).or_default() += 1;
+        if let Event::Injected { .. } = event {
+            state.faults += 1;
         }
         if let Some(ProgressTiming { elapsed, interval }) = ProgressTiming::of(event, at) {
             let every = if self.live { REDRAW } else { interval };
@@ -128,7 +128,7 @@ impl Terminal {
         let line = if self.verbose {
             status::line(event, at)?
         } else {
-            status::brief(event, at, &state.faults)?
+            status::brief(event, at, state.faults)?
         };
         state.drawn = false;
         Some(self.style.status(&line) + "\n")
@@ -179,6 +179,12 @@ pub fn announce(quiet: bool, word: &str, text: &str) {
         let line = format!("{word:>12} {}", records::values::text::printable(text));
         to_stderr(&(Style::stderr().unbroken_in_pipes().status(&line) + "\n"));
     }
+}
+
+/// Returns the events that say which classes of faults a plan omits.
+#[doc(hidden)]
+pub fn omissions(plan: &PlanRecord) -> Vec<Event> {
+    status::omissions(plan, log::is_verbose())
 }
 
 /// Says that runs in child processes, whose output is not shown, will share this machine's network.

@@ -1,12 +1,14 @@
 //! Formats each event as one line: a status word, right-aligned in twelve columns, then the facts
 //! and the time since the start of the run.
 
-use crate::verdicts::checks::coverage::fault_counts;
+use crate::verdicts::checks::coverage::classes::{fits_system, machine_warning, omitted_by_reason};
 use history::NodeId;
 use records::event::{Event, Phase, WorkProgress};
+use records::plan::PlanRecord;
 use records::values::duration::short;
-use std::collections::BTreeMap;
 use std::time::Duration;
+
+pub use records::values::text::thousands;
 
 /// The width of the text between the status word and the time, in columns.
 const FACTS_WIDTH: usize = 55;
@@ -85,16 +87,31 @@ pub fn line(event: &Event, at: Duration) -> Option<String> {
     })
 }
 
-/// Like [`line`], but without a line for each phase and fault. `faults` counts those of each class so far.
-pub(super) fn brief(event: &Event, at: Duration, faults: &BTreeMap<String, u64>) -> Option<String> {
-    let classes = fault_counts(faults);
-    let (word, text) = match event {
-        Event::Progress(progress) if faults.is_empty() => ("Working", pace(progress)),
+/// Returns the events that name the omitted classes of faults. Unless `is_verbose`, those that do not fit the system
+/// share one event, so that the others stand out.
+pub(super) fn omissions(plan: &PlanRecord, is_verbose: bool) -> Vec<Event> {
+    let mut groups = omitted_by_reason(plan);
+    let mut events = Vec::new();
+    if !is_verbose && groups.iter().filter(|group| !fits_system(group)).count() > 1 {
+        groups.retain(fits_system);
+        let unfit = plan.omitted.iter().filter(|class| !fits_system(class));
+        let fault = Vec::from_iter(unfit.map(|class| class.fault.as_str())).join(", ");
+        let reason = "these faults do not fit this setup; the report says why".to_owned();
+        events.push(Event::Omitted { fault, reason });
+    }
+    events.extend(groups.into_iter().map(|group| match machine_warning(&group) {
+        Some(warning) => Event::Warning(warning),
+        None => Event::Omitted { fault: group.fault, reason: group.reason },
+    }));
+    events
+}
+
+/// Like [`line`], but without a line for each phase and fault. `faults` counts the faults so far.
+pub(super) fn brief(event: &Event, at: Duration, faults: u64) -> Option<String> {
+    let text = match event {
+        Event::Progress(progress) if faults == 0 => pace(progress),
         Event::Progress(progress) => {
-            ("Working", format!("{}   faults so far: {classes}", pace(progress)))
-        }
-        Event::AllHealed { .. } if !faults.is_empty() => {
-            ("Healed", format!("{}: {classes}", count(faults.values().sum(), "fault")))
+            format!("{}   {} so far", pace(progress), count(faults, "fault"))
         }
         Event::Deployed { .. }
         | Event::Elected { .. }
@@ -105,7 +122,7 @@ pub(super) fn brief(event: &Event, at: Duration, faults: &BTreeMap<String, u64>)
         | Event::Checked { .. } => return None,
         _ => return line(event, at),
     };
-    Some(format!("{word:>12} {text}"))
+    Some(format!("{:>12} {text}", "Working"))
 }
 
 fn timed_line(word: &str, facts: &str, time: Duration) -> String {
@@ -205,18 +222,4 @@ pub fn history_size(operations: u64, keys: u64) -> String {
 pub fn count(number: u64, noun: &str) -> String {
     let plural = if number == 1 { "" } else { "s" };
     format!("{} {noun}{plural}", thousands(number))
-}
-
-/// Formats a number with thousands separators: `73,110`.
-#[must_use]
-pub fn thousands(number: u64) -> String {
-    let digits = number.to_string();
-    let mut text = String::new();
-    for (at, digit) in digits.chars().enumerate() {
-        if at > 0 && (digits.len() - at).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
 }

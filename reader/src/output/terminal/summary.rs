@@ -3,7 +3,7 @@
 //! A reader of a log sees its end. So checks that passed and warnings come first, and the last `SCREEN_LINES` lines say
 //! what broke, where, and after which fault. `--verbose` adds a row for every check, the table of models and all commands.
 
-use super::counterexample::{self, row};
+use super::counterexample::{self, aligned_row};
 use super::status::{count, thousands};
 use super::style::Style;
 use super::{levels, log, wrap};
@@ -91,12 +91,16 @@ fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<St
     let (with_row, without_row): (Vec<&Check>, Vec<&Check>) = shown.rows.iter().partition(has_row);
     let mut lines = vec!["────────────".to_owned()];
     lines.extend(passed_lines(&without_row, document, style));
+    let longest_title = with_row.iter().map(|check| check.title().len()).max().unwrap_or(0);
     for check in with_row {
         let mut text = check.message.clone();
         if is_verbose && let Some(by) = algorithms(check) {
             text += &format!(" · by {by}");
         }
-        lines.push(row(check, &text, style));
+        lines.push(aligned_row(check, &text, longest_title, style));
+    }
+    if document.verdict != Verdict::Invalid {
+        lines.extend(shown.rows.iter().flat_map(|check| left_out(check, style, is_verbose)));
     }
     lines.extend(shown.skipped.iter().map(|line| style.hanging("  ", &style.dim(line))));
     lines.extend(warnings(&shown, style));
@@ -112,26 +116,41 @@ fn needs_row(check: &Check, shown: &ShownChecks, document: &VerdictDocument) -> 
     let is_invalid = document.verdict == Verdict::Invalid;
     match check.verdict {
         Verdict::Valid if is_about_the_test(check) => false,
-        Verdict::Valid => shown.rows.len() == 1 || (!is_invalid && has_news(check, document)),
+        Verdict::Valid => shown.rows.len() == 1 || (!is_invalid && has_news(check)),
         // The story of the failure shows these.
         Verdict::Invalid => false,
         Verdict::Unknown | Verdict::Error => true,
     }
 }
 
-/// Returns a line that names the passed checks among `checks`, followed by their news about what was tested.
+/// Returns a line that names the passed checks among `checks`, followed by what was tested.
 fn passed_lines(checks: &[&Check], document: &VerdictDocument, style: &Style) -> Vec<String> {
     let passed = checks.iter().copied().filter(|check| {
         let is_irrelevant = document.verdict == Verdict::Invalid && is_about_the_test(check);
         check.verdict == Verdict::Valid && !is_irrelevant
     });
     let mut lines = Vec::new();
-    let names = Vec::from_iter(passed.clone().map(Check::plain_name)).join(", ");
+    let names = Vec::from_iter(passed.clone().map(Check::title)).join(", ");
     if !names.is_empty() {
         lines.push(style.labelled(&style.good("      Passed"), &names));
     }
-    for check in passed.filter(|check| is_about_the_test(check) && has_news(check, document)) {
+    for check in passed.filter(|check| check.is(CheckName::Coverage)) {
         lines.push(style.labelled("Tested", &printable(&check.message)));
+    }
+    lines
+}
+
+/// Returns the lines that say what a check found to be missing from the test.
+fn left_out(check: &Check, style: &Style, is_verbose: bool) -> Vec<String> {
+    let unsupported = check.get(fact::UNSUPPORTED);
+    let unsupported =
+        unsupported.map(|names| names.join(", ") + ": the system does not support it");
+    let mut lines = Vec::new();
+    for text in unsupported.into_iter().chain(check.untested_durability()) {
+        lines.push(style.labelled("Not tested", &printable(&text)));
+    }
+    for text in check.unreached(is_verbose) {
+        lines.push(style.labelled("Not seen", &printable(&text)));
     }
     lines
 }
@@ -142,19 +161,16 @@ fn is_about_the_test(check: &Check) -> bool {
 }
 
 /// Returns whether the message of a check that passed limits the pass, or has figures that the user asked for.
-fn has_news(check: &Check, document: &VerdictDocument) -> bool {
+fn has_news(check: &Check) -> bool {
     let has_any = |key| check.get::<u64>(key).is_some_and(|count| count > 0);
     let is_news = match check.known_name() {
-        Some(CheckName::Coverage | CheckName::Planted | CheckName::Messages) => true,
+        Some(CheckName::Planted | CheckName::Messages) => true,
         // Servers started on crash states, but none of their data was read.
         Some(CheckName::States) => !has_any(fact::READ),
         Some(CheckName::Protocol) => has_any(fact::KILLED_LIVES) || has_any(fact::DROPPED),
-        Some(CheckName::Power) => {
-            document.coverage.leader_changes > 0 && !has_any(fact::READS_ACROSS_LEADER_CHANGE)
-        }
         _ => false,
     };
-    is_news || check.has(fact::PROMISE) || check.has(fact::UNSUPPORTED)
+    is_news || check.has(fact::PROMISE)
 }
 
 /// Returns the verdict. If the beginning of a failure's story `has_scrolled` away, its headline follows.
@@ -336,8 +352,8 @@ fn warnings(checks: &ShownChecks, style: &Style) -> Vec<String> {
         .collect()
 }
 
-/// Returns the lines below the verdict: the strongest level that holds if the only check did not pass, the hints, the
-/// signs of a defect that prove nothing (leads), and the states that the run did not reach.
+/// Returns the lines below the verdict: the strongest level that holds if the only check did not pass, the hints, and
+/// the signs of a defect that prove nothing (leads).
 fn hints(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<String> {
     let is_wanted = |check: &&Check| match document.verdict {
         // If there is a counterexample, hints on how to find more are only noise.
@@ -356,8 +372,6 @@ fn hints(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<St
     }
     let leads = document.checks.iter().flat_map(Check::leads);
     lines.extend(leads.map(|text| style.labelled("Lead", &printable(&text))));
-    let unreached = document.checks.iter().flat_map(Check::unreached);
-    lines.extend(unreached.map(|text| style.labelled("Not seen", &printable(&text))));
     lines
 }
 

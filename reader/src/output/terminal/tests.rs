@@ -9,6 +9,7 @@ use crate::verdicts::{
 };
 use history::{Nanos, NodeId};
 use records::event::{Event, Phase, WorkProgress};
+use records::plan::{Omitted, PlanRecord};
 use records::values::exit::Failure;
 use std::time::Duration;
 
@@ -123,12 +124,33 @@ fn a_log_sums_up_the_faults_and_a_terminal_keeps_no_line_of_them() {
         lines.retain(|line| line.ends_with('\n'));
         lines
     };
-    let healed = "      Healed 40 faults: 40 kills\n";
-    let working =
-        |at| format!("     Working {at} s / 60 s   1,244 op/s   faults so far: {at} kills\n");
-    assert_eq!(shown(false, false), [&working(15), &working(30), healed]);
-    assert_eq!(shown(true, false), [healed]);
+    let working = |at| format!("     Working {at} s / 60 s   1,244 op/s   {at} faults so far\n");
+    assert_eq!(shown(false, false), [working(15), working(30)]);
+    assert!(shown(true, false).is_empty());
     assert_eq!(shown(true, true).len(), 41);
+}
+
+#[test]
+fn only_omissions_that_fit_the_system_keep_a_line_of_their_own() {
+    let plan = include_str!("../../../testdata/report/valid/plan.json");
+    let mut plan: PlanRecord = serde_json::from_str(plan).unwrap();
+    for (fault, reason) in [
+        ("clock", "not claimed"),
+        ("partition", "one node"),
+        ("power-loss", "unavailable here, because there is no /dev/fuse"),
+        ("starve", "other seeds play these"),
+    ] {
+        plan.omitted.push(Omitted { fault: fault.to_owned(), reason: reason.to_owned() });
+    }
+    let events = status::omissions(&plan, false);
+    let lines = events.iter().filter_map(|event| status::line(event, Duration::ZERO));
+    let expected = [
+        "    Omitting clock, partition: these faults do not fit this setup; the report says why",
+        "    Omitting starve: other seeds play these",
+        "     Warning power-loss cannot be tested: there is no /dev/fuse",
+    ];
+    assert_eq!(Vec::from_iter(lines), expected);
+    assert_eq!(status::omissions(&plan, true).len(), 4);
 }
 
 fn document(verdict: Verdict, check: Check) -> VerdictDocument {
@@ -353,19 +375,15 @@ fn colour_changes_no_word() {
 
 #[test]
 fn a_check_that_passed_has_a_row_if_its_facts_limit_the_pass() {
-    for (name, fact, count, leader_changes, has_row) in [
-        ("states", "read", 0, 0, true),
-        ("states", "read", 3, 0, false),
-        ("protocol", "killed_lives", 1, 0, true),
-        ("protocol", "dropped", 1, 0, true),
-        ("protocol", "dropped", 0, 0, false),
-        ("power", "reads_across_leader_change", 0, 1, true),
-        ("power", "reads_across_leader_change", 0, 0, false),
-        ("power", "reads_across_leader_change", 2, 1, false),
+    for (name, fact, count, has_row) in [
+        ("states", "read", 0, true),
+        ("states", "read", 3, false),
+        ("protocol", "killed_lives", 1, true),
+        ("protocol", "dropped", 1, true),
+        ("protocol", "dropped", 0, false),
     ] {
         let check = Check::new(name, Verdict::Valid, "its message").fact(fact, count);
-        let mut document = document(Verdict::Valid, check);
-        document.coverage.leader_changes = leader_changes;
+        let document = document(Verdict::Valid, check);
         let text = summary::render(&document, &context(), &Style::default());
         assert_eq!(text.contains("its message"), has_row, "{fact} {count}: {text}");
     }

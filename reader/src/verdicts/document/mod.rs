@@ -136,11 +136,6 @@ impl Check {
         if self.is(CheckName::Linearizable) { self.get_str(fact::PROMISE) } else { None }
     }
 
-    /// Returns the name that people are shown. Programs find the check by `name` under every promise.
-    pub(crate) fn title(&self) -> &str {
-        self.weaker_promise().map_or(&self.name, |_| "consistency")
-    }
-
     /// Creates a check without warnings, hints, violations or facts.
     #[must_use]
     pub fn new(name: &str, verdict: Verdict, message: impl Into<String>) -> Self {

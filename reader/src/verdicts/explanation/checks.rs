@@ -26,7 +26,7 @@ impl ShownChecks {
                 shown.rows.push(row(check));
                 continue;
             }
-            skipped_names.push(check.plain_name());
+            skipped_names.push(check.title());
             // The warnings of `power` only explain its verdict.
             if !check.is(CheckName::Power) {
                 shown.warnings.extend(check.other_warnings().cloned());
@@ -57,13 +57,19 @@ impl Check {
         self.set(fact::HEADLINE, headline);
     }
 
-    /// Returns a name that can be understood in a list, without the check's message.
-    pub(crate) fn plain_name(&self) -> &str {
+    /// Returns the name that the terminal and the report show. Programs find the check by `name`.
+    ///
+    /// A check that passed is listed without its message, so its title says what held.
+    pub(crate) fn title(&self) -> &str {
+        let has_passed = self.verdict == Verdict::Valid;
         match self.known_name() {
-            Some(CheckName::Crashes) => "no unexpected exit",
+            _ if self.weaker_promise().is_some() => "consistency",
             Some(CheckName::Coverage) => "fault coverage",
             Some(CheckName::Power) => "enough answers",
-            Some(CheckName::Replicas) => "equal replicas",
+            Some(CheckName::Crashes) if has_passed => "no unexpected exit",
+            Some(CheckName::Replicas) if has_passed => "equal replicas",
+            Some(CheckName::Clients) if has_passed => "well-behaved clients",
+            Some(CheckName::States) if has_passed => "simulated crashes",
             _ => &self.name,
         }
     }
@@ -92,7 +98,7 @@ fn needs_the_end(check: &Check) -> bool {
     }
 }
 
-/// Returns a copy of a check for display: with its title and headline, and without its violations.
+/// Returns a copy of a check for display: with its headline, and without its violations.
 fn row(check: &Check) -> Check {
     let staleness =
         super::levels::staleness(check).map_or(String::new(), |text| format!("; {text}"));
@@ -104,7 +110,7 @@ fn row(check: &Check) -> Check {
         hints: check.hints.clone(),
         unknown: check.unknown.clone(),
         facts: check.facts.clone(),
-        ..Check::new(check.title(), check.verdict, check.headline().to_owned() + &staleness)
+        ..Check::new(&check.name, check.verdict, check.headline().to_owned() + &staleness)
     }
 }
 

@@ -252,7 +252,7 @@ impl Origin {
                 None if facts.injections.iter().all(|fault| fault.began > to) => {
                     "None had been injected".to_owned()
                 }
-                None => "None had an effect at that time".to_owned(),
+                None => "None was seen to have an effect at that time".to_owned(),
             };
         } else if check.is(CheckName::Replicas) && faults_of_suspects.len() > named.len() {
             let count = faults_of_suspects.len();

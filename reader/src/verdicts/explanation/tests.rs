@@ -415,7 +415,7 @@ fn a_fault_is_told_as_far_as_it_had_come() {
     let resumed =
         faults::Receipt { evidence: json!({"paused_until": 19_000_000}), ..pause.clone() };
     for (receipt, text) in [
-        (late, "None had an effect at that time."),
+        (late, "None was seen to have an effect at that time."),
         (slow, "syncs of n2 slowed, starting 9.0 ms before the failure."),
         (pause, "n2 cut off and at first paused, starting 9.0 ms before the failure."),
         (resumed, "n2 paused, from 9.0 ms to 6.0 ms before the failure, and still cut off."),
@@ -465,7 +465,7 @@ fn reads_prove_no_loss_if_their_nodes_are_unknown_or_the_history_is_cut() {
 fn an_old_fault_is_named_only_if_it_hit_the_failing_node() {
     let input = input("kv", "read null", &[(0, "n1", "leader", 1), (9_000, "n2", "leader", 2)]);
     let check = Check::new("recovery", Verdict::Invalid, "n3 is behind").at_nodes(&[NodeId(3)]);
-    for (node, text) in [(1, "None had"), (2, "None had"), (3, "n3 killed")] {
+    for (node, text) in [(1, "None was"), (2, "None was"), (3, "n3 killed")] {
         let injections = &[kill(node, 4_000, 5_000)];
         let observations = &input.observations;
         let facts = Facts { injections, observations, ..Facts::of(&input.history) };

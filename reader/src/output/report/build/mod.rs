@@ -118,28 +118,23 @@ fn end(inputs: &Inputs) -> u64 {
     history.chain(observed).max().unwrap_or_default().max(1)
 }
 
-/// Returns the coverage figures other than the counts of faults.
+/// Returns the coverage figures, except the counts of faults and those in the message of a valid check `coverage`.
 fn coverage(verdict: &VerdictDocument) -> Vec<Fact> {
     let coverage = &verdict.coverage;
-    let mut facts = vec![
-        words::fact("ok operations during faults", coverage.ok_during_faults),
-        words::fact("ok operations after the last heal", coverage.ok_after_heal),
-    ];
-    facts.extend(match verdict.leader_changes() {
-        Some(changes) => vec![
-            words::fact("leader changes observed", changes),
-            words::fact("ok reads across one", coverage.reads_across_leader_change),
-        ],
-        None => vec![words::fact("leader changes observed", "not reported by this system")],
-    });
+    let has_counts =
+        |check: &Check| check.is(CheckName::Coverage) && check.verdict == Verdict::Valid;
+    let mut facts = Vec::new();
+    if coverage.faults.is_empty() || !verdict.checks.iter().any(has_counts) {
+        facts.extend(verdict.leader_changes().map(|count| words::fact("leader changes", count)));
+        facts.push(words::fact("operations succeeded during faults", coverage.ok_during_faults));
+    }
+    facts.push(words::fact("operations succeeded after the last heal", coverage.ok_after_heal));
     for (name, count) in [
         ("log truncations, at least", coverage.log_truncations),
         ("snapshots installed, at least", coverage.snapshots_installed),
         ("elections without a winner, at least", coverage.elections_without_winner),
     ] {
-        let count =
-            count.map_or_else(|| "not reported by this system".to_owned(), |n| n.to_string());
-        facts.push(words::fact(name, count));
+        facts.extend(count.map(|count| words::fact(name, count)));
     }
     for (bug, mark) in coverage.marks.iter().filter(|(_, mark)| mark.reached > 0) {
         let value = format!("code reached {} times, mattered {}", mark.reached, mark.triggered);

@@ -104,18 +104,10 @@ pub(super) fn paragraph(page: &Page) -> Vec<String> {
     if !exhibits::stored(&page.checks).is_empty() {
         return hints.collect();
     }
-    let faults = page
-        .fault_coverage
-        .iter()
-        .map(|(class, counts)| format!("{class} {} of {}", counts.effective, counts.injected));
-    let faults = faults.collect::<Vec<_>>().join(", ");
     let mut sentences = vec![meaning.to_owned()];
     // A run in which only the user's programs worked has no operations to count.
     if page.workload != PROGRAMS {
         sentences.push(recorded(page));
-    }
-    if !faults.is_empty() {
-        sentences.push(format!("Faults with a proven effect: {faults}."));
     }
     sentences.extend(hints);
     sentences

@@ -4,9 +4,11 @@ use crate::output::report::load::Inputs;
 use crate::output::report::markup::{facts, paragraphs, position, prose, table};
 use crate::output::report::page::Page;
 use crate::output::terminal::status::thousands;
+use crate::verdicts::checks::coverage::classes::omitted_by_reason;
 use faults::{Receipt, Shard, ShardMap};
 use maud::{Markup, html};
 use records::RunFolder;
+use records::plan::PlanRecord;
 use records::shards::{self, GroupHistory, ShardEvent};
 use records::values::text::printable;
 use std::collections::BTreeMap;
@@ -81,31 +83,33 @@ pub(super) fn sections(page: &Page, inputs: &Inputs) -> Markup {
             h2 { "What was tested" }
             (facts(&page.facts))
             div class="columns" { (counts(page)) }
-            (paragraphs("note", page.fault_coverage.values().flat_map(|class| &class.ineffective)))
             (facts(&page.coverage))
             @if !page.faults.is_empty() { (faults(page, &inputs.receipts)) }
+            @if let Some(plan) = &inputs.plan { (omitted(plan)) }
             @if let Some(moments) = moments(inputs) { (moments) }
         }
         @if !page.files.is_empty() { (files(page)) }
     }
 }
 
+fn count_row(name: &str, counts: &[u64]) -> Markup {
+    html! { tr { td { (printable(name)) } @for count in counts { td { (thousands(*count)) } } } }
+}
+
 fn counts(page: &Page) -> Markup {
-    let row = |name: &str, counts: &[u64]| {
-        html! { tr { td { (printable(name)) } @for count in counts { td { (thousands(*count)) } } } }
-    };
     let functions = html! {
-        @for (f, count) in &page.counts { (row(f, &[count.ok, count.fail, count.info])) }
+        @for (f, count) in &page.counts { (count_row(f, &[count.ok, count.fail, count.info])) }
     };
-    let classes = html! {
-        @for (class, count) in &page.fault_coverage {
-            (row(class, &[count.injected, count.effective, count.healed, count.overlapped]))
+    table(&["function", "ok", "failed", "unknown"], functions)
+}
+
+fn omitted(plan: &PlanRecord) -> Markup {
+    let rows = html! {
+        @for omitted in omitted_by_reason(plan) {
+            tr { td { (printable(&omitted.fault)) } td { (prose(&omitted.reason)) } }
         }
     };
-    html! {
-        (table(&["function", "ok", "failed", "unknown"], functions))
-        (table(&["fault", "injected", "had an effect", "healed", "ok meanwhile"], classes))
-    }
+    table(&["omitted faults", "reason"], rows)
 }
 
 /// Renders how many moments the faults struck, and how that grew. `None` if the nodes reached no moment.
@@ -122,15 +126,15 @@ fn moments(inputs: &Inputs) -> Option<Markup> {
     };
     Some(html! {
         h3 { "Moments" }
-        p { "Faults struck " (moments.struck) " of the " (moments.seen) " moments that the nodes reached." }
+        p { "A fault, or a simulated crash on a copy of the disk, tested " (moments.struck) " of the " (moments.seen) " moments that the nodes reached." }
         p class="note" {
             "A moment is a disk operation, a kind of log line or a new connection. In a series, the counts include "
-            "the earlier runs. Once neither count grows, more time reaches nothing new."
+            "the earlier runs."
         }
-        (table(&["after", "seen", "struck"], growth))
+        (table(&["after", "reached", "tested"], growth))
         @if never > 0 {
             details {
-                summary { (never) " never struck" }
+                summary { (never) " never tested" }
                 ul { @for moment in &moments.never_struck { li { code { (printable(&moment.to_string())) } } } }
                 @if never > named { p class="note" { "moments.json lists the other " (never - named) "." } }
             }
@@ -157,9 +161,15 @@ fn faults(page: &Page, receipts: &[Receipt]) -> Markup {
             }
         }
     };
+    let classes = html! {
+        @for (class, count) in &page.fault_coverage {
+            (count_row(class, &[count.injected, count.effective, count.healed, count.overlapped]))
+        }
+    };
     html! {
         details {
             summary { "Every fault and its effect" }
+            (table(&["class", "injected", "had an effect", "healed", "ok meanwhile"], classes))
             (table(&["fault", "planned", "from", "to", "effect"], rows))
         }
     }

@@ -92,7 +92,7 @@ pub(super) fn checks(page: &Page) -> Markup {
     let ShownChecks { rows, warnings, skipped } = ShownChecks::new(&page.checks);
     let rows = html! {
         @for check in &rows {
-            tr { td { (printable(&check.name)) } td { (badge(check.verdict)) } td { (finding(check)) } }
+            tr { td { (printable(check.title())) } td { (badge(check.verdict)) } td { (finding(check)) } }
         }
     };
     let shown = page.violations.first().map(indexes).unwrap_or_default();
@@ -136,9 +136,11 @@ fn finding(check: &Check) -> Markup {
     });
     let strongest = check.strongest_level();
     let strongest = strongest.map(|level| format!("The strongest level that holds is {level}."));
-    let unreached = check.unreached().map(|text| format!("Not seen: {text}"));
+    let untested = check.untested_durability().map(|text| format!("Not tested: {text}"));
+    let unreached = check.unreached(true).map(|text| format!("Not seen: {text}"));
     let leads = check.leads().map(|text| format!("Lead: {text}"));
-    let notes = warnings.chain(leads).chain(unreached).chain(undecided).chain(strongest);
+    let notes =
+        warnings.chain(leads).chain(untested).chain(unreached).chain(undecided).chain(strongest);
     html! { (prose(&check.message)) (paragraphs("note", notes)) }
 }
 

@@ -26,7 +26,7 @@ pub(in crate::verdicts) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     let mut parts = Vec::from_iter(moments::missed(plan, receipts));
     parts.extend(stall(evidence, plan));
     parts.push(classes);
-    parts.extend(super::classes::part(plan, &conditions));
+    parts.push(super::classes::part(plan, &conditions));
     parts.push(failover::part(watched, plan, receipts));
     parts.push(upgrades::part(facts, plan, receipts));
     if plan.pacing.strikes_moments {

@@ -1,4 +1,5 @@
-//! Counts the classes that `--faults all` has tested, and names those for which a run without `--time` goes on.
+//! Counts the classes that `--faults all` has tested. Names those that it omits, and those for which a run without
+//! `--time` goes on.
 
 use super::Conditions;
 use super::parts::summary;
@@ -7,12 +8,15 @@ use crate::verdicts::checks::shortfall::{Remedy, Shortfall};
 use crate::verdicts::fact::FactKey;
 use crate::verdicts::{Check, Verdict, VerdictDocument};
 use faults::Round;
-use records::LEFT_TO_OTHER_SEEDS;
-use records::plan::{Pacing, PlanRecord};
+use records::plan::{Omitted, Pacing, PlanRecord};
+use records::{LEFT_TO_OTHER_SEEDS, UNAVAILABLE_HERE};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The fact of the check `coverage` with the counts.
 const CLASSES: FactKey<ClassCounts> = FactKey::new("classes");
+/// The fact of the check `coverage` that repeats its warnings about classes that the machine cannot inject.
+const UNAVAILABLE: FactKey<Vec<String>> = FactKey::new("unavailable");
 
 #[derive(Serialize, Deserialize)]
 struct ClassCounts {
@@ -27,10 +31,39 @@ impl VerdictDocument {
         let text = format!("{} of {} fault classes tested", counts.tested, counts.available);
         (self.verdict == Verdict::Valid).then_some(text)
     }
+
+    /// Says which classes the machine could not inject, and why.
+    #[doc(hidden)]
+    pub fn unavailable_classes(&self) -> Vec<String> {
+        self.checks.iter().find_map(|check| check.get(UNAVAILABLE)).unwrap_or_default()
+    }
+}
+
+/// Returns the omitted classes, with one entry for all that share a reason.
+pub(crate) fn omitted_by_reason(plan: &PlanRecord) -> Vec<Omitted> {
+    let mut classes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for omitted in &plan.omitted {
+        classes.entry(&omitted.reason).or_default().push(&omitted.fault);
+    }
+    classes
+        .into_iter()
+        .map(|(reason, names)| Omitted { fault: names.join(", "), reason: reason.to_owned() })
+        .collect()
+}
+
+/// Returns whether another seed or another machine would have tested the class.
+pub(crate) fn fits_system(omitted: &Omitted) -> bool {
+    omitted.reason.ends_with(LEFT_TO_OTHER_SEEDS) || omitted.reason.starts_with(UNAVAILABLE_HERE)
+}
+
+/// Returns a warning if the machine is the only reason for the omission.
+pub(crate) fn machine_warning(omitted: &Omitted) -> Option<String> {
+    let why = omitted.reason.strip_prefix(UNAVAILABLE_HERE)?;
+    Some(format!("{} cannot be tested: {why}", omitted.fault))
 }
 
 /// Returns whether the plan was drawn for `--faults all`. Only these rounds can be fast, and then have no pacing.
-fn is_of_all(plan: &PlanRecord) -> bool {
+pub(super) fn is_of_all(plan: &PlanRecord) -> bool {
     let Pacing { may_omit, fits_classes, scales_rounds, .. } = plan.pacing;
     let is_drawn = plan.rounds.iter().any(|round| round.name != Round::WRITTEN);
     is_drawn && plan.swarm.is_empty() && (may_omit || !fits_classes && !scales_rounds)
@@ -47,14 +80,18 @@ fn is_tested(class: &str, plan: &PlanRecord, conditions: &Conditions<'_>) -> boo
     effective.any(|fault| plan.has_only_programs() || conditions.unmet(fault).is_none())
 }
 
-pub(super) fn part(plan: &PlanRecord, conditions: &Conditions<'_>) -> Option<Check> {
-    if !is_of_all(plan) {
-        return None;
+pub(super) fn part(plan: &PlanRecord, conditions: &Conditions<'_>) -> Check {
+    let mut check = summary("");
+    for warning in omitted_by_reason(plan).iter().filter_map(machine_warning) {
+        check.push(UNAVAILABLE, warning.clone());
+        check.warnings.push(warning);
     }
-    let tested = plan.faults.iter().filter(|class| is_tested(class, plan, conditions)).count();
-    let undrawn = plan.omitted.iter().filter(|class| class.reason.ends_with(LEFT_TO_OTHER_SEEDS));
-    let available = plan.faults.len() + undrawn.count();
-    Some(summary("").with(CLASSES, ClassCounts { tested, available }))
+    if is_of_all(plan) {
+        let tested = plan.faults.iter().filter(|class| is_tested(class, plan, conditions)).count();
+        let missed = plan.omitted.iter().filter(|class| fits_system(class)).count();
+        check.set(CLASSES, ClassCounts { tested, available: plan.faults.len() + missed });
+    }
+    check
 }
 
 /// Returns a shortfall for each untested class for which the run goes on.

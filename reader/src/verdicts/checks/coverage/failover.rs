@@ -124,10 +124,7 @@ pub(in crate::verdicts) fn part(
             format!("no partition outlasted a failover{time}; the longest took {}", short(longest));
         check.hints.push(hint(plan, failover_time));
     } else if let Some(median) = median {
-        let plural = if times.len() == 1 { "" } else { "s" };
-        check.message = format!("{} failover{plural} of {}", times.len(), short(median));
-    } else if !facts.has_leaders() {
-        check.message = format!("no failover seen in up to {}", short(longest));
+        check.message = format!("median failover time {}", short(median));
     }
     check
 }
@@ -156,7 +153,7 @@ fn warn_of_omitted(check: &mut Check, facts: &Facts<'_>, plan: &PlanRecord) {
     }
     if !unplayed.is_empty() {
         check.warn_of_time(format!(
-            "the run had no time to test {}; name them in `--faults`, or give a longer `--time`",
+            "the run had no time to test {}; name them in `--faults`",
             unplayed.join(", ")
         ));
     }
@@ -253,10 +250,10 @@ mod tests {
                 Some(5),
                 vec![receipt(1, "partition", 2, Some(1500))],
                 Verdict::Valid,
-                "1 failover of 1.5",
+                "median failover time 1.5",
             ),
             (Some(5), vec![killed], Verdict::Valid, "faults"),
-            (None, vec![brief], Verdict::Valid, "no failover seen in up to 2"),
+            (None, vec![brief], Verdict::Valid, "faults"),
         ] {
             let check = judged(stated, &receipts);
             assert!(check.verdict == verdict && check.message.contains(part), "{check:?}");

@@ -6,7 +6,7 @@
 //! which `writes` reads the history. `outages` reports on durability, and `unreached` on the states that a pass lacks.
 
 mod assembly;
-pub(super) mod classes;
+pub(crate) mod classes;
 mod conditions;
 pub(crate) mod failover;
 pub(super) mod moments;
@@ -32,6 +32,7 @@ use history::{Nanos, NodeId};
 use records::event::Phase;
 use records::plan::PlanRecord;
 use records::recovery::{WaitRecord, time_between};
+use records::values::text::thousands;
 use records::{Counters, Observation, Observed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -59,8 +60,7 @@ pub(super) fn coverage_of(conditions: &Conditions<'_>) -> (Check, Coverage) {
         missing.push("no operation succeeded after the last heal".to_owned());
     }
     missing.extend(missing_part(facts).map(str::to_owned));
-    let work =
-        counted(coverage.ok_during_faults, "ok operation", "ok operations") + " during faults";
+    let work = counted(coverage.ok_during_faults, "operation") + " succeeded during faults";
     let (mut check, coverage) = conclude(facts, coverage, &missing, &work);
     if check.verdict == Verdict::Valid {
         for shortfall in conditions.untested_classes() {
@@ -212,10 +212,7 @@ fn missing_part(facts: &Facts<'_>) -> Option<&'static str> {
 pub(super) fn warn_of_one_leader(check: &mut Check, facts: &Facts<'_>) {
     let changed = facts.nodes < 2 || !facts.leader_changes().is_empty();
     if !facts.requested.is_empty() && facts.has_leaders() && !changed {
-        check.warn_of_time(
-            "no change of leader was observed; a longer `--time` or other faults would show more"
-                .to_owned(),
-        );
+        check.warn_of_time("no change of leader was observed".to_owned());
     }
 }
 
@@ -280,74 +277,54 @@ fn never_killed(facts: &Facts<'_>) -> Option<String> {
     let killed: Vec<&NodeId> = kills.flat_map(|kill| &kill.nodes).collect();
     let spared = (1..=facts.nodes).map(NodeId).filter(|node| !killed.contains(&node));
     let spared: Vec<String> = spared.map(|node| node.to_string()).collect();
-    (!killed.is_empty() && !spared.is_empty()).then(|| {
-        format!("no kill hit {}; a longer `--time` reaches more nodes", spared.join(" or "))
-    })
+    (!killed.is_empty() && !spared.is_empty())
+        .then(|| format!("no kill hit {}", spared.join(" or ")))
 }
 
-/// Returns the message of the check: `4 partitions, 2 kills · 3 leader changes · 812 ok operations during faults`.
+/// Returns the message of the check: `4 partitions, 2 kills · 3 leader changes · 812 operations succeeded during faults`.
 fn describe(facts: &Facts<'_>, coverage: &Coverage, work: &str) -> String {
     if facts.injections.is_empty() {
         return "no faults were asked for".to_owned();
     }
     let mut parts = vec![describe_faults(facts, coverage)];
-    if facts.has_leaders() {
-        parts.push(counted(coverage.leader_changes, "leader change", "leader changes"));
-    }
-    let events = [
-        (coverage.log_truncations, "log truncation", "log truncations"),
-        (coverage.snapshots_installed, "snapshot installed", "snapshots installed"),
-        (coverage.elections_without_winner, "election without winner", "elections without winner"),
-    ];
-    for (count, singular, plural) in events {
-        if let Some(count) = count
-            && count > 0
-        {
-            parts.push(counted(count, singular, plural));
-        }
+    if facts.has_leaders() && facts.nodes != 1 {
+        parts.push(counted(coverage.leader_changes, "leader change"));
     }
     parts.push(work.to_owned());
     parts.join(" · ")
 }
 
-fn counted(count: u64, singular: &str, plural: &str) -> String {
-    let noun = if count == 1 { singular } else { plural };
-    format!("{count} {noun}")
+fn counted(count: u64, noun: &str) -> String {
+    let ending = match count {
+        1 => "",
+        _ if noun.ends_with(['s', 'h', 'x']) => "es",
+        _ => "s",
+    };
+    format!("{} {noun}{ending}", thousands(count))
 }
 
-/// Counts the faults in words: `2 kills, 4 partitions (1 more had no effect)`.
+/// Counts the faults in words: `2 kills (including 1 orderly stop), 4 partitions, 1 other fault without effect`.
 fn describe_faults(facts: &Facts<'_>, coverage: &Coverage) -> String {
-    let mut counts = BTreeMap::new();
-    for (class, of_class) in &coverage.faults {
-        counts.insert(class.as_str(), of_class.effective);
+    let mut texts = Vec::new();
+    for (class, counts) in coverage.faults.iter().filter(|(_, counts)| counts.effective > 0) {
+        texts.push(counted(counts.effective, class) + &describe_forms(facts, class));
     }
-    for fault in facts.injections.iter().filter(|fault| fault.ineffective.is_none()) {
-        // A fault in a small form is counted under the name of that form instead of its class.
-        if let Some(form) = fault.form {
-            let class = fault.fault.as_str();
-            let left_in_class = counts.remove(class).unwrap_or(0).saturating_sub(1);
-            if left_in_class > 0 {
-                counts.insert(class, left_in_class);
-            }
-            *counts.entry(form.name()).or_default() += 1;
-        }
-    }
-    let mut classes = fault_counts(&counts);
     let ineffective = facts.injections.iter().filter(|fault| fault.ineffective.is_some()).count();
     if ineffective > 0 {
-        classes += &format!(" ({ineffective} more had no effect)");
+        texts.push(counted(ineffective as u64, "other fault") + " without effect");
     }
-    classes
+    texts.join(", ")
 }
 
-/// Lists how many faults of each name there were: `1 crash, 4 partitions`.
-pub(crate) fn fault_counts(counts: &BTreeMap<impl AsRef<str>, u64>) -> String {
-    let texts = counts.iter().map(|(name, count)| match name.as_ref() {
-        name if *count == 1 => format!("1 {name}"),
-        name if name.ends_with(['s', 'h', 'x']) => format!("{count} {name}es"),
-        name => format!("{count} {name}s"),
-    });
-    Vec::from_iter(texts).join(", ")
+/// Counts the effective faults of a class that had a small form. The text is empty if there were none.
+fn describe_forms(facts: &Facts<'_>, class: &str) -> String {
+    let is_counted = |fault: &&Injection| fault.fault == class && fault.ineffective.is_none();
+    let mut counts = BTreeMap::new();
+    for form in facts.injections.iter().filter(is_counted).filter_map(|fault| fault.form) {
+        *counts.entry(form.name().replace('-', " ")).or_default() += 1;
+    }
+    let texts = Vec::from_iter(counts.iter().map(|(form, count)| counted(*count, form)));
+    if texts.is_empty() { String::new() } else { format!(" (including {})", texts.join(", ")) }
 }
 
 /// Returns the figures of the verdict document. A history from a file has none.

@@ -51,19 +51,12 @@ pub(in crate::verdicts) fn missed(plan: &PlanRecord, receipts: &[Receipt]) -> Op
     Some(part)
 }
 
-/// Counts the moments that were seen and struck.
+/// Counts the moments that were seen and struck. A crash state counts as a strike.
 pub(super) fn struck(log: &MomentLog) -> Check {
     // The argument only dates the counts, and that time is not used here.
     let Growth { seen, struck, .. } = log.catalog.size(0);
-    let never = log.catalog.iter().filter(|(_, record)| record.struck.is_empty());
+    let never = log.catalog.iter().filter(|(_, record)| !record.is_tried());
     let never_struck = never.map(|(moment, _)| moment.clone()).take(NAMED_LIMIT).collect();
-    let text = if seen > 0 {
-        format!(
-            "faults timed to {struck} of {seen} kinds of disk operation, log line or connection"
-        )
-    } else {
-        String::new()
-    };
     let coverage = MomentCoverage { seen, struck, never_struck, growth: log.growth.clone() };
-    summary(text).with(MOMENTS, coverage)
+    summary("").with(MOMENTS, coverage)
 }

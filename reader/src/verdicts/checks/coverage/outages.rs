@@ -4,11 +4,20 @@
 //! durable. Nothing here changes a verdict, because a run need not test everything.
 
 use super::Conditions;
-use crate::verdicts::fact::{self, Durability};
+use crate::verdicts::fact::{self, Durability, FactKey};
 use crate::verdicts::{Check, Verdict};
-use faults::{Budget, Capability, PowerLoss, Receipt, registry};
-use records::plan::PlanRecord;
+use faults::{Budget, Capability, Fault, PowerLoss, Receipt, registry};
 use std::collections::BTreeSet;
+
+/// The fact of the check `coverage` that says why a built-in system's durability was not tested.
+const WHY_UNTESTED: FactKey<String> = FactKey::new("durability_untested");
+
+impl Check {
+    /// Says why durability was not tested, unless a warning does.
+    pub(crate) fn untested_durability(&self) -> Option<String> {
+        self.get(WHY_UNTESTED).map(|why| format!("durability: {why}"))
+    }
+}
 
 /// Adds the fact `durability` to the check `coverage`, and says what is missing. `budget` is what the system claims.
 pub(in crate::verdicts) fn note_durability(
@@ -22,9 +31,9 @@ pub(in crate::verdicts) fn note_durability(
     check.set(fact::DURABILITY, tested);
     // The advice is for the authors of system files. A built-in system (`own_clients`) gets only a short remark.
     if !facts.own_clients {
-        check.warnings.extend(durability_warning(tested, conditions, budget).map(str::to_owned));
+        check.warnings.extend(durability_warning(tested, conditions, budget));
     } else if is_untested && check.verdict == Verdict::Valid && !receipts.is_empty() {
-        check.message.push_str(" · durability not tested");
+        check.set(WHY_UNTESTED, why_untested(conditions).to_owned());
     }
     check.warnings.extend(never_synced(receipts));
 }
@@ -46,39 +55,37 @@ fn durability_warning(
     tested: Durability,
     conditions: &Conditions<'_>,
     budget: &Budget,
-) -> Option<&'static str> {
+) -> Option<String> {
     if tested == Durability::PowerLoss {
         return None;
     }
-    let is_claimed = budget.crash >= usize::from(conditions.facts.nodes);
+    let lacks_only_claim = budget.crash < usize::from(conditions.facts.nodes)
+        && conditions.properties.shows_lost_writes
+        && conditions.outages().next().is_none();
     let warning = if conditions.outages().any(|outage| conditions.has_missed_data(outage)) {
         "no power loss tested durability: no node synced a file in {data}, and files elsewhere lose nothing"
     } else if tested == Durability::Crash {
-        "durability was tested only by kills, which keep what was not synced; `--faults power-loss` loses it"
-    } else if !conditions.properties.shows_lost_writes {
-        "durability was not tested: this workload or model cannot show a lost write"
-    } else if conditions.outages().next().is_some() {
-        "durability was not tested: no write from before a crash of all nodes was read after it"
-    } else if is_claimed {
-        never_crashed(conditions.plan)
-    } else {
+        "durability was tested only by kills, which keep unsynced data, and not by a power loss of all nodes"
+    } else if lacks_only_claim {
         "durability was not tested: all nodes crash at once only if the system's file says `durable = true`"
+    } else {
+        return Some(format!("durability was not tested: {}", why_untested(conditions)));
     };
-    Some(warning)
+    Some(warning.to_owned())
 }
 
-/// Returns the warning for a run that never crashed all nodes at once, with advice. The plan does not record the
-/// system's `powers`, so the advice follows from the classes that it has or omits.
-fn never_crashed(plan: Option<&PlanRecord>) -> &'static str {
-    let crashes = ["kill", "power-loss"];
-    let planned = plan.map_or(&[][..], |plan| &plan.faults[..]);
-    let omitted = plan.map_or(&[][..], |plan| &plan.omitted[..]);
-    if planned.iter().any(|class| crashes.contains(&class.as_str())) {
-        "durability was not tested: the nodes never crashed all at once; a longer `--time` may do that"
-    } else if crashes.iter().all(|class| omitted.iter().any(|omitted| omitted.fault == *class)) {
-        "durability was not tested: the faults that crash nodes were omitted"
+/// Says why no crash tested durability. It gives no advice, because the plan does not record which faults the system
+/// and the machine would allow.
+fn why_untested(conditions: &Conditions<'_>) -> &'static str {
+    let mut planned = conditions.plan.iter().flat_map(|plan| &plan.faults);
+    if !conditions.properties.shows_lost_writes {
+        "this workload or model cannot show a lost write"
+    } else if conditions.outages().next().is_some() {
+        "no write from before a crash of all nodes was read after it"
+    } else if planned.any(|class| registry::by_name(class).is_some_and(Fault::tests_crashes)) {
+        "the nodes never crashed all at once"
     } else {
-        "durability was not tested: the nodes never crashed all at once; where the system's `powers` allow it, `--faults power-loss` or `kill` does that"
+        "the faults include no kill, crash or power-loss"
     }
 }
 

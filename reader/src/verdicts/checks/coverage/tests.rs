@@ -247,7 +247,7 @@ fn spans_that_touch_are_one_and_an_open_one_has_no_end() {
 
 #[test]
 fn a_state_is_named_in_one_line_until_it_is_reached() {
-    let plan = PlanRecord { system: "my.toml".to_owned(), ..plan(&[]) };
+    let plan = PlanRecord { system: "my.toml".to_owned(), snapshot_every: Some(99), ..plan(&[]) };
     let mut coverage = super::Coverage::default();
     let mut log = faults::MomentLog::default();
     let codes = |coverage: &super::Coverage, log: &faults::MomentLog| {
@@ -257,20 +257,26 @@ fn a_state_is_named_in_one_line_until_it_is_reached() {
         codes.join(" ")
     };
     log.catalog = serde_json::from_value(json!({ "before sync wal": { "seen": 1 } })).unwrap();
-    assert_eq!(codes(&coverage, &log), "catch-up maintenance rotation membership moments");
-    for class in ["compact", "wipe"] {
+    assert_eq!(codes(&coverage, &log), "rotation membership moments");
+    for class in ["partition", "wipe"] {
         coverage.faults.entry(class.to_owned()).or_default().effective = 1;
     }
-    let struck = json!({ "before remove wal": { "seen": 1, "struck": { "kill": 1 } } });
+    let struck = json!({ "before remove wal": { "seen": 1, "states": 1 } });
     log.catalog = serde_json::from_value(struck).unwrap();
-    log.exploration.get_or_insert_default().lags = 1;
-    assert_eq!(codes(&coverage, &log), "catch-up");
-    let mut logged = log.clone();
-    logged.catalog =
-        serde_json::from_value(json!({ "log Installed remote snapshot": { "seen": 1 } })).unwrap();
-    assert_eq!(codes(&coverage, &logged), "");
-    log.exploration.get_or_insert_default().different_returns = 1;
-    assert_eq!(codes(&coverage, &log), "");
+    for (installed, expected) in [(None, ""), (Some(0), "catch-up"), (Some(14), "")] {
+        coverage.snapshots_installed = installed;
+        assert_eq!(codes(&coverage, &log), expected);
+    }
+}
+
+#[test]
+fn a_small_form_counts_in_its_class_as_in_the_report() {
+    let orderly = Receipt { how: json!({ "orderly": true }), ..fault("kill", 1, 40) };
+    let vain = Receipt { effective: false, ..fault("kill", 1, 60) };
+    let check =
+        judge("kv", "15 write 1; 25 read 1; 90 read 1", &[fault("kill", 1, 20), orderly, vain]);
+    let faults = "2 kills (including 1 orderly stop), 1 other fault without effect";
+    assert_eq!(check.message, format!("{faults} · 1 operation succeeded during faults"));
 }
 
 #[test]

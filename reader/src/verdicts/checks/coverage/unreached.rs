@@ -1,24 +1,23 @@
-//! Names the rare states that a run with drawn faults was never seen to reach, each with what would reach it.
+//! Names the rare states that a run with drawn faults was never seen to reach.
 //!
-//! Most bugs of mature systems hide in such states, so a pass without them says less than it seems to.
+//! Most bugs of mature systems hide in such states, so a pass without them says less than it seems to. A state is
+//! named only if the harness would have seen it.
 
 use crate::verdicts::fact::{FactKey, Remark};
 use crate::verdicts::{Check, CheckName, Coverage, Mark, Verdict, VerdictDocument};
-use faults::{Fault, Membership, Moment, MomentLog, OwnClass, Round, Snapshot, registry};
+use faults::{Fault, Membership, Moment, MomentLog, OwnClass, Round};
 use records::plan::PlanRecord;
 
 /// The fact of the check `coverage` that lists the states.
 const NOT_REACHED: FactKey<Vec<Remark>> = FactKey::new("not_reached");
-/// How many states people are shown.
-const SHOWN_LIMIT: usize = 3;
-
-/// A state and its remedy. Together they fit one line of a terminal.
-type Gap = Option<(&'static str, &'static str)>;
+/// The code of the only state whose remedy is known.
+const CATCH_UP: &str = "catch-up";
 
 impl Check {
-    /// Returns a line for each of the most valuable states that a pass has not reached.
-    pub(crate) fn unreached(&self) -> impl Iterator<Item = String> {
-        self.get(NOT_REACHED).into_iter().flatten().map(|gap| gap.text).take(SHOWN_LIMIT)
+    /// Returns a line for each state that a pass has not reached. Unless `is_verbose`, a state needs a remedy.
+    pub(crate) fn unreached(&self, is_verbose: bool) -> impl Iterator<Item = String> {
+        let gaps = self.get(NOT_REACHED).into_iter().flatten();
+        gaps.filter(move |gap| is_verbose || gap.code == CATCH_UP).map(|gap| gap.text)
     }
 }
 
@@ -35,25 +34,26 @@ pub(in crate::verdicts) fn note(
     let log = moments.cloned().unwrap_or_default();
     for check in document.checks.iter_mut().filter(|check| check.is(CheckName::Coverage)) {
         if let Some(bug) = &plan.bug {
-            check.warnings.push(missed_bug(bug, document.coverage.marks.get(bug)));
+            check.warnings.push(missed_bug(plan, bug, document.coverage.marks.get(bug)));
         }
         if plan.rounds.iter().all(|round| round.name == Round::WRITTEN) {
             continue;
         }
         for (code, text) in find(plan, &document.coverage, &log) {
-            check.push(NOT_REACHED, Remark { code: code.to_owned(), text });
+            check.push(NOT_REACHED, Remark { code: code.to_owned(), text: text.to_owned() });
         }
     }
 }
 
 /// Says how close a pass came to its seeded bug. `mark` is `None` if the nodes reported no counts.
-fn missed_bug(bug: &str, mark: Option<&Mark>) -> String {
+fn missed_bug(plan: &PlanRecord, bug: &str, mark: Option<&Mark>) -> String {
     let why = match mark {
         None | Some(Mark { reached: 0, triggered: 0 }) => "its code was not seen to run",
         Some(Mark { triggered: 0, .. }) => "its code ran, but never changed what a node did",
         Some(_) => "it changed what a node did, but no check saw harm",
     };
-    format!("the bug {bug} was not caught: {why}; try `--faults all --until-failure`")
+    let faults = if super::classes::is_of_all(plan) { "" } else { "--faults all " };
+    format!("the bug {bug} was not caught: {why}; `{faults}--until-failure` keeps looking")
 }
 
 /// Returns the code and the text of each state that was not reached, the most valuable first.
@@ -61,126 +61,58 @@ pub(super) fn find(
     plan: &PlanRecord,
     coverage: &Coverage,
     log: &MomentLog,
-) -> Vec<(&'static str, String)> {
-    let gaps = [
-        ("catch-up", catch_up(plan, coverage, log)),
-        ("maintenance", maintenance(plan, coverage, log)),
-        ("rotation", rotation(log)),
-        ("membership", membership(plan, coverage)),
-        ("moments", disk_moments(log)),
-    ];
-    let line = |(code, gap): (&'static str, Gap)| {
-        gap.map(|(state, remedy)| (code, format!("{state}: {remedy}")))
-    };
-    gaps.into_iter().filter_map(line).collect()
-}
-
-/// Returns a gap if no follower was seen to fall far behind, or to catch up by a snapshot.
-fn catch_up(plan: &PlanRecord, coverage: &Coverage, log: &MomentLog) -> Gap {
-    let lagged = log.exploration.as_ref().filter(|exploration| exploration.lags > 0);
-    let has_snapshot = match coverage.snapshots_installed {
-        Some(count) => count > 0,
-        None => has_logged_catch_up(log),
-    };
-    // A follower that returns differently after a long absence has caught up in another way.
-    let has_returned_differently =
-        lagged.is_some_and(|exploration| exploration.different_returns > 0);
-    if has_snapshot || has_returned_differently || plan.nodes < 2 {
-        return None;
+) -> Vec<(&'static str, &'static str)> {
+    let mut gaps = Vec::new();
+    if lacks_catch_up(plan, coverage) {
+        gaps.push((CATCH_UP, "a catch-up by snapshot: lower `--snapshot-every`"));
     }
-    let counts_snapshots = coverage.snapshots_installed.is_some();
-    if lagged.is_none() && !counts_snapshots {
-        return Some(("a follower far behind", more_time(log)));
+    if lacks_crash_in_maintenance(log) {
+        gaps.push(("maintenance", "a crash aimed at an admin task"));
     }
-    let remedy = if plan.snapshot_every.is_some() {
-        "lower `--snapshot-every`"
-    } else if plan.has_client_program() || counts_snapshots {
-        "if the server has them, shorten its log"
-    } else {
-        // A built-in system without that setting sends no snapshots.
-        return None;
-    };
-    Some(("a catch-up by snapshot", remedy))
-}
-
-/// Returns whether a node has logged that it got a snapshot. Any fault can cause that, not only a planned absence.
-fn has_logged_catch_up(log: &MomentLog) -> bool {
-    log.catalog.iter().any(|(moment, _)| {
-        let Moment::Log(words) = moment else { return false };
-        let words = words.to_lowercase();
-        let verbs = ["installed", "installing", "received", "receiving", "getting"];
-        words.contains("snapshot") && verbs.iter().any(|verb| words.contains(verb))
-    })
-}
-
-/// Returns what the run missed about admin tasks (snapshots and the user's own faults), and how to reach it.
-///
-/// A run that explored such tasks has a gap if it crashed no node during one. Any other run has a gap if no such task had
-/// an effect, provided that there is a remedy to suggest.
-fn maintenance(plan: &PlanRecord, coverage: &Coverage, log: &MomentLog) -> Gap {
-    if let Some(exploration) = &log.exploration
-        && !exploration.maintenance.is_empty()
-    {
-        let is_unstruck = exploration.maintenance.values().all(|strikes| *strikes == 0);
-        return is_unstruck.then_some(("a crash during maintenance", more_time(log)));
+    if lacks_rotation(log) {
+        gaps.push(("rotation", "a running node that creates, renames or removes a data file"));
     }
-    let has_run =
-        coverage.faults.iter().any(|(class, counts)| is_maintenance(class) && counts.effective > 0);
-    if has_run {
-        return None;
+    if lacks_replacement(plan, coverage) {
+        gaps.push(("membership", "a node replaced by the fault `wipe` or `membership`"));
     }
-    let remedy = if plan.faults.iter().any(|class| is_maintenance(class)) {
-        "try a longer `--time`"
-    } else if plan.has_client_program() {
-        "see `harness help own-faults`"
-    } else if plan.pacing.fits_classes && !plan.pacing.may_omit {
-        "try `--faults all`"
-    } else {
-        return None;
-    };
-    Some(("an admin task, such as a snapshot", remedy))
+    if log.catalog.iter().any(|(moment, record)| moment.is_on_disk() && !record.is_tried()) {
+        gaps.push(("moments", "a crash at every kind of disk operation"));
+    }
+    gaps
 }
 
-/// Returns whether a class of faults is an admin task: a snapshot, or a class of the user other than a wipe.
-fn is_maintenance(class: &str) -> bool {
-    let is_own_class = registry::all().iter().all(|fault| fault.name() != class);
-    class == Snapshot.name() || (is_own_class && class != OwnClass::WIPE)
+fn had_effect(coverage: &Coverage, class: &str) -> bool {
+    coverage.faults.get(class).is_some_and(|counts| counts.effective > 0)
 }
 
-/// Returns a gap if the nodes used their disks, but never created, renamed or removed a file.
-fn rotation(log: &MomentLog) -> Gap {
+/// Returns whether nodes were absent, and yet counted no installed snapshot.
+fn lacks_catch_up(plan: &PlanRecord, coverage: &Coverage) -> bool {
+    // A smaller cluster makes no progress while a node is absent.
+    plan.nodes > 2
+        && (had_effect(coverage, "partition") || had_effect(coverage, "kill"))
+        && coverage.snapshots_installed == Some(0)
+        && plan.snapshot_every.is_some_and(|entries| entries > 1)
+}
+
+/// Returns whether the run explored admin tasks (snapshots and the user's own faults), but crashed no node during one.
+fn lacks_crash_in_maintenance(log: &MomentLog) -> bool {
+    let Some(exploration) = &log.exploration else { return false };
+    let tasks = &exploration.maintenance;
+    !tasks.is_empty() && tasks.values().all(|strikes| *strikes == 0)
+}
+
+/// Returns whether the nodes used their disks, but never created, renamed or removed a file.
+fn lacks_rotation(log: &MomentLog) -> bool {
     let seen_moments =
         || log.catalog.iter().filter(|(_, record)| record.seen > 0).map(|(moment, _)| moment);
     let changes_names = |moment: &Moment| {
         let Moment::Between(_, operation) = moment else { return false };
         matches!(operation.split_once(' '), Some(("create" | "rename" | "remove", _)))
     };
-    if !seen_moments().any(Moment::is_on_disk) || seen_moments().any(changes_names) {
-        return None;
-    }
-    Some(("a new or removed data file", "let the server use smaller files"))
+    seen_moments().any(Moment::is_on_disk) && !seen_moments().any(changes_names)
 }
 
-fn membership(plan: &PlanRecord, coverage: &Coverage) -> Gap {
-    let has_run =
-        |class: &str| coverage.faults.get(class).is_some_and(|counts| counts.effective > 0);
+fn lacks_replacement(plan: &PlanRecord, coverage: &Coverage) -> bool {
     let is_possible = plan.nodes > 2 && plan.has_client_program() && plan.containers.is_none();
-    if !is_possible || has_run(Membership.name()) || has_run(OwnClass::WIPE) {
-        return None;
-    }
-    Some(("a replaced node", "see `wipe` in `harness help own-faults`"))
-}
-
-fn disk_moments(log: &MomentLog) -> Gap {
-    let is_left =
-        log.catalog.iter().any(|(moment, record)| moment.is_on_disk() && record.struck.is_empty());
-    is_left.then_some(("a crash at every disk operation", "`--count 10` tries more"))
-}
-
-fn more_time(log: &MomentLog) -> &'static str {
-    if log.exploration.is_some() {
-        "try `--faults all`, a longer `--time`"
-    } else {
-        "try `--faults all --time 3m`"
-    }
+    is_possible && !had_effect(coverage, Membership.name()) && !had_effect(coverage, OwnClass::WIPE)
 }

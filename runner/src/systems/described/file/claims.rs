@@ -89,6 +89,12 @@ impl Claims {
             let why =
                 "`durable` does not claim it; list `disk` under `powers` in the system's file";
             faults.not_survived.extend(BEYOND_DURABLE.map(|class| (class.to_owned(), why)));
+        } else if !faults.capabilities.contains(&Capability::Disk) {
+            let why = match self.lists_capabilities {
+                true => "`powers` in the system's file does not list `disk`",
+                false => "the system's file does not say `durable = true`",
+            };
+            faults.rule_out(Capability::Disk, why);
         }
     }
 }
