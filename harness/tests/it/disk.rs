@@ -133,7 +133,7 @@ fn without_fuse_a_named_fault_is_refused_and_all_faults_warn() {
         let from = Some("/dev/null");
         let none = None::<&str>;
         mount(from, "/dev/fuse", none, MsFlags::MS_BIND, none).unwrap();
-        ["disk-slow --time 5s", "all --time 3s --nodes 1 --rate 50 --json"]
+        ["disk-slow --time 5s", "all --time 3s --nodes 3 --rate 50 --json"]
             .map(|faults| Place::new().harness(&format!("run --faults {faults}")))
     });
     let [left, all] = refused.join().unwrap();
