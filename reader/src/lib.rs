@@ -10,5 +10,5 @@
 
 pub mod commands;
 pub mod output;
-mod released;
+pub mod released;
 pub mod verdicts;

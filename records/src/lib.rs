@@ -16,6 +16,7 @@
 //! | `event` | what does a run report while it goes on? |
 //! | `recovery` | has the system recovered? Both crates apply this rule. |
 //! | `values` | which small values do all parts use? |
+//! | `released` | how do earlier releases and other programs see an observation? |
 //!
 //! This crate is a part of the program. Other programs use its items through `harness`.
 
@@ -28,10 +29,12 @@ mod folder;
 pub mod logs;
 pub mod plan;
 pub mod recovery;
+pub mod released;
 pub mod values;
 
 pub use files::observation::{
-    CallerStats, Counters, ExitCause, Observation, ObservationHeader, Observed, Role,
+    CallerStats, Counters, Crash, CrashKind, ExitCause, Observation, ObservationHeader, Observed,
+    RecordedStatus, Role,
 };
 pub use files::revision::{Revision, RevisionHeader};
 pub use files::statement::{
@@ -49,17 +52,9 @@ pub use logs::fatal_error;
 
 /// The variable that tells the Antithesis SDKs where to write assertions.
 pub const ASSERTIONS_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
-// `Observed` is released and cannot get fields, so the next two texts and `NO_PEER_TRAFFIC` are codes of `cluster.jsonl`.
-// They never change.
-/// The status of an exit that is only a panic in the log, while the process goes on.
-pub const SURVIVED_PANIC: &str = "a panic that its process survived";
-/// Separates what a client did wrong from the request that it was given.
-pub const WHEN_ASKED: &str = "; it was asked ";
 /// The error code of an operation that a node refused with a code that the client does not know. The outcome is
 /// unknown, but the node did answer.
 pub const UNKNOWN_ERROR: &str = "unknown-error";
-/// The note of a run whose network carried every packet, and saw none from one node to another.
-pub const NO_PEER_TRAFFIC: &str = "the nodes sent each other nothing in the whole run, so no fault between them could affect them";
 /// How the reason ends for a class that a plan omits only for lack of time. This text never changes.
 pub const LEFT_TO_OTHER_SEEDS: &str = "other seeds play these";
 /// How the reason begins for a class that a plan omits only because a machine cannot inject it. This text never changes.

@@ -238,6 +238,7 @@ pub(crate) fn failure_time(
             observation.what,
             Observed::Unsafe { .. }
                 | Observed::Replica { .. }
+                | Observed::SurvivedPanic { .. }
                 | Observed::Exit { cause: ExitCause::Unexplained, .. }
         )
     });

@@ -15,7 +15,7 @@ use history::{Header, NodeId};
 use records::ExitCause;
 use records::event::{Event, Phase, Sink};
 use records::values::exit::Failure;
-use records::values::exit_status::{ExitStatus, TO_BE_RESTARTED};
+use records::values::exit_status::ExitStatus;
 use records::{Observed, RunFolder};
 use runner::deployment::{Deployment, DeploymentRecord, NodeEvent, NodeExit};
 use runner::plans::Plan;
@@ -73,10 +73,18 @@ impl RunContext<'_> {
     }
 
     /// Warns that the run is a weaker test than it looks, on the terminal and in `cluster.jsonl`.
-    pub(super) fn warn(&self, mut text: String) {
-        self.journal.secrets().mask(&mut text);
-        self.journal.observe(Observed::Note { text: text.clone() });
-        self.emit(Event::Warning(text));
+    pub(super) fn warn(&self, text: String) {
+        self.warn_of(Observed::Note { text });
+    }
+
+    /// Records an observation, and shows its warning on the terminal.
+    pub(super) fn warn_of(&self, what: Observed) {
+        let warning = what.warning();
+        self.journal.record(what);
+        if let Some(mut text) = warning {
+            self.journal.secrets().mask(&mut text);
+            self.emit(Event::Warning(text));
+        }
     }
 
     /// Begins a phase.
@@ -84,7 +92,7 @@ impl RunContext<'_> {
         tracing::debug!(?phase, "entering a phase");
         // Sample first, so that the delays so far are attributed to the previous phase.
         self.sampler.iter().for_each(|sampler| sampler.sample());
-        self.journal.observe(Observed::Phase { phase });
+        self.journal.record(Observed::Phase { phase });
         self.emit(Event::Started(phase));
     }
 
@@ -137,14 +145,12 @@ pub(super) fn record_node_events(
                 // A system may list exit codes with which a node asks to be restarted.
                 let mut codes = restart_codes.get(&node).into_iter().flatten();
                 let is_listed = codes.any(|code| status == ExitStatus::Code(*code));
-                let mut status = status.to_string();
-                if is_listed && matches!(cause, ExitCause::Permitted | ExitCause::NotReady) {
-                    status += TO_BE_RESTARTED;
-                }
-                (at, Observed::Exit { node, status, cause, log })
+                let asks_restart =
+                    is_listed && matches!(cause, ExitCause::Permitted | ExitCause::NotReady);
+                (at, Observed::Exit { node, status: status.into(), cause, asks_restart, log })
             }
         };
         tracing::debug!(event = ?what, "a node has started or ended");
-        journal.observe_at(at, what);
+        journal.record_at(at, what);
     }));
 }

@@ -405,7 +405,7 @@ async fn record_final_digests(run: &RunContext<'_>) {
         // A system file does not promise that followers catch up in the absence of writes.
         let is_late = if run.plan.has_client_program() { None } else { Some(is_late) };
         let observed = replicas::observe(&nodes, &live, is_late).await;
-        observed.into_iter().for_each(|observation| run.journal.observe(observation));
+        observed.into_iter().for_each(|observation| run.journal.record(observation));
     }
 }
 

@@ -1,14 +1,72 @@
 //! The module `verdict`, through which 0.5.0 exported all of `reader::verdicts::judging`.
+//!
+//! The items that are declared here hide their successors of the same names, which can grow.
 
 pub use reader::verdicts::Verdict as Ruling;
 pub use reader::verdicts::*;
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum CheckName {
+    Linearizable,
+    Isolation,
+    Watches,
+    Assertions,
+    Programs,
+    Crashes,
+    Recovery,
+    Coverage,
+    Power,
+    Replicas,
+    Restores,
+    States,
+    Clients,
+    Protocol,
+    Revisions,
+    Planted,
+    Messages,
+    Shards,
+    Promises,
+    History,
+    Run,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Reason {
+    RefusedChange,
+    UnwrittenState,
+    ContradictedChange,
+    IllegalOrder,
+    WrongAnswer,
+    NodeBehind,
+    StuckChange,
+    StuckKey,
+    StuckTransaction,
+    StuckHandover,
+    StuckShard,
+    NotServed,
+    DifferentStates,
+    WrongData,
+    EndedEarly,
+    UnmatchedAnswers,
+    MissingFiles,
+    #[serde(skip)]
+    Broken(workloads::Rule),
+}
+
+pub mod explanation {
+    pub use reader::released::scene;
+    pub use reader::verdicts::explanation::{Scene, headline, promise};
+}
 
 pub mod judging {
     use crate::released::parts::judging::declare_judging;
     pub use reader::verdicts::judging::{
         CheckOptions, STDIN, certificate, crash_states, error_document, is_finished, locate,
-        model_flag, original_directory, read_cluster_events, read_verdict, resident_bytes, threads,
-        try_model,
+        model_flag, original_directory, read_verdict, resident_bytes, threads, try_model,
     };
     use records::plan::{OwnWorkload, PlanRecord as Plan};
 
@@ -35,6 +93,13 @@ pub mod judging {
         options: &CheckOptions,
     ) -> Result<CheckOutput, Failure> {
         judging::judge_folder_of(folder, own, options).map(CheckOutput::from)
+    }
+
+    pub fn read_cluster_events(
+        folder: &RunFolder,
+    ) -> (Vec<faults::Receipt>, Vec<records::released::Observation>) {
+        let (receipts, observations) = judging::read_cluster_events(folder);
+        (receipts, records::released::converted(&observations))
     }
 
     pub mod failover {

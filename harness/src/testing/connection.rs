@@ -170,7 +170,8 @@ impl RustClient {
 
     /// Reports a mistake of the client itself. The run can then not be valid.
     fn finding(&self, code: &'static str, what: String, op: &Invocation) -> ClientError {
-        let text = format!("{what}{}`{}`", records::WHEN_ASKED, op.fields());
+        let request = format!("`{}`", op.fields());
+        let text = records::released::finding_text(&what, Some(&request));
         let node = self.asked;
         let stderr_lines = Vec::new();
         self.notes.finding(Finding {

@@ -4,8 +4,9 @@ use crate::verdicts::evidence::facts;
 use crate::verdicts::{self, Check, Coverage, OutcomeCounts, Overlap};
 use faults::{Cause, Receipt};
 use history::{Event, History, Nanos, NodeId};
+use records::Revision;
 use records::event::Phase;
-use records::{Observation, Revision};
+use records::released::{Observation, converted};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use workloads::{DecodeError, IsolationResult, JudgeOptions, Workload};
@@ -84,7 +85,7 @@ impl Facts<'_> {
             recovery_claimed: self.recovery_claimed,
             functions: self.functions,
             injections: &Vec::from_iter(self.injections.iter().map(Injection::successor)),
-            observations: self.observations,
+            observations: &converted(self.observations),
             ..facts::Facts::of(self.history)
         })
     }

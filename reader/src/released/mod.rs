@@ -5,9 +5,22 @@ pub(crate) mod checks;
 mod verdicts;
 
 use crate::commands::cli::{CheckArgs, ReportArgs, WithModel};
+use crate::verdicts::VerdictDocument;
+use crate::verdicts::evidence::facts::Injection;
+use crate::verdicts::explanation::{self, Scene};
 use crate::verdicts::judging::CheckInput;
 use history::Nanos;
+use records::released::{Observation, converted};
 use records::{Stated, Statement};
+
+/// Returns the scene of the failure that the headline names.
+pub fn scene(
+    document: &VerdictDocument,
+    injections: &[Injection],
+    observations: &[Observation],
+) -> Option<Scene> {
+    explanation::scene(document, injections, &converted(observations))
+}
 
 impl CheckInput {
     /// Repeats each damaged record as a note and as a gap in the statements, for the released inputs that lack the field

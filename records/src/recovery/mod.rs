@@ -320,6 +320,10 @@ impl Recovery {
             Observed::Exit { node, cause, .. } if *cause != ExitCause::Stop => {
                 self.down.insert(*node, cause.clone());
             }
+            // The panic may have ended the task that serves, and it is reported as a crash already.
+            Observed::SurvivedPanic { node, .. } => {
+                self.down.insert(*node, ExitCause::Unexplained);
+            }
             &Observed::Behind { node, index, target } if self.is_healed() => {
                 let wait = self.lost.given_up(self.period.from, time, self.claim.limit);
                 let duty = Duty::CatchUp { node, index, target };

@@ -1,4 +1,5 @@
-//! The traits of a system and the settings of a deployment, as earlier releases had them. `harness` exports them.
+//! The traits of a system, the settings of a deployment and the methods of the journal, as earlier releases had them.
+//! `harness` exports them.
 
 #![allow(deprecated, reason = "released items name each other")]
 
@@ -32,6 +33,22 @@ macro_rules! predecessor {
 
 pub mod deploy;
 pub mod system;
+
+use crate::recording::recorder::Journal;
+use history::Nanos;
+use records::released::Observed;
+
+impl Journal {
+    /// Appends an observation made now.
+    pub fn observe(&self, what: Observed) {
+        self.record(what.into());
+    }
+
+    /// Appends an observation made at `time`.
+    pub fn observe_at(&self, time: Nanos, what: Observed) {
+        self.record_at(time, what.into());
+    }
+}
 
 /// These types were released as unwind safe, which a lock without poisoning is not by itself.
 mod unwinding {

@@ -33,7 +33,7 @@ fn judged(workload: &str, operations: &str) -> VerdictDocument {
 
 /// Makes one check of a run with these observations, in which a kill was healed.
 fn observed(check: fn(&Facts<'_>) -> Check, observations: &[Value]) -> VerdictDocument {
-    let observation = |json: &Value| serde_json::from_value::<Observation>(json.clone()).unwrap();
+    let observation = |json: &Value| serde_json::from_value(json.clone()).unwrap();
     let fault = "kill".to_owned();
     let detail = "n1".to_owned();
     let kill =

@@ -113,7 +113,7 @@ impl Auditor {
         let failure = match finished {
             Ok(Ok(sockets)) => {
                 let callers = self.deployment.callers();
-                self.journal.observe(Observed::Audit { sockets, callers });
+                self.journal.record(Observed::Audit { sockets, callers });
                 return Ok(());
             }
             Ok(Err(audit_error)) => Failure::from(audit_error),
@@ -129,7 +129,7 @@ impl Auditor {
 
     fn record(&self, failure: &Failure) {
         // Write the line before reporting the failure, so that `harness check` will not judge this run later either.
-        self.journal.observe(Observed::Unaudited { text: failure.message.clone() });
+        self.journal.record(Observed::Unaudited { text: failure.message.clone() });
         keep_first(&self.found, failure);
     }
 }

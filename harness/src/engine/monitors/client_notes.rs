@@ -7,7 +7,6 @@
 
 use crate::engine::signals::first_failure;
 use parking_lot::Mutex;
-use records::Observed;
 use records::values::exit::Failure;
 use records::values::secrets::MaskedWriter;
 use runner::recording::recorder::Journal;
@@ -154,7 +153,7 @@ impl ClientNotes for RunNotes {
             std::cmp::Ordering::Equal => "further problems were not recorded".to_owned(),
             std::cmp::Ordering::Greater => return,
         };
-        self.journal.observe(Observed::Finding { node, text });
+        self.journal.record(records::released::finding(node, &text));
     }
 
     fn answered(&self) {

@@ -119,7 +119,7 @@ impl SamplerState {
         if let Some(due) = &mut self.due {
             *due = Instant::now() + INTERVAL;
         }
-        self.journal.observe(Observed::Harness {
+        self.journal.record(Observed::Harness {
             stall_p99_ms: stalls.stall_p99_ms,
             stall_max_ms: stalls.stall_max_ms,
             cpu_idle: stalls.cpu_idle,

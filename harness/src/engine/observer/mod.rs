@@ -435,7 +435,7 @@ impl NodePoller {
                 if let Some(text) = violation
                     && self.view.record_violation()
                 {
-                    self.journal.observe(Observed::Unsafe { text });
+                    self.journal.record(Observed::Unsafe { text });
                 }
                 Some(status)
             }
@@ -455,7 +455,7 @@ impl NodePoller {
             None => Observed::Silent { node },
             Some(status) => Observed::Status {
                 node,
-                role: status.role.to_string(),
+                role: status.role,
                 term: status.term,
                 leader: status.leader,
                 // Some probes know only the applied index, which is committed too.
@@ -469,7 +469,7 @@ impl NodePoller {
             .as_ref()
             .is_none_or(|(written, at)| changed(written, &seen) || at.elapsed() >= WRITE_EVERY);
         if due {
-            self.journal.observe(seen.clone());
+            self.journal.record(seen.clone());
             self.written = Some((seen, Instant::now()));
         }
     }

@@ -84,7 +84,7 @@ pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'
     let stamper = stamper.map_err(no_thread)?;
 
     tracing::debug!(nodes = plan.nodes, "waiting until the nodes are ready");
-    journal.observe(Observed::Phase { phase: Phase::Deploy });
+    journal.record(Observed::Phase { phase: Phase::Deploy });
     sink.emit(Duration::from_nanos(recorder.now().0), Event::Started(Phase::Deploy));
     let collector =
         promises::collect(&settings, folder, Arc::clone(&recorder)).map_err(no_thread)?;

@@ -7,7 +7,7 @@ use history::{Nanos, NodeId};
 use records::logs::LogReader;
 use records::values::exit::Failure;
 use records::values::text::without_colours;
-use records::{ExitCause, NO_PEER_TRAFFIC, Observed, SURVIVED_PANIC, write_text};
+use records::{ExitCause, Observed, write_text};
 use runner::deployment::launcher::FileKind;
 use runner::deployment::traffic::outside_advice;
 use runner::deployment::{Panic, ProtocolReport};
@@ -83,7 +83,7 @@ fn write_hosts(run: &RunContext<'_>) -> Result<(), Failure> {
 /// Warns if no node ever called another one. Only the packet network can prove that, because nothing bypasses it.
 async fn warn_of_unused_links(run: &RunContext<'_>) {
     if are_links_unused(run).await {
-        run.warn(NO_PEER_TRAFFIC.to_owned());
+        run.warn_of(Observed::NoPeerTraffic);
     }
 }
 
@@ -173,13 +173,8 @@ fn write_panics(run: &RunContext<'_>) {
         let mut reader = log.and_then(|log| LogReader::open(&log, PANIC_LINE_BYTES).ok());
         for panic in of_node {
             let time = reader.as_mut().and_then(|reader| time_of(panic, reader));
-            let exit = Observed::Exit {
-                node,
-                status: SURVIVED_PANIC.to_owned(),
-                cause: ExitCause::Unexplained,
-                log: panic.lines.clone(),
-            };
-            run.journal.observe_at(time.unwrap_or_else(|| run.worker_context.recorder.now()), exit);
+            let time = time.unwrap_or_else(|| run.worker_context.recorder.now());
+            run.journal.record_at(time, Observed::SurvivedPanic { node, log: panic.lines.clone() });
         }
     }
 }
@@ -199,14 +194,14 @@ fn time_of(panic: &Panic, log: &mut LogReader) -> Option<Nanos> {
 fn write_protocol_reports(run: &RunContext<'_>) {
     for (node, report) in run.deployment.protocol_reports() {
         let ProtocolReport { broken, lines, unread } = report;
-        run.journal.observe(Observed::Protocol { node, broken, lines, unread });
+        run.journal.record(Observed::Protocol { node, broken, lines, unread });
     }
 }
 
 /// Records how often each node reached the code of a seeded bug, and how often the bug changed what it did.
 fn write_marks(run: &RunContext<'_>) {
     for (node, count) in run.deployment.marks() {
-        run.journal.observe(Observed::Mark {
+        run.journal.record(Observed::Mark {
             node,
             bug: count.bug.to_owned(),
             reached: count.reached,

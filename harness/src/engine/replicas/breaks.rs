@@ -51,7 +51,7 @@ impl Breaks {
             return false;
         }
         let _held = pace.hold().await;
-        self.compare().await.into_iter().for_each(|observed| self.journal.observe(observed));
+        self.compare().await.into_iter().for_each(|observed| self.journal.record(observed));
         *self.due.lock() = Instant::now() + began.elapsed() * WORK_PARTS;
         true
     }

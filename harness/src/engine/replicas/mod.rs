@@ -118,7 +118,7 @@ impl Comparer {
             answers.len() == 2 || answers.len() == self.node_count
         };
         if should_write {
-            observed.into_iter().for_each(|observation| self.journal.observe(observation));
+            observed.into_iter().for_each(|observation| self.journal.record(observation));
         }
         if recent.len() > RECENT {
             recent.pop_first();

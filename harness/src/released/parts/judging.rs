@@ -23,7 +23,7 @@ macro_rules! declare_judging {
             pub plan: Option<Plan>,
             pub history: history::History,
             pub receipts: Vec<faults::Receipt>,
-            pub observations: Vec<records::Observation>,
+            pub observations: Vec<records::released::Observation>,
             pub revisions: Option<Vec<records::Revision>>,
             pub notes: Vec<String>,
             $($visibility $kept: $type,)*
@@ -37,7 +37,7 @@ macro_rules! declare_judging {
                     plan: new.plan.map(Plan::from),
                     history: new.history,
                     receipts: new.receipts,
-                    observations: new.observations,
+                    observations: records::released::converted(&new.observations),
                     revisions: new.revisions,
                     notes: new.notes,
                     $($kept: new.$kept,)*
@@ -62,7 +62,7 @@ macro_rules! declare_judging {
                     plan: self.plan.clone().map(Into::into),
                     history: self.history.clone(),
                     receipts: self.receipts.clone(),
-                    observations: self.observations.clone(),
+                    observations: records::released::converted(&self.observations),
                     revisions: self.revisions.clone(),
                     notes: self.notes.clone(),
                     $($kept: self.$kept.clone(),)*

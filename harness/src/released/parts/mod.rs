@@ -11,10 +11,11 @@ use std::sync::Arc;
 
 /// What a run records: its folder, the lines of its files, and the events that it reports while it runs.
 pub mod records {
+    pub use ::records::released::{Observation, Observed};
     pub use ::records::{
-        CallerStats, Counters, ExitCause, Observation, ObservationHeader, Observed, ResultsError,
-        Revision, RevisionHeader, Role, RunFolder, about, event, fatal_error, list_runs,
-        lost_output, read_lines, write_json,
+        CallerStats, Counters, ExitCause, ObservationHeader, ResultsError, Revision,
+        RevisionHeader, Role, RunFolder, about, event, fatal_error, list_runs, lost_output,
+        read_lines, write_json,
     };
     pub use runner::recording::{recorder, stall};
 }

@@ -8,20 +8,10 @@ use crate::verdicts::evidence::facts::Injection;
 use crate::verdicts::evidence::injection::last_outage;
 use crate::verdicts::fact;
 use history::{Nanos, NodeId};
-use records::{ExitCause, Observation, Observed, SURVIVED_PANIC, fatal_error};
+use records::{Crash, CrashKind, Observation, Observed, fatal_error};
 
 /// How many lines are kept at each end of a long trace. Runtimes differ in which end has the error.
 const TRACE_END_LINES: usize = 7;
-
-/// An exit of a node that no fault explains, or a start that did not complete.
-struct NodeCrash<'a> {
-    time: Nanos,
-    node: NodeId,
-    status: &'a str,
-    cause: &'a ExitCause,
-    /// The node's error if it logged any, and otherwise its last lines.
-    log: &'a [String],
-}
 
 /// Returns the exhibits of the first crash, and gives the check a headline without the error.
 pub(super) fn exhibits(
@@ -32,7 +22,7 @@ pub(super) fn exhibits(
     let Some(crash) = first_crash(check, sources.observations) else { return Vec::new() };
     let headline = headline(&crash, check, sources, injections);
     check.set_headline(headline);
-    let NodeCrash { time, node, log, .. } = crash;
+    let Crash { time, node, log, .. } = crash;
 
     let crashes = check.get(fact::UNEXPLAINED).map_or(1, |exits| exits.len());
     let others =
@@ -54,27 +44,19 @@ pub(super) fn exhibits(
 }
 
 /// Returns the first crash of the first node that failed the check.
-fn first_crash<'a>(check: &Check, observations: &'a [Observation]) -> Option<NodeCrash<'a>> {
+fn first_crash<'a>(check: &Check, observations: &'a [Observation]) -> Option<Crash<'a>> {
     let failed = *check.failed_nodes().first()?;
-    for observation in observations {
-        if let Observed::Exit { node, status, cause, log } = &observation.what
-            && *node == failed
-            && matches!(cause, ExitCause::Unexplained | ExitCause::NotReady)
-        {
-            return Some(NodeCrash { time: observation.time, node: failed, status, cause, log });
-        }
-    }
-    None
+    observations.iter().filter_map(Observation::crash).find(|crash| crash.node == failed)
 }
 
 /// Says how the node failed, and after which fault or step of an upgrade.
 fn headline(
-    crash: &NodeCrash<'_>,
+    crash: &Crash<'_>,
     check: &Check,
     sources: &Sources<'_>,
     injections: &[Injection],
 ) -> String {
-    let NodeCrash { time, node, status, cause, log } = *crash;
+    let Crash { time, node, kind, log } = *crash;
     let upgrade = check.get_str(fact::UPGRADE_STEP);
     let upgrade = upgrade.map(|step| format!(" after its {step}"));
     let outage = match last_outage(injections, node, time) {
@@ -85,15 +67,18 @@ fn headline(
     let after_outage = upgrade.clone().unwrap_or(format!(" after {outage}"));
     let after_upgrade = upgrade.unwrap_or_default();
     if is_sanitizer_report(log) {
-        format!("a sanitizer found a defect in {node}{after_upgrade}")
-    } else if status == SURVIVED_PANIC {
-        format!("{node} panicked{after_upgrade}")
-    } else if *cause == ExitCause::NotReady {
-        format!("{node} did not become ready{after_outage}")
-    } else if was_restarting(sources.observations, node, time) {
-        format!("{node} did not start{after_outage} ({status})")
-    } else {
-        format!("{node} ended by itself{after_upgrade} ({status})")
+        return format!("a sanitizer found a defect in {node}{after_upgrade}");
+    }
+    match kind {
+        CrashKind::SurvivedPanic => format!("{node} panicked{after_upgrade}"),
+        CrashKind::NotReady => format!("{node} did not become ready{after_outage}"),
+        CrashKind::Loop(status) => {
+            format!("{node} did not stay up{after_upgrade}: it ended again and again ({status})")
+        }
+        CrashKind::Exit(status) if was_restarting(sources.observations, node, time) => {
+            format!("{node} did not start{after_outage} ({status})")
+        }
+        CrashKind::Exit(status) => format!("{node} ended by itself{after_upgrade} ({status})"),
     }
 }
 

@@ -46,7 +46,7 @@ fn time_label(time: &Nanos) -> String {
 fn statuses(observations: &[Observation], times: &[Nanos]) -> Exhibit {
     let reporting = observations.iter().filter_map(|observation| {
         let Observed::Status { node, role, commit, .. } = &observation.what else { return None };
-        (*commit > 0 || Role::named(role) != Some(Role::Running)).then_some(*node)
+        (*commit > 0 || *role != Role::Running).then_some(*node)
     });
     let mut table = vec![vec!["node".to_owned()]];
     table[0].extend(times.iter().map(time_label).chain(["in the end".to_owned()]));
@@ -79,14 +79,14 @@ fn status(observations: &[Observation], wanted: NodeId, time: Nanos) -> Option<S
             Some(StatusCells { progress: "silent".into(), details: "no answer".into() })
         }
         Observed::Status { node, role, term, commit, last, .. } if *node == wanted => {
-            let mut details = role.clone();
+            let mut details = role.to_string();
             if *term > 0 {
                 details += &format!(", term {term}");
             }
             if last > commit {
                 details += &format!(", log to {last}");
             }
-            let progress = if *commit > 0 { commit.to_string() } else { role.clone() };
+            let progress = if *commit > 0 { commit.to_string() } else { role.to_string() };
             Some(StatusCells { progress, details })
         }
         _ => None,

@@ -20,7 +20,7 @@ fn screen(judge: fn(&Facts<'_>) -> Check, seen: &[(u64, Value)], log: &[(u64, &s
     let ready = ["n1", "n2", "n3"].map(|node| (0, json!({"type": "ready", "node": node})));
     let observations = &Vec::from_iter(ready.iter().chain(seen).map(|(time, what)| Observation {
         time: Nanos(time * 1_000_000_000),
-        what: from_value(what.clone()).unwrap(),
+        what: from_value::<records::released::Observed>(what.clone()).unwrap().into(),
     }));
     let history = &History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
     let check = judge(&Facts { observations, ..Facts::of(history) });
@@ -44,6 +44,21 @@ fn a_crash_quotes_its_error_once_with_short_paths() {
 fn the_report_of_a_sanitizer_breaks_a_promise_of_its_own() {
     let screen = screen(crashes, &[(3, exit("unexplained", "WARNING: DATA RACE"))], &[]);
     assert!(screen.contains("a defect in n2\n") && screen.contains("no data race"), "{screen}");
+}
+
+#[test]
+fn each_kind_of_crash_has_its_own_headline() {
+    for (status, cause, headline) in [
+        ("exit code 3", "unexplained", "n2 ended by itself (exit code 3)"),
+        ("a panic that its process survived", "unexplained", "n2 panicked"),
+        ("SIGKILL", "not-ready", "n2 did not become ready"),
+        ("exit code 3, to be restarted", "not-ready", "n2 did not stay up"),
+    ] {
+        let mut crash = exit(cause, "");
+        crash["status"] = json!(status);
+        let screen = screen(crashes, &[(3, crash)], &[]);
+        assert!(screen.contains(headline), "{screen}");
+    }
 }
 
 #[test]

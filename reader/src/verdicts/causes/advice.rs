@@ -4,7 +4,7 @@ use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::{Check, CheckName, Coverage, fact};
 use faults::Cause;
 use records::event::Phase;
-use records::{NO_PEER_TRAFFIC, Observation, Observed};
+use records::{Observation, Observed};
 
 /// After this many faults of a class without a result, more of them are unlikely to give one.
 const ENOUGH_FAULTS: u64 = 4;
@@ -87,9 +87,6 @@ pub(in crate::verdicts) fn cannot_matter(
     observations: &[Observation],
 ) -> bool {
     let found_no_traffic = |fault: &Injection| fault.fault == class && had_no_traffic(fault);
-    let is_proof = |observation: &Observation| match &observation.what {
-        Observed::Note { text } => text == NO_PEER_TRAFFIC,
-        _ => false,
-    };
+    let is_proof = |observation: &Observation| observation.what == Observed::NoPeerTraffic;
     injections.iter().any(found_no_traffic) && observations.iter().any(is_proof)
 }

@@ -197,8 +197,7 @@ fn an_idle_link_is_excused_only_if_the_nodes_never_talked() {
     let is_moot =
         |run: &Run, class| advice::cannot_matter(class, &run.injections, &run.observations);
     assert!(!is_moot(&run, "partition"));
-    let text = records::NO_PEER_TRAFFIC.to_owned();
-    run.observations.push(seen(70, Observed::Note { text }));
+    run.observations.push(seen(70, Observed::NoPeerTraffic));
     assert!(is_moot(&run, "partition") && !is_moot(&run, "flap"));
     run.injections[0].cause = None;
     assert!(!is_moot(&run, "partition"));

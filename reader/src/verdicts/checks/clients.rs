@@ -13,16 +13,19 @@ const QUOTE_LIMIT: usize = 20;
 /// answer, because its other answers are then less reliable too.
 #[must_use]
 pub(crate) fn clients(facts: &Facts<'_>) -> Check {
-    let found = |observed: &Observed| match observed {
-        Observed::Finding { node, text } => {
-            let who = node.map_or("a client".to_owned(), |node| format!("a client of {node}"));
-            Some(format!("{who}: {text}"))
-        }
-        _ => None,
-    };
-    let findings: Vec<String> =
-        facts.observations.iter().filter_map(|observation| found(&observation.what)).collect();
-    let Some(first) = findings.first() else {
+    let mut findings = Vec::new();
+    let mut first = None;
+    for observation in facts.observations {
+        let Observed::Finding { node, text, request } = &observation.what else { continue };
+        let who = node.map_or("a client".to_owned(), |node| format!("a client of {node}"));
+        let complaint = format!("{who}: {text}");
+        findings.push(match request {
+            Some(request) => format!("{complaint}; it was asked {request}"),
+            None => complaint.clone(),
+        });
+        first.get_or_insert(complaint);
+    }
+    let Some(first) = first else {
         let message = "every client gave one answer per request";
         return Check::of(CheckName::Clients, Verdict::Valid, message);
     };
@@ -30,7 +33,7 @@ pub(crate) fn clients(facts: &Facts<'_>) -> Check {
         1 => String::new(),
         count => format!(" (and {} more)", count - 1),
     };
-    let first = shorten(first, MESSAGE_LIMIT - more.len());
+    let first = shorten(&first, MESSAGE_LIMIT - more.len());
     let mut check = Check::of(CheckName::Clients, Verdict::Unknown, format!("{first}{more}"));
     check.hints.push(
         "what clients wrote to their standard error is in clients.log; `harness help clients` says what they may write"
@@ -39,10 +42,9 @@ pub(crate) fn clients(facts: &Facts<'_>) -> Check {
     check.fact("findings", findings)
 }
 
-/// Shortens a finding to `room` characters. It omits the request that the client got, and quotes
-/// only the beginning of the client's output. The facts of the check contain the full text.
-fn shorten(finding: &str, room: usize) -> String {
-    let complaint = finding.split(records::WHEN_ASKED).next().unwrap_or(finding);
+/// Shortens a complaint to `room` characters, and quotes only the beginning of the client's output. The facts of the
+/// check contain the full text.
+fn shorten(complaint: &str, room: usize) -> String {
     let pieces = complaint.split('`').enumerate().map(|(number, piece)| {
         // Every second piece is a quotation.
         if number % 2 == 1 { truncate(piece, QUOTE_LIMIT) } else { piece.to_owned() }
@@ -69,7 +71,7 @@ mod tests {
         let check = |findings: &[(Option<NodeId>, &str)]| {
             let observation = |(node, text): &(Option<NodeId>, &str)| Observation {
                 time: Nanos(1),
-                what: Observed::Finding { node: *node, text: (*text).to_owned() },
+                what: records::released::finding(*node, text),
             };
             let observations: Vec<Observation> = findings.iter().map(observation).collect();
             clients(&Facts {

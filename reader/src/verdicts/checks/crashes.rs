@@ -7,9 +7,8 @@ use faults::{DiskError, Fault, Membership, registry};
 use history::{Nanos, NodeId};
 use records::fatal_error;
 use records::recovery::Wait;
-use records::values::exit_status::TO_BE_RESTARTED;
 use records::values::text::first_of;
-use records::{ExitCause, Observed};
+use records::{Crash, CrashKind, ExitCause, Observed, RecordedStatus};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -99,13 +98,19 @@ impl Exits {
     fn new(facts: &Facts<'_>) -> Self {
         let mut exits = Self::default();
         for observation in facts.observations {
-            let Observed::Exit { node, status, cause, log } = &observation.what else { continue };
+            if let Some(crash) = observation.crash() {
+                exits.add_crash(crash, facts);
+            }
+            let Observed::Exit { node, status, cause, asks_restart, log } = &observation.what
+            else {
+                continue;
+            };
             let at = observation.time.as_seconds();
             let exit = format!("{node} ended by itself at {at:.1} s ({status})");
             match cause {
-                ExitCause::Stop => {}
+                ExitCause::Stop | ExitCause::NotReady | ExitCause::Unexplained => {}
                 ExitCause::Fault => exits.by_fault += 1,
-                ExitCause::Permitted if status.ends_with(TO_BE_RESTARTED) => exits.restarts += 1,
+                ExitCause::Permitted if *asks_restart => exits.restarts += 1,
                 ExitCause::Permitted => match uncaught_error(log) {
                     None => exits.permitted.push(exit),
                     Some(error) if is_related(facts, *node, observation.time, &error) => {
@@ -114,28 +119,20 @@ impl Exits {
                     }
                     Some(error) => exits.doubtful.push(format!("{exit}: {error}; {UNRELATED}")),
                 },
-                ExitCause::NotReady => {
-                    let late = late_start(*node, status, at);
-                    if is_excused(facts, observation.time) {
-                        let excused = format!("{late}; but a machine of the run was starved");
-                        exits.doubtful.push(excused);
-                    } else {
-                        exits.add_unexplained(*node, late);
-                    }
-                }
-                ExitCause::Unexplained if is_sanitizer_report(log) => {
-                    let report = format!("{SANITIZER} in {node} at {at:.1} s");
-                    exits.add_unexplained(*node, with_reason(report, log));
-                }
-                ExitCause::Unexplained => exits.add_unexplained(*node, with_reason(exit, log)),
             }
         }
         exits
     }
 
-    fn add_unexplained(&mut self, node: NodeId, text: String) {
-        self.first_crashed.get_or_insert(node);
-        self.unexplained.push(text);
+    fn add_crash(&mut self, crash: Crash<'_>, facts: &Facts<'_>) {
+        let text = describe(crash);
+        let is_late = matches!(crash.kind, CrashKind::NotReady | CrashKind::Loop(_));
+        if is_late && is_excused(facts, crash.time) {
+            self.doubtful.push(format!("{text}; but a machine of the run was starved"));
+        } else {
+            self.first_crashed.get_or_insert(crash.node);
+            self.unexplained.push(text);
+        }
     }
 }
 
@@ -144,9 +141,7 @@ fn left_down(facts: &Facts<'_>) -> Option<String> {
     let mut awaited = BTreeSet::new();
     for observation in facts.observations {
         match &observation.what {
-            Observed::Exit { node, status, .. } if status.ends_with(TO_BE_RESTARTED) => {
-                awaited.insert(*node)
-            }
+            Observed::Exit { node, asks_restart: true, .. } => awaited.insert(*node),
             Observed::Ready { node } => awaited.remove(node),
             _ => continue,
         };
@@ -156,12 +151,22 @@ fn left_down(facts: &Facts<'_>) -> Option<String> {
         .map(|node| format!("{node} did not return after an exit that `restart_on` allows"))
 }
 
-fn late_start(node: NodeId, status: &str, seconds: f64) -> String {
-    match status.strip_suffix(TO_BE_RESTARTED) {
-        Some(status) => format!(
-            "{node} did not stay up: it ended again and again ({status}) until {seconds:.1} s"
-        ),
-        None => format!("{node} did not become ready after a restart, at {seconds:.1} s"),
+/// Describes a crash. The ids of known failures hash these words, so they must not change.
+fn describe(Crash { time, node, kind, log }: Crash<'_>) -> String {
+    let at = time.as_seconds();
+    let ended = format!("{node} ended by itself at {at:.1} s");
+    match kind {
+        CrashKind::NotReady => format!("{node} did not become ready after a restart, at {at:.1} s"),
+        CrashKind::Loop(status) => {
+            format!("{node} did not stay up: it ended again and again ({status}) until {at:.1} s")
+        }
+        _ if is_sanitizer_report(log) => {
+            with_reason(format!("{SANITIZER} in {node} at {at:.1} s"), log)
+        }
+        CrashKind::Exit(status) => with_reason(format!("{ended} ({status})"), log),
+        CrashKind::SurvivedPanic => {
+            with_reason(format!("{ended} (a panic that its process survived)"), log)
+        }
     }
 }
 
@@ -189,7 +194,8 @@ fn restart_hint(facts: &Facts<'_>) -> Option<String> {
             Observed::Ready { node } => {
                 ready.insert(*node);
             }
-            Observed::Exit { node, status, log, cause } => {
+            Observed::SurvivedPanic { .. } => return None,
+            Observed::Exit { node, status, log, cause, .. } => {
                 let was_ready = ready.remove(node);
                 if *cause == ExitCause::Unexplained {
                     first_unexplained = Some((status, log, was_ready));
@@ -200,7 +206,7 @@ fn restart_hint(facts: &Facts<'_>) -> Option<String> {
         }
     }
     let (status, log, was_ready) = first_unexplained?;
-    let code: u8 = status.strip_prefix("exit code ")?.parse().ok()?;
+    let RecordedStatus::Code(code) = *status else { return None };
     // A Rust program that panics ends with 101, and a shell reports a signal by a code above 128.
     let is_uncaught = matches!(code, 101 | 129..160) || fatal_error::uncaught(log).is_some();
     if facts.own_clients || is_uncaught || !was_ready {

@@ -6,8 +6,6 @@ use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::damage::Damage;
 use crate::verdicts::{Check, CheckName, Verdict};
 
-const NAME: &str = "records";
-
 pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     if evidence.further.damage.is_empty() {
         return None;
@@ -15,14 +13,15 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     let files = Vec::from_iter(evidence.further.damage.iter().map(|damage| damage.file.as_str()));
     let problems =
         evidence.further.damage.iter().map(|damage| format!("{} {}", damage.file, damage.problem));
-    let mut check = Check::new(NAME, Verdict::Unknown, Vec::from_iter(problems).join("; "));
+    let mut check =
+        Check::of(CheckName::Records, Verdict::Unknown, Vec::from_iter(problems).join("; "));
     check.hints.push("copy the whole run folder again, and check it with a harness that is at least as new as the run".to_owned());
     Some(check.fact("files", files))
 }
 
 /// Withdraws a result that depends on a damaged record.
 pub(super) fn qualify(check: Check, evidence: &Evidence<'_>) -> Check {
-    if check.name == NAME || check.is(CheckName::Run) {
+    if check.is(CheckName::Records) || check.is(CheckName::Run) {
         return check;
     }
     let Some(Damage { file, .. }) =

@@ -13,8 +13,7 @@ use history::{Nanos, NodeId};
 use records::limits::Limit;
 use records::logs::{LogFile, LogReader, cross_device};
 use records::plan::built_in;
-use records::values::exit_status::ExitStatus;
-use records::{ExitCause, Observed, fatal_error};
+use records::{Crash, CrashKind, ExitCause, Observation, Observed, RecordedStatus, fatal_error};
 
 /// How much later than its event a note may be dated.
 const NOTE_DELAY_NANOS: u64 = 1_500_000_000;
@@ -278,24 +277,9 @@ fn precedes_failure(contact: &Contact, check: &Check, facts: &Facts<'_>) -> bool
     ends.min().is_none_or(|first_failure| contact.time <= first_failure)
 }
 
-struct Crash<'a> {
-    time: Nanos,
-    node: NodeId,
-    status: &'a str,
-    log: &'a [String],
-}
-
-/// Returns the first exit that counts as a crash. Later ones may be its consequences.
+/// Returns the first crash. Later ones may be its consequences.
 fn first_crash<'a>(facts: &Facts<'a>) -> Option<Crash<'a>> {
-    facts.observations.iter().find_map(|observation| match &observation.what {
-        Observed::Exit {
-            node,
-            cause: ExitCause::Unexplained | ExitCause::NotReady,
-            log,
-            status,
-        } => Some(Crash { time: observation.time, node: *node, status, log }),
-        _ => None,
-    })
+    facts.observations.iter().find_map(Observation::crash)
 }
 
 /// Finds a failed rename across devices in the log of the first crash.
@@ -344,7 +328,7 @@ fn killed_in_upgrade(facts: &Facts<'_>, crash_budget: usize) -> Option<Contact> 
     if is_durable_cluster || facts.requested.iter().any(tests_crashes) {
         return None;
     }
-    let sigkill_status = ExitStatus::Signal(libc::SIGKILL).to_string();
+    let sigkill_status = RecordedStatus::Signal(libc::SIGKILL);
     facts.observations.iter().find_map(|observation| {
         let Observed::Exit { node, cause: ExitCause::Fault, status, .. } = &observation.what else {
             return None;
@@ -373,8 +357,8 @@ fn missing_files(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
 fn missing_instruction(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
     evidence.further.limits.iter().find(|note| note.limit == Limit::Emulated)?;
     let mut times = Vec::from_iter(first_logged(evidence, reports_illegal_instruction));
-    let crash =
-        first_crash(&evidence.facts).filter(|crash| names_illegal_instruction(crash.status));
+    let sigill = CrashKind::Exit(&RecordedStatus::Signal(libc::SIGILL));
+    let crash = first_crash(&evidence.facts).filter(|crash| crash.kind == sigill);
     times.extend(crash.map(|crash| crash.time));
     // The check's message has no time, so it counts from the start of the run.
     times.extend(names_illegal_instruction(&check.message).then_some(Nanos(0)));
@@ -435,8 +419,8 @@ mod tests {
     use super::*;
     use crate::verdicts::evidence::FurtherRecords;
     use history::{Header, History, Order};
-    use records::Observation;
     use records::limits::LimitNote;
+    use records::released;
 
     fn at(seconds: u64) -> Nanos {
         Nanos(seconds * 1_000_000_000)
@@ -453,8 +437,9 @@ mod tests {
     /// Returns an exit of n1 at 5 s.
     fn exit(cause: ExitCause, text: &str) -> Observation {
         let log = vec![text.to_owned()];
-        let what = Observed::Exit { node: NodeId(1), status: text.to_owned(), cause, log };
-        Observation { time: at(5), what }
+        let what =
+            released::Observed::Exit { node: NodeId(1), status: text.to_owned(), cause, log };
+        Observation { time: at(5), what: what.into() }
     }
 
     /// Returns a fault of n1 that takes effect at 6 s.

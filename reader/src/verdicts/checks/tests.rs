@@ -9,7 +9,7 @@ use crate::verdicts::evidence::facts::{Facts, Injection};
 use faults::Cause;
 use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Outcome, Process};
 use records::event::Phase;
-use records::{ExitCause, Observation, Observed};
+use records::{ExitCause, Observation, Observed, RecordedStatus, Role};
 use serde_json::json;
 use std::time::Duration;
 
@@ -78,7 +78,12 @@ fn seen(at: u64, what: Observed) -> Observation {
 
 fn exit(cause: ExitCause) -> Observed {
     let log = vec!["panicked at raft.rs".to_owned()];
-    Observed::Exit { node: NodeId(2), status: "exit code 101".to_owned(), cause, log }
+    exit_with(101, cause, log)
+}
+
+fn exit_with(code: i32, cause: ExitCause, log: Vec<String>) -> Observed {
+    let status = RecordedStatus::Code(code);
+    Observed::Exit { node: NodeId(2), status, cause, asks_restart: false, log }
 }
 
 fn starved(at: u64) -> Observation {
@@ -90,7 +95,7 @@ fn starved(at: u64) -> Observation {
 }
 
 fn leads(node: u16, term: u64) -> Observed {
-    let role = "leader".to_owned();
+    let role = Role::Leader;
     Observed::Status {
         node: NodeId(node),
         role,
@@ -154,7 +159,7 @@ fn only_a_related_fault_excuses_an_uncaught_error() {
     ] {
         let node = NodeId(2);
         let log = log.lines().map(str::to_owned).collect();
-        let exit = Observed::Exit { node, status: String::new(), cause: ExitCause::Permitted, log };
+        let exit = exit_with(1, ExitCause::Permitted, log);
         let observations = [seen(0, Observed::Ready { node }), seen(at, exit)];
         let faults = [Injection {
             fault: class.to_owned(),
@@ -379,7 +384,7 @@ fn that_no_leader_changed_is_told_only_where_somebody_says_who_leads() {
         check.warnings.iter().filter(|text| text.contains("no change of leader")).count()
     };
     let node = NodeId(1);
-    let role = "leader".to_owned();
+    let role = Role::Leader;
     let status =
         Observed::Status { node, role, term: 1, leader: None, commit: 0, last: 0, counters: None };
     assert_eq!((warnings(&[]), warnings(&[seen(1, status)])), (0, 1));
@@ -528,8 +533,7 @@ fn restart_on_is_not_suggested_after_a_traceback_or_a_failed_start() {
     let hints = |before: Observed, log: &str| {
         let node = NodeId(2);
         let log = log.lines().map(str::to_owned).collect();
-        let status = "exit code 1".to_owned();
-        let ended = Observed::Exit { node, status, cause: ExitCause::Unexplained, log };
+        let ended = exit_with(1, ExitCause::Unexplained, log);
         let observations = [seen(0, Observed::Ready { node }), seen(1, before), seen(2, ended)];
         let run = Facts { own_clients: false, ..facts(&empty, &[], &observations, &[]) };
         crashes(&run).hints.len()

@@ -1,4 +1,6 @@
 //! The names of checks and the reasons of failures, by which code decides.
+//!
+//! Both enums can grow: `verdict.json` holds them as text, and `harness::verdict` has the released copies.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -28,6 +30,7 @@ pub enum CheckName {
     Shards,
     Promises,
     History,
+    Records,
     Run,
 }
 

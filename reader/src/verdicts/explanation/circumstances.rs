@@ -7,7 +7,7 @@ use super::effects;
 use crate::verdicts::document::{Check, NodeRole, OperationRow, Overlap, Violation};
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use history::{Nanos, NodeId};
-use records::{Observation, Observed, Role, SURVIVED_PANIC};
+use records::{Observation, Observed, Role};
 
 /// How many operations to annotate with a role, counted from the end of the counterexample.
 const ROLES_LIMIT: usize = 60;
@@ -212,8 +212,7 @@ fn status_text((role, term): (Role, u64)) -> String {
 }
 
 fn is_exit_of(node: NodeId, observation: &Observation) -> bool {
-    let Observed::Exit { node: ended, status, .. } = &observation.what else { return false };
-    *ended == node && status != SURVIVED_PANIC
+    matches!(observation.what, Observed::Exit { node: ended, .. } if ended == node)
 }
 
 /// Names the faults during a violation, which the drawing of a history without a clock cannot show.

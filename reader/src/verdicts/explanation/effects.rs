@@ -34,7 +34,19 @@ impl Injection {
         let takes_down = registry::by_name(&self.fault).is_some_and(Fault::takes_down);
         let may_have_ended_node =
             self.exits(observations).any(|(.., cause)| takes_down || cause != ExitCause::Fault);
-        if lacks_evidence || may_have_ended_node { None } else { Some(false) }
+        let mut crashes = self.during(observations).filter_map(Observation::crash);
+        let may_have_crashed_node = crashes.any(|crash| self.nodes.contains(&crash.node));
+        if lacks_evidence || may_have_ended_node || may_have_crashed_node {
+            None
+        } else {
+            Some(false)
+        }
+    }
+
+    /// Returns the observations between the fault's injection and its heal.
+    fn during<'a>(&self, observations: &'a [Observation]) -> impl Iterator<Item = &'a Observation> {
+        let later = &observations[observations.partition_point(|seen| seen.time < self.began)..];
+        later.iter().take_while(|seen| self.end.is_none_or(|end| seen.time < end))
     }
 
     /// Returns the exits of the fault's nodes between its injection and its heal.
@@ -42,9 +54,7 @@ impl Injection {
         &self,
         observations: &[Observation],
     ) -> impl Iterator<Item = (Nanos, NodeId, ExitCause)> {
-        let later = &observations[observations.partition_point(|seen| seen.time < self.began)..];
-        let during = later.iter().take_while(|seen| self.end.is_none_or(|end| seen.time < end));
-        during.filter_map(|seen| match seen.what {
+        self.during(observations).filter_map(|seen| match seen.what {
             Observed::Exit { node, ref cause, .. }
                 if self.nodes.contains(&node) && *cause != ExitCause::Stop =>
             {

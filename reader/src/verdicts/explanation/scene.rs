@@ -5,7 +5,7 @@ use super::divergence::last_agreement;
 use crate::verdicts::evidence::facts::Injection;
 use crate::verdicts::{Check, CheckName, Reason, Verdict, VerdictDocument, fact};
 use history::{Nanos, NodeId};
-use records::{ExitCause, Observation, Observed};
+use records::{Observation, Observed};
 use std::collections::BTreeSet;
 
 /// The length of a scene that neither a fault nor an operation begins.
@@ -107,12 +107,9 @@ fn of_operations(check: &Check) -> Option<Scene> {
 /// Returns the moment of a failure that has no operations, with its nodes.
 fn of_moment(check: &Check, observations: &[Observation]) -> Option<Scene> {
     let shows_failure = |observation: &&Observation| match &observation.what {
-        Observed::Exit { cause: ExitCause::Unexplained | ExitCause::NotReady, .. } => {
-            check.is(CheckName::Crashes)
-        }
         Observed::Unsafe { .. } | Observed::Replica { .. } => check.is(CheckName::Replicas),
         Observed::Finding { .. } => check.is(CheckName::Clients),
-        _ => false,
+        _ => observation.crash().is_some() && check.is(CheckName::Crashes),
     };
     let observed = observations.iter().find(shows_failure);
     let time = check.moment(0).or(observed.map(|observation| observation.time))?;

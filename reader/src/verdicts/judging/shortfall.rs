@@ -10,7 +10,7 @@ use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::evidence::injection::injections;
 use history::Nanos;
 use records::plan::OwnWorkload;
-use records::{NO_PEER_TRAFFIC, Observation, Observed, RunFolder};
+use records::{Observation, Observed, RunFolder};
 
 /// Returns what the run has yet to test. Empty if it has tested enough, or if it cannot become valid.
 ///
@@ -27,7 +27,7 @@ pub fn find(
         plan.own_workload = own_workload;
     }
     if are_links_unused {
-        let what = Observed::Note { text: NO_PEER_TRAFFIC.to_owned() };
+        let what = Observed::NoPeerTraffic;
         recorded.observations.insert(0, Observation { time: Nanos(0), what });
     }
     let Ok(workload) = find_workload(&recorded, &CheckOptions::default()) else {

@@ -3,13 +3,18 @@
 //! The first line is the header `{"cluster":1}`. Each further line is one observation with its time, appended as it
 //! is made. All checks except the workload's own read these lines, during the run and from disk. Roles and terms are
 //! sampled by polling, and only some samples are written.
+//!
+//! [`Observed`] can grow, because [`crate::released`] converts it at the file and for other programs.
 
 mod counts;
+mod crash;
 
 pub use counts::{CallerStats, Counters};
+pub use crash::{Crash, CrashKind, RecordedStatus};
 
 use crate::event::Phase;
 use crate::lost_output::LostOutput;
+use crate::released::Line;
 use faults::NodeKind;
 use history::{Nanos, NodeId};
 use serde::de::value::{Error, StrDeserializer};
@@ -32,18 +37,17 @@ impl ObservationHeader {
 
 /// One observation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(from = "Line", into = "Line")]
 pub struct Observation {
     /// The time of the observation, on the recorder's clock.
     pub time: Nanos,
     /// The observation.
-    #[serde(flatten)]
     pub what: Observed,
 }
 
 impl Observation {
     /// Leaves out what nodes of other kinds have reported, because each kind has its own terms and indexes. `None`
     /// stands for all nodes.
-    #[doc(hidden)]
     pub fn of_kind<'a>(all: &'a [Self], kind: Option<&NodeKind>) -> Cow<'a, [Self]> {
         let Some(kind) = kind else { return all.into() };
         let is_kept = |observation: &&Self| match &observation.what {
@@ -56,10 +60,9 @@ impl Observation {
     }
 
     /// Returns the node with its role and term, if this is an answer to a status request.
-    #[doc(hidden)]
     pub fn status(&self) -> Option<(NodeId, Role, u64)> {
         let Observed::Status { node, role, term, .. } = &self.what else { return None };
-        Some((*node, Role::named(role)?, *term))
+        Some((*node, *role, *term))
     }
 }
 
@@ -109,8 +112,8 @@ pub enum Observed {
     Status {
         /// The node.
         node: NodeId,
-        /// `leader`, `follower` or `candidate`, as the node reports; `running` if the system has no such roles.
-        role: String,
+        /// The role that the node reports.
+        role: Role,
         /// The term of the node.
         term: u64,
         /// The leader that the node knows of.
@@ -138,12 +141,21 @@ pub enum Observed {
     Exit {
         /// The node.
         node: NodeId,
-        /// How the process ended, such as `signal 9` or `exit code 1`.
-        status: String,
+        /// How the process ended.
+        status: RecordedStatus,
         /// Why the process ended.
         cause: ExitCause,
+        /// Whether the node ended in order to be started again, with a code that `restart_on` lists.
+        asks_restart: bool,
         /// The last lines of the node's log, if the exit is unexplained.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        log: Vec<String>,
+    },
+    /// A node logged a panic or a sanitizer's report, which did not end its process.
+    SurvivedPanic {
+        /// The node.
+        node: NodeId,
+        /// The lines of the panic.
         log: Vec<String>,
     },
     /// The harness's scheduling delays and the machine's CPU load since the previous sample.
@@ -235,6 +247,9 @@ pub enum Observed {
         node: Option<NodeId>,
         /// The finding, with the line that the client wrote.
         text: String,
+        /// The request that the client was given, in backticks.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        request: Option<String>,
     },
     /// An audit of the nodes' sockets found no connection that bypasses the proxies.
     Audit {
@@ -250,11 +265,26 @@ pub enum Observed {
         /// What the audit found.
         text: String,
     },
-    /// A remark for the reader of the report, such as a warning.
+    /// The network carried every packet of the run, and saw none from one node to another.
+    NoPeerTraffic,
+    /// A remark for the reader of the report, such as a warning. No code decides by its text.
     Note {
         /// The text of the note.
         text: String,
     },
+}
+
+impl Observed {
+    /// Returns a warning if this observation makes the run a weaker test than it looks.
+    pub fn warning(&self) -> Option<String> {
+        match self {
+            Self::Note { text } => Some(text.clone()),
+            Self::NoPeerTraffic => Some(
+                "the nodes sent each other nothing in the whole run, so no fault between them could affect them".to_owned(),
+            ),
+            _ => None,
+        }
+    }
 }
 
 /// Why a node process ended.
@@ -275,31 +305,20 @@ pub enum ExitCause {
 
 #[cfg(test)]
 mod tests {
-    use super::{ExitCause, Observation, ObservationHeader, Observed};
+    use super::{Observation, ObservationHeader, Observed};
     use crate::read_lines;
     use history::{Nanos, NodeId};
 
     #[test]
     fn lines_read_back_and_a_torn_one_is_dropped() {
-        let exit = Observation {
-            time: Nanos(5),
-            what: Observed::Exit {
-                node: NodeId(2),
-                status: "signal 9".to_owned(),
-                cause: ExitCause::NotReady,
-                log: Vec::new(),
-            },
-        };
-        let line = serde_json::to_string(&exit).unwrap();
-        assert_eq!(
-            line,
-            r#"{"time":5,"type":"exit","node":"n2","status":"signal 9","cause":"not-ready"}"#
-        );
+        let ready = Observation { time: Nanos(5), what: Observed::Ready { node: NodeId(2) } };
+        let line = serde_json::to_string(&ready).unwrap();
+        assert_eq!(line, r#"{"time":5,"type":"ready","node":"n2"}"#);
         let text = format!("{{\"cluster\":1}}\n{line}\n{{\"time\":7,\"ty");
         let (header, lines): (ObservationHeader, Vec<Observation>) =
             read_lines(text.as_bytes()).unwrap().unwrap();
         assert_eq!(header, ObservationHeader::CURRENT);
-        assert_eq!(lines, [exit]);
+        assert_eq!(lines, [ready]);
     }
 
     #[test]

@@ -87,18 +87,18 @@ impl Node {
     }
 
     /// Takes a status answer. The node's index is its commit index, or else the last index of its log.
-    fn report(&mut self, role: Option<Role>, commit: u64, last: u64) {
+    fn report(&mut self, role: Role, commit: u64, last: u64) {
         let index = if commit > 0 { commit } else { last };
         self.has_index = index > 0;
         self.is_moving = self.has_index && self.index > 0 && index != self.index;
         self.has_moved |= self.is_moving;
-        self.has_led |= role == Some(Role::Leader);
+        self.has_led |= role == Role::Leader;
         self.is_retired = self.has_led && commit == 0 && last > 0;
         self.is_silent = false;
         if self.has_index {
             self.index = index;
         }
-        self.role = role;
+        self.role = Some(role);
     }
 
     /// Extends or begins a wait for each of `deficits`. Returns the waits that have ended.
@@ -263,7 +263,7 @@ impl ReplicaDuties {
             let Some(node) = group.nodes.get_mut(id) else { continue };
             match what {
                 Observed::Status { role, commit, last, .. } => {
-                    node.report(Role::named(role), *commit, *last);
+                    node.report(*role, *commit, *last);
                 }
                 _ => node.is_silent = true,
             }

@@ -31,7 +31,7 @@ fn status(node: NodeId, role: &str, commit: u64) -> Observed {
     if role == "-" {
         return Observed::Silent { node };
     }
-    let role = role.to_owned();
+    let role = Role::named(role).unwrap();
     Observed::Status { node, role, term: 0, leader: None, commit, last: 0, counters: None }
 }
 

@@ -53,7 +53,7 @@ impl Journal {
     pub fn note_progress(&self, node: NodeId, progress: Option<Progress>) {
         let now = self.now();
         if let Some(behind) = self.recorder.recovery().note_status(now, node, progress) {
-            self.observe_at(now, behind);
+            self.record_at(now, behind);
         }
     }
 
@@ -63,12 +63,14 @@ impl Journal {
     }
 
     /// Appends an observation made now.
-    pub fn observe(&self, what: Observed) {
-        self.observe_at(self.recorder.now(), what);
+    #[doc(hidden)]
+    pub fn record(&self, what: Observed) {
+        self.record_at(self.recorder.now(), what);
     }
 
     /// Appends an observation made at `time`.
-    pub fn observe_at(&self, time: Nanos, what: Observed) {
+    #[doc(hidden)]
+    pub fn record_at(&self, time: Nanos, what: Observed) {
         let observation = Observation { time, what };
         self.lines.append(&observation);
         self.recorder.recovery().step(time, Input::Observed(&observation.what));

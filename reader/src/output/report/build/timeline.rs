@@ -10,7 +10,7 @@ use history::{Event, Nanos, NodeId};
 use records::plan::PlanRecord;
 use records::values::duration::short;
 use records::values::text::label;
-use records::{Observation, Observed, SURVIVED_PANIC};
+use records::{Observation, Observed};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -122,7 +122,7 @@ pub(super) fn nodes(observations: &[Observation]) -> Vec<NodeLane> {
     let mut lanes: BTreeMap<NodeId, Vec<RoleInterval>> = BTreeMap::new();
     for observation in observations {
         let Some((node, role, term)) = sample(&observation.what) else { continue };
-        extend(lanes.entry(node).or_default(), observation.time, role, term);
+        extend(lanes.entry(node).or_default(), observation.time, &role, term);
     }
     lanes.into_iter().map(|(node, stretches)| NodeLane { node, stretches }).collect()
 }
@@ -147,13 +147,11 @@ pub(crate) fn versions(plan: Option<&PlanRecord>, receipts: &[Receipt]) -> Value
 }
 
 /// Returns the node, the role and the term that an observation shows. Silence and an exit count as roles with term 0.
-fn sample(what: &Observed) -> Option<(NodeId, &str, u64)> {
+fn sample(what: &Observed) -> Option<(NodeId, String, u64)> {
     match what {
-        Observed::Status { node, role, term, .. } => Some((*node, role, *term)),
-        Observed::Silent { node } => Some((*node, RoleInterval::SILENT, 0)),
-        Observed::Exit { node, status, .. } if status != SURVIVED_PANIC => {
-            Some((*node, RoleInterval::DOWN, 0))
-        }
+        Observed::Status { node, role, term, .. } => Some((*node, role.to_string(), *term)),
+        Observed::Silent { node } => Some((*node, RoleInterval::SILENT.to_owned(), 0)),
+        Observed::Exit { node, .. } => Some((*node, RoleInterval::DOWN.to_owned(), 0)),
         _ => None,
     }
 }

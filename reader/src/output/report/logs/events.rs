@@ -4,7 +4,6 @@ use crate::output::drawing::describe;
 use crate::output::report::Inputs;
 use crate::output::report::page::{FaultBand, Page, RoleInterval, ViolationPanel};
 use history::{History, Nanos, NodeId, Operation, Outcome};
-use records::values::exit_status::TO_BE_RESTARTED;
 use records::values::text::{duration, printable};
 use records::{Ending, ExitCause, Observed, Stated, Statement, read_lines};
 use serde::de::IgnoredAny;
@@ -122,14 +121,16 @@ fn of_observation(time: Nanos, what: &Observed) -> Option<RunEvent> {
     let (node, kind, text) = match what {
         Observed::Phase { phase } => (None, EventKind::Phase, phase.to_string()),
         Observed::Ready { node } => (Some(*node), EventKind::Ready, "serves requests".to_owned()),
-        Observed::Exit { node, status, cause, .. } => {
+        Observed::SurvivedPanic { node, .. } => {
+            (Some(*node), EventKind::Exit, "a panic that its process survived".to_owned())
+        }
+        Observed::Exit { node, status, cause, asks_restart, .. } => {
             let cause = match cause {
                 ExitCause::Fault => "by a fault",
                 ExitCause::Stop => "at the end of the run",
+                ExitCause::NotReady if *asks_restart => "too often to be started again",
                 ExitCause::NotReady => "because it did not become ready",
-                ExitCause::Permitted if status.ends_with(TO_BE_RESTARTED) => {
-                    "as `restart_on` allows"
-                }
+                ExitCause::Permitted if *asks_restart => "as `restart_on` allows",
                 ExitCause::Permitted => "which a fault permits",
                 ExitCause::Unexplained => "unexpectedly",
             };

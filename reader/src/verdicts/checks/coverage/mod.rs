@@ -223,10 +223,7 @@ fn with_warnings(mut check: Check, facts: &Facts<'_>) -> Check {
     {
         check.warn_of_time(warning);
     }
-    let notes = facts.observations.iter().filter_map(|observation| match &observation.what {
-        Observed::Note { text } => Some(text.clone()),
-        _ => None,
-    });
+    let notes = facts.observations.iter().filter_map(|observation| observation.what.warning());
     check.warnings.extend(notes);
     let effective = facts.injections.iter().filter(|fault| fault.ineffective.is_none());
     let classes = BTreeSet::from_iter(effective.map(|fault| fault.fault.as_str()));

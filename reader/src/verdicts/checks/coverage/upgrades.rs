@@ -8,7 +8,7 @@ use faults::{Fault, Receipt, Upgrade};
 use history::{Nanos, NodeId};
 use records::event::Phase;
 use records::plan::PlanRecord;
-use records::{ExitCause, Observed};
+use records::{Crash, Observation, Observed};
 use std::collections::BTreeSet;
 
 /// From `time` on, `node` ran the new or the old variant.
@@ -141,15 +141,11 @@ fn upgrade_before_first_crash<'a>(
     facts: &Facts<'_>,
     receipts: &'a [Receipt],
 ) -> Option<&'a Receipt> {
-    let exits = facts.observations.iter().filter_map(|observation| match &observation.what {
-        Observed::Exit { node, cause, .. } => Some((observation.time, *node, cause)),
+    let Crash { time, node, .. } = facts.observations.iter().find_map(Observation::crash)?;
+    let stopped_at = facts.observations.iter().rev().find_map(|seen| match seen.what {
+        Observed::Exit { node: ended, .. } if ended == node && seen.time < time => Some(seen.time),
         _ => None,
-    });
-    let (crashed_at, node, _) = exits
-        .clone()
-        .find(|(.., cause)| matches!(cause, ExitCause::Unexplained | ExitCause::NotReady))?;
-    let earlier_exits = exits.take_while(|(at, ..)| *at < crashed_at);
-    let (stopped_at, ..) = earlier_exits.filter(|(_, exited, _)| *exited == node).last()?;
+    })?;
     upgrades(receipts).find(|receipt| {
         let during = receipt.injected..=receipt.in_effect.unwrap_or(receipt.injected);
         receipt.nodes.contains(&node) && during.contains(&stopped_at)
@@ -187,8 +183,7 @@ mod tests {
         let receipts: Vec<Receipt> = (1..).zip(steps).map(receipt).collect();
         let time = Nanos(9_000_000_000);
         let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
-        let observations =
-            &[records::Observation { time, what: Observed::Phase { phase: Phase::Heal } }];
+        let observations = &[Observation { time, what: Observed::Phase { phase: Phase::Heal } }];
         let facts = Facts { nodes: 3, observations, ..Facts::of(&history) };
         super::super::parts::combine([summary("faults"), part(&facts, &plan, &receipts)])
     }

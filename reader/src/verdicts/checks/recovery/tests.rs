@@ -150,9 +150,9 @@ fn a_key_that_fails_for_the_whole_limit_is_stuck() {
         Observed::Harness { stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal, starved: true };
     assert_eq!(stuck().seen(20, starved).result(), "unknown stuck-key");
     let node = NodeId(1);
-    let status = String::new();
+    let status = records::RecordedStatus::Code(1);
     let cause = ExitCause::Permitted;
-    let exit = Observed::Exit { node, status, cause, log: Vec::new() };
+    let exit = Observed::Exit { node, status, cause, asks_restart: false, log: Vec::new() };
     assert_eq!(stuck().seen(9, exit).result(), "unknown -");
 }
 

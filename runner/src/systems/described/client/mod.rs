@@ -176,9 +176,7 @@ impl ChildClient {
         if let Some(last) = stderr_lines.last() {
             text.push_str(&format!(", and said last {} to standard error", quoted(last.trim())));
         }
-        if let Some(asked) = asked {
-            text.push_str(&format!("{}{}", records::WHEN_ASKED, quoted(asked)));
-        }
+        let text = records::released::finding_text(&text, asked.map(quoted).as_deref());
         Finding { node: self.pinned.or(self.answered), what, text, stderr_lines, is_late: false }
     }
 
