@@ -1,12 +1,15 @@
 //! The rule that keeps faults within what a system claims to survive. It serves drawn rounds, files and replays.
 //!
 //! Each fault counts from the earliest moment at which it can strike until the latest moment at which it can still be in
-//! effect. Nodes that several entries affect through `same_as` count once.
+//! effect. Nodes that several entries affect through `same_as`, or by name, count once.
 
 use crate::classes::registry;
 use crate::entry::Entry;
 use crate::fault::{Budget, Fault, Load};
-use std::collections::BTreeMap;
+use crate::network::shape::PartitionShape;
+use crate::target::Target;
+use history::NodeId;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The tail of a partition that does not count towards the fault budget. Faults of other classes may begin during it.
@@ -53,9 +56,17 @@ pub(crate) fn restarts_nodes(fault: &dyn Fault) -> bool {
 struct Active<'a> {
     entry: &'a Entry,
     load: Load,
-    /// The id of the entry that chose the nodes.
-    group: u64,
+    group: Group,
     end: Duration,
+}
+
+/// Entries that share their nodes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Group {
+    /// The entry with this id chose the nodes, and the others follow it through `same_as`.
+    Chain(u64),
+    /// The entries disable only this node.
+    Node(NodeId),
 }
 
 impl Budget {
@@ -69,6 +80,7 @@ impl Budget {
         let mut by_start = Vec::from_iter(entries);
         by_start.sort_by_key(|entry| entry.trigger.earliest());
         let roots = roots(entries);
+        let followed = BTreeSet::from_iter(entries.iter().filter_map(|entry| entry.same_as));
         let mut active: Vec<Active<'_>> = Vec::new();
         for entry in by_start {
             let Some(fault) = registry::by_name(&entry.fault) else { continue };
@@ -87,11 +99,12 @@ impl Budget {
                     entry.fault, twin.entry.id, entry.id
                 ));
             }
-            // Entries that share their nodes form a group, named after the root of their `same_as` chain.
-            let group = if counting == Counting::Cautious {
-                certain_root(entry, entries)
-            } else {
-                roots[&entry.id]
+            let group = match only_node(entry) {
+                _ if counting == Counting::Cautious => Group::Chain(certain_root(entry, entries)),
+                _ if nodes == 1 => Group::Node(NodeId(1)),
+                // The rest of a chain chooses other nodes if this one is down.
+                Some(node) if !followed.contains(&entry.id) => Group::Node(node),
+                _ => Group::Chain(roots[&entry.id]),
             };
             active.push(Active {
                 entry,
@@ -117,7 +130,7 @@ impl Budget {
                 ids()
             ));
         }
-        let mut groups: BTreeMap<u64, usize> = BTreeMap::new();
+        let mut groups: BTreeMap<Group, usize> = BTreeMap::new();
         for fault in active {
             let largest = groups.entry(fault.group).or_default();
             *largest = fault.load.nodes().max(*largest);
@@ -125,13 +138,21 @@ impl Budget {
         let lost: usize = groups.values().sum();
         if lost > self.down {
             return Err(format!(
-                "{lost} of {nodes} nodes may be lost at once, at most {} can be (entries {})",
+                "{} of {nodes} nodes may be lost at once, at most {} can be (entries {})",
+                lost.min(nodes),
                 self.down,
                 ids()
             ));
         }
         Ok(())
     }
+}
+
+/// Returns the node that an entry names, if the entry can disable no other.
+fn only_node(entry: &Entry) -> Option<NodeId> {
+    let Target::Node(node) = entry.target else { return None };
+    let spares_others = entry.shape.is_none_or(|shape| shape == PartitionShape::Isolate);
+    (entry.same_as.is_none() && spares_others).then_some(node)
 }
 
 /// Returns the root of each entry's `same_as` chain: the id of the entry that chose the nodes.

@@ -100,6 +100,22 @@ mod tests {
     }
 
     #[test]
+    fn a_node_that_two_entries_must_hit_counts_once() {
+        let fits = |nodes: usize, first: &str, second: &str| {
+            let mut schedule =
+                written(json!({"id": 2, "fault": "pause", "trigger": {"at": {"ms": 500}},
+                "duration_ms": 1000, "target": second, "seed": 2}));
+            schedule.entries[0].target = serde_json::from_value(json!(first)).unwrap();
+            check(&schedule, nodes, &Budget { down: 1, ..Budget::majority(nodes) }).is_ok()
+        };
+        assert!(fits(1, "n1", "n1"));
+        assert!(fits(1, "n1", "one"));
+        assert!(fits(3, "n2", "n2"));
+        assert!(!fits(3, "n2", "n3"));
+        assert!(!fits(3, "n2", "one"));
+    }
+
+    #[test]
     fn a_fault_that_waits_counts_from_when_it_may_strike() {
         let waits =
             json!({"on-leader-change": {"armed_ms": 2500, "after_ms": 10, "latest_ms": 8000}});
