@@ -18,6 +18,7 @@ mod levels;
 mod loss;
 mod origin;
 mod other_key;
+mod own_exits;
 mod promise;
 mod proof;
 mod register;

@@ -6,6 +6,7 @@
 use super::circumstances::{followed, leaders_between};
 use super::divergence;
 use super::effects::{effects, listed};
+use super::own_exits;
 use super::proof::answer;
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::fact::FactKey;
@@ -42,6 +43,9 @@ pub(crate) struct Origin {
     kind: String,
     pub(super) shard: String,
     fault: String,
+    /// An exit before the failure that was not injected.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    exit: String,
     /// When the faults that `fault` names took effect.
     starts: Option<Vec<Nanos>>,
     /// The nodes of the failure, starting with the one at which it showed.
@@ -89,6 +93,7 @@ impl Origin {
             ("Kind", origin.kind),
             ("Shard", origin.shard),
             ("Fault", origin.fault),
+            ("Exit", origin.exit),
         ];
         lines.into_iter().filter(|(_, text)| !text.is_empty()).collect()
     }
@@ -260,6 +265,17 @@ impl Origin {
         }
         self.fault = text + ".";
         self.starts = Some(named.iter().map(|fault| fault.start).collect());
+        self.name_exit(check, aftermath, to, facts);
+    }
+
+    /// Names an exit between `from` and `to` that was not injected, unless the failure is itself a crash.
+    fn name_exit(&mut self, check: &Check, from: Nanos, to: Nanos, facts: &Facts<'_>) {
+        if check.is(CheckName::Crashes) {
+            return;
+        }
+        let from = if is_lasting(check) { Nanos(0) } else { from };
+        self.exit =
+            own_exits::sentence(facts.observations, from..to, &self.nodes).unwrap_or_default();
     }
 
     /// Returns the few `faults` that most likely caused the failure of `check`. Its proof lasts from `from` to `to`.
@@ -273,11 +289,9 @@ impl Origin {
         receipts: &[Receipt],
     ) -> Vec<&'a Injection> {
         let suspects = self.suspects(check);
-        // A replica keeps its damage, and a system that is stuck stays so.
-        let is_lasting = check.is(CheckName::Replicas) || check.is(CheckName::Recovery);
         let mut named = Vec::from_iter(faults.iter().filter(|fault| {
             let may_hit_suspect = suspects.is_empty() || hits(fault, &suspects);
-            fault.overlaps(from, to) || (is_lasting && may_hit_suspect)
+            fault.overlaps(from, to) || (is_lasting(check) && may_hit_suspect)
         }));
         self.rank(&mut named, check, &leaders_between(from, to, facts.observations), receipts);
         promote_partition(&mut named, from);
@@ -484,6 +498,11 @@ fn while_diverging<'a>(
     named.sort_by_key(|fault| !fault.overlaps(from, to));
     named.truncate(NAMED_LIMIT + 1);
     named
+}
+
+/// Returns whether the cause may lie long before the failure: a replica keeps its damage, and a stuck system stays so.
+fn is_lasting(check: &Check) -> bool {
+    check.is(CheckName::Replicas) || check.is(CheckName::Recovery)
 }
 
 fn hits(fault: &Injection, nodes: &[NodeId]) -> bool {
