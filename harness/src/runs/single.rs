@@ -114,7 +114,7 @@ fn show_failed(args: &RunArgs, document: &VerdictDocument) {
 }
 
 /// Shows what a plan tests, its warnings, and what it leaves out.
-pub(super) fn announce(plan: &Plan, screen: &dyn Sink) {
+pub(super) fn announce(plan: &Plan, screen: &Terminal) {
     let mut system = plan.system().name().to_owned();
     for (number, noun) in [(plan.shards, "shard"), (plan.relays, "relay")] {
         if let Some(number) = number {
@@ -145,7 +145,7 @@ pub(super) fn announce(plan: &Plan, screen: &dyn Sink) {
 }
 
 /// Shows the operations that the system lacks, and then the omitted faults.
-fn announce_omissions(plan: &Plan, screen: &dyn Sink) {
+fn announce_omissions(plan: &Plan, screen: &Terminal) {
     if let Some(workload) = plan.workload() {
         let supported = plan.functions(workload);
         for f in workload.functions().iter().filter(|f| !supported.contains(f)) {
@@ -153,7 +153,5 @@ fn announce_omissions(plan: &Plan, screen: &dyn Sink) {
             screen.emit(Duration::ZERO, Event::Omitted { fault: (*f).to_owned(), reason });
         }
     }
-    for event in terminal::omissions(plan) {
-        screen.emit(Duration::ZERO, event);
-    }
+    screen.show_omissions(plan);
 }

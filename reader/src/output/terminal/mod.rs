@@ -134,6 +134,14 @@ impl Terminal {
         Some(self.style.status(&line) + "\n")
     }
 
+    /// Says which classes of faults a plan omits.
+    #[doc(hidden)]
+    pub fn show_omissions(&self, plan: &PlanRecord) {
+        for event in status::omissions(plan, self.verbose) {
+            self.emit(Duration::ZERO, event);
+        }
+    }
+
     /// Removes the live line, so that further output starts on an empty line.
     pub fn finish(&self) {
         let mut state = self.state.lock();
@@ -179,12 +187,6 @@ pub fn announce(quiet: bool, word: &str, text: &str) {
         let line = format!("{word:>12} {}", records::values::text::printable(text));
         to_stderr(&(Style::stderr().unbroken_in_pipes().status(&line) + "\n"));
     }
-}
-
-/// Returns the events that say which classes of faults a plan omits.
-#[doc(hidden)]
-pub fn omissions(plan: &PlanRecord) -> Vec<Event> {
-    status::omissions(plan, log::is_verbose())
 }
 
 /// Says that runs in child processes, whose output is not shown, will share this machine's network.
