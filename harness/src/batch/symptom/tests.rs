@@ -4,7 +4,6 @@ use super::{Symptom, failures, symptoms};
 use history::{Header, History, Nanos, NodeId, Order};
 use reader::verdicts::judging::{CheckOptions, judge_file};
 use reader::verdicts::{self, Check, Facts, Injection, VerdictDocument};
-use records::Observation;
 use serde_json::{Value, json};
 use std::time::Duration;
 
