@@ -179,6 +179,62 @@ fn only_records_names_the_files_of_a_run_folder() {
     );
 }
 
+/// The code that opens a file for writing by itself, grouped by why it adds no secret to the records.
+const OWN_WRITERS: &[&str] = &[
+    // It masks what it writes.
+    "records/src/folder/writing.rs",
+    "records/src/folder/json_lines.rs",
+    "records/src/files/limits.rs",
+    "runner/src/deployment/containers/hooks.rs",
+    "runner/src/deployment/supervisor/child.rs",
+    "runner/src/recording/ring.rs",
+    "harness/src/engine/monitors/client_notes.rs",
+    "harness/src/engine/phases/opening.rs",
+    "harness/src/engine/phases/start.rs",
+    "harness/src/engine/promises/collector.rs",
+    "harness/src/exact/emulator.rs",
+    // It copies or converts masked records.
+    "records/src/files/messages/ring.rs",
+    "runner/src/recording/logs/stamper.rs",
+    "reader/src/commands/report.rs",
+    "reader/src/verdicts/judging/certificate.rs",
+    "reader/src/verdicts/judging/crash_states.rs",
+    "reader/src/verdicts/judging/mod.rs",
+    "harness/src/exact/archive.rs",
+    "harness/src/nights/journal.rs",
+    "harness/src/nights/merge.rs",
+    // It writes an input of a run, with the arguments hidden.
+    "runner/src/deployment/containers/images.rs",
+    "runner/src/deployment/containers/setup.rs",
+    "runner/src/plans/replay/secrets.rs",
+    "harness/src/exact/record.rs",
+    "harness/src/shrinking/mod.rs",
+    "harness/src/shrinking/trials.rs",
+    // It writes the nodes' own files or packets, which are not masked and not uploaded.
+    "runner/src/deployment/assertions/mod.rs",
+    "runner/src/deployment/containers/instrumented.rs",
+    "runner/src/deployment/hosts/archive.rs",
+    "runner/src/deployment/hosts/fleet.rs",
+    "runner/src/deployment/launcher/files.rs",
+    "runner/src/deployment/starting/sandbox.rs",
+    "runner/src/deployment/traffic/packets.rs",
+    "runner/src/systems/postgres/node/",
+    "runner/src/systems/reference/backup.rs",
+    // It writes outside of run folders.
+    "harness/src/args/reference.rs",
+    "harness/src/exact/channel.rs",
+    "harness/src/exact/image/cache.rs",
+    "harness/src/scaffold/mod.rs",
+];
+
+#[test]
+fn files_are_written_through_the_mask() {
+    let of_std = ["fs::write(", "fs::copy(", "File::create", ".append(true)", ".write(true)"];
+    let own = [".create()", "start_file(", "_unmasked("];
+    let why = "`write_text`, `write_json` and `JsonLines::create` mask secrets; use one of them";
+    forbid(PROGRAM, &[&of_std[..], &own].concat(), OWN_WRITERS, why);
+}
+
 #[test]
 fn records_starts_no_process() {
     let words = ["process::Command", "Command::new", "ExternalModel::load"];

@@ -43,11 +43,14 @@ pub use files::statement::{
 pub use files::*;
 pub use folder::json_lines::{JsonLines, read_lines};
 pub use folder::record::{self, Record};
+pub use folder::writing::{
+    replace_file, start_file, write_json, write_json_unmasked, write_text, write_unmasked,
+};
 pub use folder::{
     NODE_ASSERTIONS, confine, node_assertions, node_ring, node_work_folder, point_latest,
-    shared_folder, start_file, write_text,
+    shared_folder,
 };
-pub use folder::{ResultsError, RunFolder, about, list_runs, write_json};
+pub use folder::{ResultsError, RunFolder, about, list_runs};
 pub use logs::fatal_error;
 
 /// The variable that tells the Antithesis SDKs where to write assertions.

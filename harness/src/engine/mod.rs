@@ -55,6 +55,7 @@ use reader::verdicts::VerdictDocument;
 use reader::verdicts::judging::{self, CheckOptions};
 use records::event::{Event, NullSink, Phase, Sink};
 use records::values::exit::{Exit, Failure};
+use records::values::secrets::Secrets;
 use records::{RunFolder, write_json};
 use runner::deployment::supervisor::Supervisor;
 use runner::deployment::{Deployment, mounts};
@@ -191,11 +192,8 @@ fn execute_in(
     let system = plan.load_system().inspect_err(|failure| write_error(folder, failure))?;
     let mounts = mounts(&*system, plan.host_setup().as_ref());
     let mounts = if plan.has_disk_faults() { mounts } else { None };
-    // The supervisor masks secrets in logs. The project's own store prints none, so its logs need no masking.
-    let runs_only_own_code = plan.system == "reference" && plan.programs.is_empty();
-    let secrets = if runs_only_own_code { Default::default() } else { system.secrets() };
+    system.make_secrets_known();
     let supervisor = Supervisor::start_own(host.is_test(), mounts)
-        .and_then(|supervisor| supervisor.mask(&secrets).map(|()| supervisor))
         .map_err(|e| Failure::environment(e.to_string()))
         .inspect_err(|failure| write_error(folder, failure))?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -207,7 +205,7 @@ fn execute_in(
         Deployment::start_reporting(supervisor, settings, now, on_wait)
     });
     let signals = signals.clone();
-    let setup = RunSetup { host, plan, folder, options, sink, launch, signals, clock, secrets };
+    let setup = RunSetup { host, plan, folder, options, sink, launch, signals, clock };
     let ended = runtime.block_on(run(setup));
     // A search that was abandoned may still occupy a blocking thread. Only a test waits for it, because a test must
     // leave no thread behind.
@@ -226,7 +224,7 @@ fn worker_threads(host: &Host, plan: &Plan) -> usize {
 
 /// Writes the plan, and the verdict that remains if the harness is killed.
 fn write_plan(plan: &Plan, folder: &RunFolder) -> Result<(), Failure> {
-    write_json(&folder.plan_json(), &plan.without_secrets())?;
+    plan.write_to(folder)?;
     Ok(write_json(&folder.verdict(), &VerdictDocument::provisional(&folder.name()))?)
 }
 
@@ -247,8 +245,7 @@ async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
     let sink = Arc::clone(&setup.sink);
     let clock = setup.clock.clone();
     let first_signal = setup.signals.reached(1);
-    let secrets = setup.secrets.clone();
-    let mask = |failure| secrets.mask_failure(failure);
+    let mask = |failure| Secrets::known().mask_failure(failure);
     let mut run = tokio::select! {
         biased;
         () = first_signal => {

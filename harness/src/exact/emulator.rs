@@ -91,7 +91,7 @@ impl Emulator {
         signals: &Signals,
     ) -> Result<Outcome, Failure> {
         let failed = |error| Failure::environment(format!("the emulator cannot run: {error}"));
-        let mut console = Console::create(folder, boot.plan.system().secrets()).map_err(failed)?;
+        let mut console = Console::create(folder, Secrets::known()).map_err(failed)?;
         let mut errors = memory_file().map_err(failed)?;
         let mut process = self.spawn(boot, channel, &console.serial, &errors).map_err(failed)?;
         let ending =

@@ -66,7 +66,7 @@ pub(crate) fn execute(
     screen: &Screen<'_>,
     signals: &Signals,
 ) -> Result<RunResult, Failure> {
-    write_json(&folder.plan_json(), &plan.without_secrets())?;
+    plan.write_to(folder)?;
     write_json(&folder.verdict(), &VerdictDocument::provisional(&folder.name()))?;
     let ended = emulate(args, plan, folder, screen, signals);
     let is_error = |document: VerdictDocument| document.verdict == Verdict::Error;

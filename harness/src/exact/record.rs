@@ -3,7 +3,7 @@
 use history::NodeId;
 use records::values::exit::Failure;
 use records::values::seed::Seed;
-use records::{RunFolder, write_json};
+use records::{RunFolder, write_json_unmasked};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
@@ -137,7 +137,7 @@ impl Record {
     }
 
     pub(super) fn write(&self, folder: &RunFolder) -> Result<(), Failure> {
-        Ok(write_json(&folder.exact_json(), self)?)
+        Ok(write_json_unmasked(&folder.exact_json(), self)?)
     }
 }
 

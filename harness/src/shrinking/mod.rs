@@ -29,7 +29,7 @@ use records::crash_states::StateFolder;
 use records::values::exit::{Exit, Failure};
 use records::values::text::printable;
 use records::values::text::shell_path;
-use records::{RunFolder, write_text};
+use records::{RunFolder, write_text, write_unmasked};
 use runner::plans::{Plan, schedule_text};
 use search::Shrunk;
 use std::path::Path;
@@ -129,7 +129,7 @@ fn publish(
     let command = candidate.command(shown).to_string();
     let result = result(shrunk, shown)?;
     let schedule = schedule_text(&candidate.faults);
-    write_text(&path, &format!("# {result}:\n# {command}\n{schedule}"))?;
+    write_unmasked(&path, &format!("# {result}:\n# {command}\n{schedule}"))?;
     let steps = plan.system().own_classes().sync_scope(|| steps::steps(candidate, plan, example));
     let mut list = String::new();
     for (number, step) in (1..).zip(&steps) {

@@ -10,7 +10,7 @@ use reader::output::terminal::announce;
 use reader::verdicts::{Verdict, VerdictDocument, explanation};
 use records::values::duration;
 use records::values::exit::{Exit, Failure};
-use records::{RunFolder, list_runs, point_latest, write_text};
+use records::{RunFolder, list_runs, point_latest, write_unmasked};
 use runner::plans::Subject;
 use runner::plans::schedule_text;
 use std::fs;
@@ -212,7 +212,7 @@ impl Trials for RealTrials<'_> {
         runs: usize,
         needed: Option<usize>,
     ) -> Result<usize, Failure> {
-        write_text(&self.schedule(), &schedule_text(&candidate.faults))?;
+        write_unmasked(&self.schedule(), &schedule_text(&candidate.faults))?;
         // A variant may be invalid. For example, its faults may exceed the budget of a smaller cluster.
         if let Err(failure) = candidate.command(&self.schedule()).resolve(&mut self.known) {
             announce(

@@ -1,6 +1,6 @@
 //! Tests that what `harness init` writes can be run.
 
-use crate::command::{Left, Place};
+use crate::command::Place;
 use crate::described::place_to_run;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -43,33 +43,6 @@ fn each_protocol_has_a_start_that_runs() {
         }
         assert_eq!(left.code, 0, "{name}: {} {}", left.stdout, left.stderr);
     }
-}
-
-#[test]
-fn no_secret_is_in_a_record_of_a_run_or_of_its_replay() {
-    let Some(place) = place_to_run() else { return };
-    assert_eq!(place.harness("init new --client http").code, 0);
-    // The stand-in logs each path.
-    let file = place.read("new/http.toml").replace("/kv/", "/{password}/");
-    let keys = "client.password = 'open-sesame'
-        variables = { token = '', api_key = 'sesame-of-file' }
-        environment.OWN_SECRET = 'sesame-of-nodes'
-        setup = 'echo $HARNESS_TOKEN $HARNESS_API_KEY $OWN_SECRET $CI_TOKEN; test $HARNESS_TOKEN = sesame-typed'";
-    place.file("new/http.toml", file + keys);
-    let run = |words: &str, name: &str, value: &str| {
-        let output = || place.command(words).env(name, value).output().unwrap();
-        place.valid_by("results", || Left::of(output()));
-    };
-    let words = "--faults none --rate 100 --min-time 200ms -- token=sesame-typed";
-    run(&format!("run --system new/http.toml {words}"), "CI_TOKEN", "sesame-inherited");
-    let shown = "[masked token] [masked api_key] [masked OWN_SECRET] [masked CI_TOKEN]";
-    assert!(place.read("results/latest/setup.log").contains(shown));
-    assert!(place.harness("run --replay results/latest").stderr.contains("`SECRET_TOKEN`"));
-    run("run --replay results/latest", "SECRET_TOKEN", "sesame-typed");
-    assert!(place.read("results/latest/nodes/n1/log").contains("/[masked password]/"));
-    let mut search = std::process::Command::new("grep");
-    let found = search.args(["-rl", "sesame", "results"]).current_dir(place.directory.path());
-    assert_eq!(String::from_utf8_lossy(&found.output().unwrap().stdout), "");
 }
 
 #[test]

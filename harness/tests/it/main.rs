@@ -41,6 +41,7 @@ mod promises;
 mod recorded;
 mod released;
 mod report;
+mod secrets;
 mod shards;
 mod simulate;
 mod skip;

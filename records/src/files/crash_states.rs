@@ -1,8 +1,7 @@
 //! `states.jsonl`, with a line for each crash state that was tried, and the folder in which a state is tried.
 
 use crate::JsonLines;
-use crate::values::secrets::Secrets;
-use crate::{ResultsError, RunFolder, start_file};
+use crate::{ResultsError, RunFolder};
 use faults::Moment;
 use faults::disk::Confined;
 use history::{Nanos, NodeId};
@@ -115,8 +114,7 @@ impl StateFailure {
 
 pub fn start(folder: &RunFolder) -> Result<JsonLines, ResultsError> {
     let header = StatesHeader { states: FORMAT };
-    start_file(&folder.states(), |file| JsonLines::start(file, &header))
-        .map(|lines| lines.masking(&Secrets::known()))
+    JsonLines::create(&folder.states(), &header)
 }
 
 /// The folder in which each state is tried. It stays only if a state fails.

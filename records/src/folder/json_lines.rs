@@ -6,14 +6,17 @@
 //! it before judging, because the missing line could be the record of a crash that explains what
 //! the clients saw.
 
+use super::ResultsError;
+use super::writing::start_file;
 use crate::values::secrets::Secrets;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fs::File;
 use std::io::{self, BufRead, Write};
+use std::path::Path;
 
-/// A shared file of JSON values, one per line.
+/// A shared file of JSON values, one per line. Secrets in the values are masked.
 pub struct JsonLines {
     state: Mutex<WriterState>,
     secrets: Secrets,
@@ -34,15 +37,15 @@ impl JsonLines {
         let lines = Self { state, secrets: Secrets::default() };
         lines.append(header);
         match lines.failure() {
-            None => Ok(lines),
+            None => Ok(Self { secrets: Secrets::known(), ..lines }),
             Some(failure) => Err(io::Error::other(failure)),
         }
     }
 
-    /// Masks these secrets in all further values.
+    /// Like [`Self::start`], for a file that must not exist yet.
     #[doc(hidden)]
-    pub fn masking(self, secrets: &Secrets) -> Self {
-        Self { secrets: secrets.clone(), ..self }
+    pub fn create(path: &Path, header: &impl Serialize) -> Result<Self, ResultsError> {
+        start_file(path, |file| Self::start(file, header))
     }
 
     /// Appends one value. After the first write error this does nothing.

@@ -1,16 +1,17 @@
 //! Creates, finds and fills run folders.
 //!
-//! `json_lines` writes and reads the files that grow by lines. `record` tells an absent file from an unreadable one.
+//! `writing` writes whole documents, and `json_lines` writes and reads the files that grow by lines.
+//! `record` tells an absent file from an unreadable one.
 
 pub(crate) mod json_lines;
 pub mod record;
+pub(crate) mod writing;
 
 use crate::logs::LogFile;
 use crate::values::exit::Failure;
 use crate::values::seed::Seed;
 use faults::disk::Confined;
 use history::NodeId;
-use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
@@ -476,37 +477,6 @@ pub fn point_latest(results: &Path, name: &str) -> Result<(), ResultsError> {
         let _ = fresh.remove();
         ResultsError::io("link", &latest)(e)
     })
-}
-
-/// Writes a JSON document atomically: a reader sees the old document or the new one.
-///
-/// # Errors
-/// When the file cannot be written.
-pub fn write_json(path: &Path, value: &impl Serialize) -> Result<(), ResultsError> {
-    let text = serde_json::to_string_pretty(value)
-        .map_err(io::Error::from)
-        .map_err(ResultsError::io("write", path))?;
-    write_text(path, &(text + "\n"))
-}
-
-/// Creates a file that grows during the run and must not exist yet, and lets `start` write its header.
-pub fn start_file<T>(
-    path: &Path,
-    start: impl FnOnce(fs::File) -> io::Result<T>,
-) -> Result<T, ResultsError> {
-    let file = fs::File::options().append(true).create_new(true).open(path);
-    start(file.map_err(ResultsError::io("create", path))?).map_err(ResultsError::io("write", path))
-}
-
-/// Writes a text file atomically.
-pub fn write_text(path: &Path, text: &str) -> Result<(), ResultsError> {
-    let mut fresh = path.as_os_str().to_owned();
-    fresh.push(".partial");
-    let fresh = Confined::entry(Path::new(&fresh));
-    fresh
-        .write(text)
-        .and_then(|()| fresh.rename(&Confined::entry(path)))
-        .map_err(ResultsError::io("write", path))
 }
 
 /// Returns the run folders in `results`, oldest first. The list is empty if the directory does not

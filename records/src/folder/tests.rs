@@ -1,7 +1,9 @@
 //! Tests how run folders are created, found and filled.
 
-use super::{RunFolder, list_runs, write_json};
+use super::{RunFolder, list_runs};
+use crate::values::secrets::finder::Finder;
 use crate::values::seed::Seed;
+use crate::{JsonLines, write_json};
 
 #[test]
 fn two_runs_of_one_second_get_two_folders() {
@@ -24,4 +26,16 @@ fn a_folder_without_a_run_is_refused() {
     let empty = tempfile::tempdir().unwrap();
     let error = RunFolder::open(empty.path()).unwrap_err().to_string();
     assert!(error.ends_with("is not a run folder: it has neither plan.json nor history.jsonl"));
+}
+
+#[test]
+fn a_writer_masks_without_being_told_the_secrets() {
+    Finder::of_variables([("TOKEN", "k6-heron")]).make_known();
+    let folder = tempfile::tempdir().unwrap();
+    let paths = ["document", "lines"].map(|name| folder.path().join(name));
+    write_json(&paths[0], &"k6-heron").unwrap();
+    JsonLines::create(&paths[1], &1).unwrap().append(&"k6-heron");
+    for path in paths {
+        assert!(std::fs::read_to_string(path).unwrap().contains("[masked TOKEN]"));
+    }
 }

@@ -99,6 +99,7 @@ use records::values::exit::Failure;
 use records::values::secrets::{Secret, Secrets};
 use std::any::Any;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::time::Duration;
 use workloads::{KvClient, Workload};
 
@@ -124,6 +125,18 @@ pub trait System: Any + Sync {
         observers: &ClientObservers,
     ) -> Box<dyn KvClient> {
         self.client(settings, observers)
+    }
+
+    /// Like [`client_on`](Self::client_on), for the server on a crash state. The client shares no versions, tokens or
+    /// files with other clients. `shared` is its copy of the run's shared folder.
+    #[doc(hidden)]
+    fn isolated_client(
+        &self,
+        host: Option<&NamespaceHandle>,
+        _shared: &Path,
+        settings: &ClientSettings,
+    ) -> Result<Box<dyn KvClient>, String> {
+        Ok(self.client_on(host, settings, &ClientObservers::discarding()))
     }
 
     /// Creates a probe that reads the status of the node at `address`. `spec` describes the node,
@@ -220,23 +233,20 @@ impl dyn System {
         }
     }
 
-    /// Returns what must not be written to the run folder, and makes it known to the whole process. A part of a crash
-    /// mark is left out, because masking it would hide a crash.
+    /// Makes the secrets of the system's containers known to the process. No part of a crash mark stays a secret,
+    /// because masking it would hide a crash.
     #[doc(hidden)]
-    pub fn secrets(&self) -> Secrets {
-        let Profile { nodes, secrets, .. } = self.profile();
-        let all = nodes.containers.iter().flat_map(|project| &project.secrets).chain(secrets);
-        Secrets::new(all.cloned().collect()).make_known();
-        let mut all = Secrets::known().all().to_vec();
-        all.retain(|secret| !nodes.crash_marks.iter().any(|mark| mark.contains(&secret.value)));
-        Secrets::new(all)
+    pub fn make_secrets_known(&self) {
+        let nodes = &self.profile().nodes;
+        let all = nodes.containers.iter().flat_map(|project| &project.secrets);
+        Secrets::new(all.cloned().collect()).make_known_except(&nodes.crash_marks);
     }
 
     /// Returns the secrets that other hosts may learn. Of this machine's environment, these are only the variables that
     /// the system's file names, and those whose values are `typed` on the command line.
     pub(crate) fn secrets_for_hosts(&self, typed: &[Secret]) -> Vec<Secret> {
         let is_named = |name: &str| self.lifecycle().is_some_and(|file| file.mentions(name));
-        let mut all = self.secrets().all().to_vec();
+        let mut all = Secrets::known().all().to_vec();
         all.retain(|secret| {
             std::env::var_os(&secret.name).is_none()
                 || is_named(&secret.name)

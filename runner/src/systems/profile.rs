@@ -5,7 +5,6 @@ use super::{
     Administrator, BugCount, ClientProfile, Companion, FaultProfile, Layers, NodeCommand,
     NodeProfile, SeededBug, ShardCalls, System, Timing,
 };
-use records::values::secrets::Secret;
 use std::io;
 use std::net::SocketAddrV4;
 use std::path::PathBuf;
@@ -45,8 +44,6 @@ pub struct Profile {
     /// The user's own programs that the system's file names.
     #[doc(hidden)]
     pub programs: OwnPrograms,
-    /// The password of a built-in client, in each form in which it is sent.
-    pub(crate) secrets: Vec<Secret>,
     /// Creates the interface for administering the system while it runs, if there is one.
     pub administrator: CreateAdministrator,
     /// The classes of faults that [`Probe::maintain`](super::Probe::maintain) carries out.
@@ -119,7 +116,6 @@ impl Profile {
             uses_udp: false,
             reach: Vec::new(),
             programs: OwnPrograms::default(),
-            secrets: Vec::new(),
             administrator: Box::new(|| None),
             maintenance: Vec::new(),
             thresholds: None,

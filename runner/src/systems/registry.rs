@@ -137,8 +137,8 @@ impl SharedSystem {
                 .hint("`--consistency LEVEL` names the level by which a run is judged"));
         }
         let system = Self::Owned(system.into());
-        // This call registers the secrets for masking, because the check of the installation may already quote a secret.
-        system.secrets();
+        // The check of the installation may already quote a secret.
+        system.make_secrets_known();
         Ok(system)
     }
 

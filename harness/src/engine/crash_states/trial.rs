@@ -17,6 +17,7 @@ use runner::recording::recorder::Recorder;
 use runner::systems::{ClientObservers, ClientSettings, NodeSpec, Route};
 use serde_json::Value;
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -78,6 +79,8 @@ pub(super) struct Trial<'a> {
     sandbox: &'a Sandbox,
     server: SandboxServer<'a>,
     node: NodeId,
+    /// The sandbox's copy of the shared folder.
+    shared: PathBuf,
     patience: Patience,
     events: Vec<Event>,
     last_process: u64,
@@ -97,6 +100,7 @@ impl<'a> Trial<'a> {
             sandbox,
             server,
             node: spec.node,
+            shared: sandbox.folder.copy_of(&records::shared_folder(&spec.data)).path(),
             patience,
             events: Vec::new(),
             last_process: 0,
@@ -160,7 +164,7 @@ impl<'a> Trial<'a> {
         while !self.server.is_listening() {
             self.retry(began, "open its port")?;
         }
-        let mut client = self.client();
+        let mut client = self.client()?;
         self.continue_history(expectation);
         let shows_write = self.recover(&mut client)?;
         self.pause(Instant::now())?;
@@ -227,9 +231,8 @@ impl<'a> Trial<'a> {
         Ok(has_value)
     }
 
-    fn client(&self) -> Box<dyn KvClient> {
+    fn client(&self) -> Progress<Box<dyn KvClient>> {
         let traffic = &self.sandbox.traffic;
-        let observers = &ClientObservers::discarding();
         let settings = &ClientSettings {
             route: Route::Node(self.node),
             addresses: traffic
@@ -244,8 +247,10 @@ impl<'a> Trial<'a> {
         };
         let system = self.sandbox.live.tested_system();
         match &self.settings.new_client {
-            Some(new_client) => new_client(settings, observers),
-            None => system.client_on(traffic.clients_host().as_ref(), settings, observers),
+            Some(new_client) => Ok(new_client(settings, &ClientObservers::discarding())),
+            None => system
+                .isolated_client(traffic.clients_host().as_ref(), &self.shared, settings)
+                .map_err(unknown),
         }
     }
 
@@ -286,7 +291,7 @@ impl<'a> Trial<'a> {
             }
             self.record(process, &invocation, kind, invocation.value.clone(), Some(error));
             if kind == Kind::Info && !client.is_reusable() {
-                *client = self.client();
+                *client = self.client()?;
             }
             if may_wait {
                 return Ok(Value::Null);
@@ -310,9 +315,15 @@ impl<'a> Trial<'a> {
         process: Process,
         Invocation { f, key, .. }: &Invocation,
         kind: Kind,
-        value: Value,
-        error: Option<String>,
+        mut value: Value,
+        mut error: Option<String>,
     ) {
+        // The events continue those of the live run, so they must be masked alike.
+        let secrets = self.settings.recorder.secrets();
+        secrets.mask_answer(&mut value);
+        if let Some(error) = &mut error {
+            secrets.mask_error(error);
+        }
         let index = self.events.last().map_or(0, |last| last.index + 1);
         let time = self.settings.recorder.now();
         let node = Some(self.node);

@@ -18,9 +18,8 @@ use history::{Header, NodeId};
 use records::event::{Event, Phase, Sink};
 use records::recovery::Claim;
 use records::values::exit::Failure;
-use records::values::secrets::Secrets;
 use records::values::seed::Seed;
-use records::{Observed, RunFolder, start_file, write_json};
+use records::{Observed, RunFolder, start_file, write_json_unmasked};
 use runner::deployment::launcher::OnWait;
 use runner::deployment::{
     Clock, Deployment, DeploymentRecord, HostRecord, NodePaths, StartSettings,
@@ -55,26 +54,24 @@ pub(in crate::engine) struct RunSetup<'a> {
     pub(in crate::engine) launch: Launch,
     pub(in crate::engine) signals: Signals,
     pub(in crate::engine) clock: RunClock,
-    pub(in crate::engine) secrets: Secrets,
 }
 
 /// Starts everything that the phases need. All nodes serve requests when this returns.
 pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure> {
-    let RunSetup { host, plan, folder, options, sink, launch, signals, clock, secrets } = setup;
+    let RunSetup { host, plan, folder, options, sink, launch, signals, clock } = setup;
     let workload = workload(plan)?;
     let nodes: Vec<NodeId> = (1..=plan.nodes).map(NodeId).collect();
     let mut settings = settings(plan, folder, &nodes, options, clock.clone())?;
     let companion = companion(&*settings.system, plan)?;
     settings.node.companion = companion.as_ref().map(|companion| companion.address);
     let header = header(plan, workload);
-    let recorder =
-        Recorder::start_on(clock, start_file(&folder.history(), Ok)?, &header)?.masking(secrets);
+    let recorder = Recorder::start_on(clock, start_file(&folder.history(), Ok)?, &header)?;
     let recorder = recorder.keep_exchanges(settings.system.profile().clients.is_standard);
     recorder.recovery().set_claim(claim(plan, workload));
     // Only `--fail-fast` needs the events in memory.
     let recorder = Arc::new(if options.fail_fast { recorder.keep_events() } else { recorder });
     let journal = journal(folder, &recorder)?;
-    let receipts = receipts(folder, &recorder)?;
+    let receipts = receipts(folder)?;
     let revisions = revisions(host, &*settings.system, folder, &recorder)?;
     let no_thread = |e| Failure::environment(format!("a thread cannot be started: {e}"));
     let is_real = !recorder.clock().is_simulated();
@@ -186,10 +183,8 @@ fn journal(folder: &RunFolder, recorder: &Arc<Recorder>) -> Result<Arc<Journal>,
     Ok(Arc::new(start_file(&folder.waits(), |file| journal.with_waits(file))?))
 }
 
-fn receipts(folder: &RunFolder, recorder: &Recorder) -> Result<JsonLines, Failure> {
-    let version = json!({"faults": 1});
-    let lines = start_file(&folder.faults(), |file| JsonLines::start(file, &version))?;
-    Ok(lines.masking(recorder.secrets()))
+fn receipts(folder: &RunFolder) -> Result<JsonLines, Failure> {
+    Ok(JsonLines::create(&folder.faults(), &json!({"faults": 1}))?)
 }
 
 /// Starts to observe the shards, if the cluster has any.
@@ -245,7 +240,7 @@ pub(in crate::engine) fn write_deployment(
         #[serde(skip_serializing_if = "Vec::is_empty")]
         hosts: Vec<HostRecord>,
     }
-    Ok(write_json(&folder.deployment_json(), &Document { record, hosts })?)
+    Ok(write_json_unmasked(&folder.deployment_json(), &Document { record, hosts })?)
 }
 
 fn header(plan: &Plan, workload: &dyn Workload) -> Header {

@@ -253,7 +253,6 @@ impl Output {
             let started = Confined::entry(&self.path)
                 .create()
                 .and_then(|file| JsonLines::start(file, &header));
-            let started = started.map(|lines| lines.masking(self.recorder.secrets()));
             started.map_err(|error| format!("{}: {error}", self.path.display()))
         });
         let Source { name, node } = source.clone();

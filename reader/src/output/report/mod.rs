@@ -33,7 +33,6 @@ pub(crate) use html::html;
 pub use load::Inputs;
 pub(crate) use markdown::markdown;
 
-use faults::disk::Confined;
 use records::RunFolder;
 use std::io;
 use std::path::PathBuf;
@@ -54,10 +53,7 @@ pub struct ReportError {
 /// When the report cannot be written. Missing or unreadable files only become notes on the page.
 pub fn write(folder: &RunFolder) -> Result<(), ReportError> {
     let path = folder.report();
-    let failed = |source| ReportError { path: path.clone(), source };
-    let fresh = Confined::entry(&path.with_extension("html.partial"));
-    fresh.write(render(folder)).map_err(failed)?;
-    fresh.rename(&Confined::entry(&path)).map_err(failed)
+    records::replace_file(&path, render(folder)).map_err(|source| ReportError { path, source })
 }
 
 /// Returns the contents of a run's report, before they are rendered.

@@ -12,7 +12,7 @@
 
 use faults::disk::Confined;
 use std::fs;
-use std::io;
+use std::io::{self, Write};
 use std::path::Path;
 
 pub const SEGMENT_HEADER: usize = 9;
@@ -117,7 +117,7 @@ pub fn convert_times(folder: &Path, mut convert: impl FnMut(u64) -> u64) -> io::
             segment[start..][TIME_BYTES].copy_from_slice(&convert(time).to_le_bytes());
             start += length;
         }
-        Confined::new(&path, /* names */ 2).write(segment)?;
+        Confined::new(&path, /* names */ 2).create()?.write_all(&segment)?;
     }
     Ok(())
 }

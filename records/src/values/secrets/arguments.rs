@@ -51,7 +51,7 @@ pub fn hide(words: &[String], prefix: &str) -> Vec<String> {
     for (position, (name, value)) in settings(words).enumerate() {
         // The environment variable with the first secret that occurs in the value.
         let source = inherited.find(value.as_bytes()).next().map(|found| &found.secret.name);
-        let is_secret = source.is_some() || !Finder::of_variables([(name, value)]).is_empty();
+        let is_secret = source.is_some() || has_secret(name, value);
         if !is_secret || value.starts_with(MARK) {
             continue;
         }
@@ -68,6 +68,14 @@ pub fn hide(words: &[String], prefix: &str) -> Vec<String> {
         hidden[position].replace_range(start.., &format!("{MARK}{variable}]"));
     }
     hidden
+}
+
+/// Returns whether a setting has a secret by its name, by its use in a system file, or because it repeats a token.
+fn has_secret(name: &str, value: &str) -> bool {
+    let known = Secrets::known();
+    !Finder::of_variables([(name, value)]).is_empty()
+        || known.all().iter().any(|secret| secret.name == name && secret.value == value)
+        || known.tokens().any(|token| value.contains(&token.value))
 }
 
 /// Puts back the value that [`hide`] has taken from a word.

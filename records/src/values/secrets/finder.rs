@@ -3,8 +3,9 @@
 //! A file of variables also holds settings such as `3`, `true` or the name of a service. Masking those would make logs
 //! unreadable. So a value is a secret unless it is ordinary, and a name such as `PASSWORD` leaves little that is.
 
-use super::{Secret, Secrets};
+use super::{Secret, Secrets, embedded, forms, is_token};
 use crate::plan::built_in;
+use percent_encoding::percent_decode_str;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -14,7 +15,8 @@ const ORDINARY: &str = "true false null none enabled disabled always never local
     test user root admin password default guest simple scram-sha-256 leader follower redis mysql";
 /// Parts of names whose values are confidential.
 const CONFIDENTIAL_PARTS: [&str; 5] = ["PASSW", "PASSPHRASE", "SECRET", "TOKEN", "CREDENTIAL"];
-const CONFIDENTIAL_ENDS: [&str; 8] = ["KEY", "PASS", "PW", "PWD", "AUTH", "SALT", "PIN", "COOKIE"];
+const CONFIDENTIAL_ENDS: [&str; 9] =
+    ["KEY", "PASS", "PW", "PWD", "AUTH", "AUTHORIZATION", "SALT", "PIN", "COOKIE"];
 /// Ends of names whose values only say where a secret is.
 const PLACE_ENDS: [&str; 3] = ["_FILE", "_PATH", "_DIR"];
 /// Ends of names, without separators, that sound confidential but usually choose a column, a method or a label.
@@ -23,6 +25,8 @@ const SETTING_ENDS: &str = "PARTITIONKEY SORTKEY SHARDKEY SHARDINGKEY PRIMARYKEY
     ALGORITHM BACKEND ENCRYPTION FORMAT METHOD MODE NAME POLICY PROVIDER TYPE";
 /// The length of the longest word in the value of such a setting.
 const SETTING_WORD_BYTES: usize = 12;
+/// The length from which a value without a telling name is taken for a key.
+const UNNAMED_KEY_BYTES: usize = 20;
 /// How much of one value is masked, in bytes. A longer one is data rather than a key.
 pub const VALUE_LIMIT_BYTES: usize = 64 << 10;
 
@@ -50,22 +54,20 @@ impl Finder {
         Self { known: known.map(str::to_lowercase).collect(), found: BTreeMap::new() }
     }
 
-    /// Returns the values whose names mark them as secret, and the passwords in URLs.
+    /// Returns the values whose names mark them as secret, and the secrets within the other values.
     pub fn of_variables(
         variables: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
     ) -> Secrets {
         let mut finder = Self::new(&[]);
-        for (name, value) in variables {
-            let name = name.as_ref();
-            let value = value.as_ref();
-            let is_secret = finder.is_secret_variable(name, value);
-            if is_secret {
-                finder.add(name, value, is_secret);
-            } else {
-                for word in value.split_whitespace() {
-                    finder.add_logins(name, word);
-                }
-            }
+        let (secret, others): (Vec<_>, Vec<_>) = variables
+            .into_iter()
+            .partition(|(name, value)| finder.is_secret_variable(name.as_ref(), value.as_ref()));
+        // A secret keeps its first name, which should be that of the variable that holds nothing else.
+        for (name, value) in secret {
+            finder.add(name.as_ref(), value.as_ref(), /* is_confidential */ true);
+        }
+        for (name, value) in others {
+            finder.add_embedded(name.as_ref(), value.as_ref());
         }
         Secrets::new(finder.finish())
     }
@@ -79,7 +81,7 @@ impl Finder {
         if is_existing_path || is_common_setting(name, value) {
             return false;
         }
-        is_password(name) || !self.is_setting(value)
+        is_password(name) || embedded::credentials(value).is_some() || !self.is_setting(value)
     }
 
     pub fn finish(self) -> Vec<Secret> {
@@ -88,6 +90,7 @@ impl Finder {
 
     /// Adds each line of a value, and the parts of it that a program may print alone.
     pub fn add(&mut self, name: &str, value: &str, is_confidential: bool) {
+        let value = embedded::credentials(value).unwrap_or(value);
         let lines = value.lines().scan(0, |total, line| {
             *total += line.len();
             (*total <= VALUE_LIMIT_BYTES).then_some(line.trim())
@@ -95,18 +98,53 @@ impl Finder {
         for line in lines {
             self.add_line(name, line, is_confidential);
             self.add_logins(name, line);
+            self.add_embedded(name, line);
             let words = line.split([' ', '\t', '=', ':', ',', ';', '"', '\'']);
             let words = words.filter(|word| is_confidential && word.len() + 2 < line.len());
             words.for_each(|word| self.add_line(name, word, /* is_confidential */ false));
         }
     }
 
-    /// Adds the passwords of the URLs in a line.
+    /// Adds the secrets within a value: the logins of URLs, and the settings that have confidential names.
+    pub fn add_embedded(&mut self, name: &str, value: &str) {
+        for word in value.split_whitespace() {
+            self.add_logins(name, word);
+        }
+        for (setting, value) in
+            value.lines().flat_map(|line| embedded::settings(line, is_confidential))
+        {
+            let is_key_of_store = setting.eq_ignore_ascii_case("key") && !is_long_token(value);
+            if !is_key_of_store && self.is_secret_variable(setting, value) {
+                self.add_encoded(name, value);
+            }
+        }
+    }
+
+    /// Adds the passwords of the URLs in a line, and the tokens that stand in place of a user.
     fn add_logins(&mut self, name: &str, line: &str) {
-        let logins = line.split("://").skip(1).filter_map(|url| url.rsplit_once('@'));
-        for (_, password) in logins.filter_map(|(login, _)| login.split_once(':')) {
-            let decoded = percent_encoding::percent_decode_str(password).decode_utf8_lossy();
-            self.add_line(name, &decoded, true);
+        let of_urls = line.split("://").skip(1).filter_map(|url| url.rsplit_once('@'));
+        // The MySQL driver of Go takes `user:password@tcp(host)/database`.
+        let without_scheme = line.split_once("@tcp(").filter(|(login, _)| !login.contains("://"));
+        for (login, _) in of_urls.chain(without_scheme) {
+            match login.split_once(':') {
+                Some((_, password)) => self.add_encoded(name, password),
+                None if is_long_token(login) && !login.contains('/') => {
+                    self.add_encoded(name, login)
+                }
+                None => {}
+            }
+        }
+    }
+
+    /// Adds a secret that may have the escapes of a URL.
+    fn add_encoded(&mut self, name: &str, value: &str) {
+        let decoded = percent_decode_str(value).decode_utf8().unwrap_or(value.into());
+        let secret = embedded::credentials(&decoded).unwrap_or(&decoded);
+        self.add_line(name, secret, /* is_confidential */ true);
+        // No encoder writes `%41` for `A`, so such a value is meant literally.
+        let (matched_bytes, _) = forms::common_start(&decoded, value.as_bytes());
+        if matched_bytes < decoded.len() {
+            self.add_line(name, value, /* is_confidential */ true);
         }
     }
 
@@ -153,6 +191,10 @@ impl Finder {
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !c.is_alphanumeric())
+}
+
+fn is_long_token(value: &str) -> bool {
+    value.len() >= UNNAMED_KEY_BYTES && is_token(value)
 }
 
 /// Returns whether a word is a number of at most `digits` digits, perhaps with a unit.

@@ -2,9 +2,13 @@
 //!
 //! Reports and exports are made from the folder, also much later and on machines that do not know the secrets. So text
 //! is masked before it is written there, and the secrets stay in memory. `forms` says how a secret may be spelled, and
-//! [`MaskedWriter`] masks a stream. `finder` decides which values are secrets, and `arguments` handles command lines.
+//! [`MaskedWriter`] masks a stream. `finder` decides which values are secrets, `embedded` finds settings within a
+//! longer value, and `arguments` handles command lines.
+//!
+//! The process has one set of secrets, [`Secrets::known`]. Each writer takes it by itself, so no caller can forget it.
 
 pub mod arguments;
+mod embedded;
 pub mod finder;
 mod forms;
 #[cfg(test)]
@@ -17,6 +21,7 @@ use super::exit::Failure;
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
@@ -36,6 +41,8 @@ const MARK: &str = "[masked ";
 /// The secrets of the environment, and of all systems that this process has loaded.
 static KNOWN: LazyLock<RwLock<Secrets>> =
     LazyLock::new(|| RwLock::new(finder::Finder::of_variables(finder::environment())));
+/// The texts that checks look for in logs. No part of them is a known secret.
+static READABLE: RwLock<BTreeSet<String>> = RwLock::new(BTreeSet::new());
 
 /// Masks all [known](Secrets::make_known) secrets. Call this before a text is cut, because the writers of the records
 /// cannot recognise a short piece of a secret.
@@ -64,7 +71,7 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// The secrets of a run. Clones share them.
+/// A set of secrets. Clones share them.
 #[derive(Clone, Default)]
 pub struct Secrets(Option<Arc<Index>>);
 
@@ -95,7 +102,7 @@ impl Secrets {
         Self((!all.is_empty()).then(|| Arc::new(Index { all, starts })))
     }
 
-    /// Returns the secrets of this process, for code that belongs to no particular run.
+    /// Returns the secrets of this process.
     pub fn known() -> Self {
         KNOWN.read().clone()
     }
@@ -104,7 +111,16 @@ impl Secrets {
     pub fn make_known(&self) {
         let mut known = KNOWN.write();
         let new = self.all().iter().filter(|secret| !known.all().contains(secret));
-        *known = Self::new(known.all().iter().chain(new).cloned().collect());
+        let mut all = Vec::from_iter(known.all().iter().chain(new).cloned());
+        let readable = READABLE.read();
+        all.retain(|secret| !readable.iter().any(|text| text.contains(&secret.value)));
+        *known = Self::new(all);
+    }
+
+    /// Like [`Self::make_known`]. From now on, the process masks no secret that is a part of one of these texts.
+    pub fn make_known_except(&self, readable: &[String]) {
+        READABLE.write().extend(readable.iter().cloned());
+        self.make_known();
     }
 
     pub fn all(&self) -> &[Secret] {
@@ -124,6 +140,22 @@ impl Secrets {
     /// Replaces each secret in a text by `[masked NAME]`.
     pub fn mask(&self, text: &mut String) {
         self.mask_some(text, |_| true);
+    }
+
+    /// Masks a whole document in any format, such as JSON or HTML. Only tokens are replaced, because another secret
+    /// may equal a keyword or a delimiter of the format.
+    pub(crate) fn mask_document(&self, document: &mut String) {
+        let mut tokens = Vec::from_iter(self.tokens());
+        tokens.sort_by_key(|token| std::cmp::Reverse(token.value.len()));
+        for Secret { name, value } in tokens {
+            if document.contains(value) {
+                *document = document.replace(value, &format!("{MARK}{name}]"));
+            }
+        }
+    }
+
+    fn tokens(&self) -> impl Iterator<Item = &Secret> {
+        self.all().iter().filter(|secret| is_token(&secret.value))
     }
 
     /// Masks the error of an operation, which begins with a code.
@@ -234,6 +266,14 @@ fn is_within_word(value: &str, before: &[u8], after: &[u8]) -> bool {
     let mut neighbours = previous.into_iter().chain(after.first());
     (is_word(value, RARE_BYTES - 1) || is_number(value))
         && neighbours.any(u8::is_ascii_alphanumeric)
+}
+
+/// Returns whether a value is unlikely to occur by chance, and has no character that delimits text in a document.
+fn is_token(value: &str) -> bool {
+    value.len() >= RARE_BYTES
+        && value.contains(|c: char| c.is_ascii_digit())
+        && value.contains(char::is_alphabetic)
+        && value.chars().all(|c| c.is_alphanumeric() || "-_.~+/=!@$%^*?".contains(c))
 }
 
 fn is_word(text: &str, limit_bytes: usize) -> bool {

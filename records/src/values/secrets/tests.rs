@@ -1,5 +1,6 @@
 //! Tests of what is masked, and of what must stay.
 
+use super::finder::Finder;
 use super::{MaskedWriter, Secret, Secrets, arguments, excerpt};
 use serde_json::json;
 
@@ -129,4 +130,49 @@ fn a_secret_is_found_under_any_name_of_an_argument() {
     let known = secrets("k4-otter");
     assert_eq!(known.within("login=me:k4-otter"), known.all());
     assert_eq!(known.within("login=me"), []);
+}
+
+#[test]
+fn a_named_secret_is_found_within_a_longer_value() {
+    for (value, expected) in [
+        ("jdbc:db://host/shop?user=ada&password=a%2Fb,c;d&ssl=true", "a/b,c;d"),
+        ("https://host/?access_token=wolf", "wolf"),
+        ("https://a1b2c3d4e5f6g7h8i9j0@host/", "a1b2c3d4e5f6g7h8i9j0"),
+        ("ada:wolf@tcp(host:3306)/shop", "wolf"),
+        ("host=db password = 'grey wolf' user=ada", "grey wolf"),
+        ("Server=db; Pwd=a&b,c;User=ada", "a&b,c"),
+        ("password=wolf%41", "wolf%41|wolfA"),
+        ("Password=wolf;User=ada", "wolf"),
+        ("-Xmx1g -Ddb.password=wolf --requirepass lynx", "lynx|wolf"),
+        (r#"{"user": "ada", "apiKey": "k4-otter"}"#, "k4-otter"),
+        ("Authorization: Bearer k4-otter", "k4-otter"),
+        ("team=a,Authorization=Bearer%20k4-otter,b=c", "k4-otter"),
+        ("password= user=ada --no-password --verbose", ""),
+        ("/get?key=account-17&sort_key=created_at&max_tokens=100000", ""),
+        ("fix the token: refresh it in time", ""),
+    ] {
+        let found = Finder::of_variables([("SETTINGS", value)]);
+        let found = Vec::from_iter(found.all().iter().map(|secret| secret.value.as_str()));
+        assert_eq!(found.join("|"), expected, "{value}");
+    }
+    let found = Finder::of_variables([("A_URL", "db://host?token=wolf"), ("TOKEN", "wolf")]);
+    assert_eq!(found.all()[0].name, "TOKEN");
+}
+
+#[test]
+fn a_document_loses_its_tokens_and_keeps_its_format() {
+    let mut document =
+        r#"{"check": "linearizable", "seed": 12345678, "by": "k5-otter"}"#.to_owned();
+    let expected = document.replace("k5-otter", "[masked A]");
+    for value in ["linearizable", "12345678", r#""k5-otter""#, "k5-otter"] {
+        secrets(value).mask_document(&mut document);
+    }
+    assert_eq!(document, expected);
+}
+
+#[test]
+fn a_text_that_checks_look_for_stays_readable() {
+    secrets("meltdown").make_known_except(&["a meltdown".to_owned()]);
+    secrets("meltdown").make_known();
+    assert_eq!(super::masked("a meltdown"), "a meltdown");
 }

@@ -8,7 +8,7 @@ use super::docker::Docker;
 use super::supervision::ProjectSupervisor;
 use crate::systems::compose::Project;
 use records::values::exit::Failure;
-use records::{RunFolder, write_text};
+use records::{RunFolder, write_unmasked};
 use serde_json::Value;
 
 /// Returns the ID of an image that the engine has.
@@ -40,7 +40,7 @@ impl Recreation {
         let mut file: Value =
             serde_json::from_str(&text).map_err(|error| unreadable(error.to_string()))?;
         file["services"][service]["image"] = image.into();
-        write_text(&path, &format!("{file:#}\n"))?;
+        write_unmasked(&path, &format!("{file:#}\n"))?;
         let ignore_progress = &drop;
         let only_this_service = ["--no-deps", "--force-recreate", service];
         creation::compose_up(

@@ -15,6 +15,7 @@ use faults::disk::Confined;
 use records::ResultsError;
 use records::values::exit::Failure;
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
@@ -48,7 +49,8 @@ pub(super) fn services(
 /// Writes the replacement, which every user of a container may load.
 pub(super) fn write_replacement(path: &Path) -> Result<(), ResultsError> {
     Confined::entry(path)
-        .write(REPLACEMENT)
+        .create()
+        .and_then(|mut file| file.write_all(REPLACEMENT))
         .and_then(|()| std::fs::set_permissions(path, PermissionsExt::from_mode(0o755)))
         .map_err(ResultsError::io("write", path))
 }

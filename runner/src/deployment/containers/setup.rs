@@ -21,7 +21,7 @@ use history::NodeId;
 use parking_lot::Mutex;
 use records::values::exit::Failure;
 use records::values::seed::Seed;
-use records::{ResultsError, RunFolder, write_text};
+use records::{ResultsError, RunFolder, write_unmasked};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::{self, Permissions};
@@ -157,7 +157,7 @@ impl Setup<'_> {
     ) -> Result<BTreeMap<Container, Inspected>, Failure> {
         let Self { project, folder, layout, .. } = self;
         let create = |file: &Override<'_>| {
-            write_text(&folder.compose_override(), &file.text())?;
+            write_unmasked(&folder.compose_override(), &file.text())?;
             creation::compose_up(supervisor, project, &layout.name, folder, &[], on_wait)?;
             creation::find(&supervisor.docker, layout).map_err(Failure::environment)
         };

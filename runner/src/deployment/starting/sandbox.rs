@@ -228,7 +228,7 @@ impl Sandbox {
             .chain(command.args)
             .map(|word| records::values::secrets::masked(&word.replace(&live, &copy)))
             .map(|word| history::shell_word(&word));
-        self.folder.command.write(Vec::from_iter(words).join(" ") + "\n")
+        records::replace_file(&self.folder.command.path(), Vec::from_iter(words).join(" ") + "\n")
     }
 }
 

@@ -243,11 +243,17 @@ impl Supervisor {
         Self::start_process(executable, PROGRAM_NAME, Some(Mounts::Private))
     }
 
-    /// Starts a supervisor from the executable of this process, which is a user's test if `is_embedded`.
+    /// Starts a supervisor from the executable of this process, which is a user's test if `is_embedded`. It masks
+    /// the known secrets in all logs.
     #[doc(hidden)]
     pub fn start_own(is_embedded: bool, mounts: Option<Mounts>) -> Result<Self, SupervisorError> {
         let name = if is_embedded { EMBEDDED_NAME } else { PROGRAM_NAME };
-        Self::start_process(Path::new(OWN_PROGRAM), name, mounts)
+        let supervisor = Self::start_process(Path::new(OWN_PROGRAM), name, mounts)?;
+        // Each secret has its own request, because requests are short.
+        for secret in Secrets::known().all() {
+            supervisor.request(|id| Request::Mask { id, secret: secret.clone() })?;
+        }
+        Ok(supervisor)
     }
 
     /// Starts the supervisor as `name`, with a thread that reads its notices, and waits until it has started. Then
@@ -365,13 +371,6 @@ impl Supervisor {
     pub(crate) fn run_at_end(&self, args: Vec<String>) -> Result<(), SupervisorError> {
         self.has_last_command.store(true, Ordering::Relaxed);
         self.request(|id| Request::RunAtEnd { id, args }).map(drop)
-    }
-
-    /// Masks these secrets in the logs of all later processes. Each has its own request, because requests are short.
-    #[doc(hidden)]
-    pub fn mask(&self, secrets: &Secrets) -> Result<(), SupervisorError> {
-        let mut all = secrets.all().iter().cloned();
-        all.try_for_each(|secret| self.request(|id| Request::Mask { id, secret }).map(drop))
     }
 
     /// Waits for the line that a node writes when it is ready.

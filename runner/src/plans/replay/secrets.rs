@@ -4,6 +4,7 @@ use crate::plans::{Plan, PlanRecord};
 use records::values::exit::Failure;
 use records::values::secrets::arguments::{self, PREFIX, UPGRADE_PREFIX};
 use records::values::secrets::{Secret, Secrets};
+use records::{ResultsError, RunFolder, write_json_unmasked};
 
 impl Plan {
     /// Returns the known secrets in the words for the nodes. Each machine that gets the words must mask them.
@@ -14,6 +15,12 @@ impl Plan {
             words.extend(upgrade.words());
         }
         Secrets::known().within(&words.join("\n"))
+    }
+
+    /// Writes the plan to a run folder, without its secrets.
+    #[doc(hidden)]
+    pub fn write_to(&self, folder: &RunFolder) -> Result<(), ResultsError> {
+        write_json_unmasked(&folder.plan_json(), &self.without_secrets())
     }
 
     /// Returns the plan as it is written to the run folder.

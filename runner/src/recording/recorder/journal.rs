@@ -24,8 +24,7 @@ impl Journal {
     /// # Errors
     /// When the header cannot be written.
     pub fn start(recorder: Arc<Recorder>, file: File) -> io::Result<Self> {
-        let lines =
-            JsonLines::start(file, &ObservationHeader::CURRENT)?.masking(recorder.secrets());
+        let lines = JsonLines::start(file, &ObservationHeader::CURRENT)?;
         Ok(Self { recorder, lines, waits: None })
     }
 

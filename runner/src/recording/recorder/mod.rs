@@ -178,7 +178,7 @@ impl Recorder {
             workloads::by_name(&header.workload).map_or(Properties::DEFAULT, Workload::properties);
         Ok(Self {
             clock,
-            secrets: Secrets::default(),
+            secrets: Secrets::known(),
             recovery: LiveRecovery::default(),
             exchanges: None,
             state: Mutex::new(RecorderState {
@@ -201,12 +201,7 @@ impl Recorder {
         })
     }
 
-    /// Masks these secrets in the history, and in the other records that use this clock.
-    #[doc(hidden)]
-    pub fn masking(self, secrets: Secrets) -> Self {
-        Self { secrets, ..self }
-    }
-
+    /// Returns the secrets that are masked in the history.
     #[doc(hidden)]
     pub fn secrets(&self) -> &Secrets {
         &self.secrets

@@ -51,14 +51,17 @@ fn used_confidential_variables(
     variables
 }
 
-/// Adds the variables of each service that are confidential or come from an `env_file`.
+/// Adds the variables of each service that are confidential or come from an `env_file`, and the secrets within others.
 fn add_service_variables(finder: &mut Finder, resolved: &Value, written: &[&Value]) {
     // Compose has merged each `env_file` into `environment`, so its variables are those that no compose file sets.
     for (service, keys) in entries(&resolved["services"]) {
         for (name, value) in entries(&keys["environment"]) {
             let is_from_env_file = !written.iter().any(|file| sets_variable(file, service, name));
+            let value = text(value).unwrap_or_default();
             if is_confidential(name) || is_from_env_file {
-                finder.add(name, &text(value).unwrap_or_default(), is_confidential(name));
+                finder.add(name, &value, is_confidential(name));
+            } else {
+                finder.add_embedded(name, &value);
             }
         }
     }

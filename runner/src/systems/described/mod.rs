@@ -53,6 +53,7 @@ use client::ChildClient;
 use command::Command;
 use faults::Budget;
 use faults::netns::NamespaceHandle;
+use file::client::ClientKey;
 use file::{Description, Version};
 use probe::{Answers, CommandProbe};
 use records::values::exit::Failure;
@@ -63,6 +64,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use values::Values;
 use variant::Variant;
 use workloads::{KvClient, Workload};
 
@@ -225,32 +227,16 @@ impl DescribedSystem {
         client: ClientKind,
     ) -> Result<(), String> {
         let file = &self.description;
-        let command_line_variables = self.lifecycle.typed_variables();
         let Some(table) = &file.protocol else { return Ok(()) };
         let create = standard::find(table)?;
-        let mut settings = ProtocolSettings {
-            table,
-            variables: file
-                .lifecycle
-                .variables
-                .clone()
-                .into_iter()
-                .chain(command_line_variables.clone())
-                .collect(),
-            user: None,
-            password: None,
-            isolation,
-            workloads: file.lists_workloads.then_some(&file.workloads[..]),
-            hosts: Arc::clone(&self.lifecycle.hosts),
-            lifecycle: &self.lifecycle,
-        };
         let uses_client_of_file = client == ClientKind::Program;
-        settings.read_login(command_line_variables, uses_client_of_file)?;
+        let mut settings = self.protocol_settings(table, isolation);
+        settings.read_login(uses_client_of_file)?;
+        standard::secrets::find(&settings, self.lifecycle.typed_variables()).make_known();
         let protocol = create(&settings)?;
         if uses_client_of_file {
             self.profile.clients = standard::clients(&*protocol, table, file)?;
         }
-        self.profile.secrets = settings.secrets();
         let main = file.main();
         let nodes = &mut self.profile.nodes;
         nodes.is_main_probe_built_in =
@@ -262,6 +248,42 @@ impl DescribedSystem {
         }
         self.protocol = Some(protocol);
         Ok(())
+    }
+
+    /// Returns the settings of the protocol in `table`, without the login.
+    fn protocol_settings<'a>(
+        &'a self,
+        table: &'a ClientKey,
+        isolation: Option<Isolation>,
+    ) -> ProtocolSettings<'a> {
+        let file = &self.description;
+        let mut variables = file.lifecycle.variables.clone();
+        variables.extend(self.lifecycle.typed_variables().clone());
+        ProtocolSettings {
+            table,
+            variables,
+            user: None,
+            password: None,
+            isolation,
+            workloads: file.lists_workloads.then_some(&file.workloads[..]),
+            hosts: Arc::clone(&self.lifecycle.hosts),
+            lifecycle: &self.lifecycle,
+        }
+    }
+
+    /// Creates a client that runs the file's command `client`, filled with `values`.
+    fn program_client(
+        &self,
+        host: Option<&NamespaceHandle>,
+        values: &Values,
+        settings: &ClientSettings,
+        observers: &ClientObservers,
+    ) -> Box<dyn KvClient> {
+        // A file lacks `client` only if the run never asks it for a client.
+        let command = self.description.client.as_ref().expect("a test uses its own client");
+        let program =
+            Program { host: host.cloned(), ..self.lifecycle.fill(command, values).into() };
+        Box::new(ChildClient::new(program, settings, Arc::clone(&observers.notes)))
     }
 
     fn ask_version(&self) -> String {
@@ -344,11 +366,25 @@ impl System for DescribedSystem {
         if let Some(protocol) = &self.protocol {
             return protocol.client(settings, observers);
         }
-        // A file lacks `client` only if the run never asks it for a client.
-        let command = self.description.client.as_ref().expect("a test uses its own client");
-        let command = self.lifecycle.fill(command, &self.lifecycle.client_values());
-        let program = Program { host: host.cloned(), ..command.into() };
-        Box::new(ChildClient::new(program, settings, Arc::clone(&observers.notes)))
+        self.program_client(host, &self.lifecycle.client_values(), settings, observers)
+    }
+
+    fn isolated_client(
+        &self,
+        host: Option<&NamespaceHandle>,
+        shared: &Path,
+        settings: &ClientSettings,
+    ) -> Result<Box<dyn KvClient>, String> {
+        let observers = &ClientObservers::discarding();
+        let Some(table) = &self.description.protocol else {
+            let values = self.lifecycle.client_values_in(shared);
+            return Ok(self.program_client(host, &values, settings, observers));
+        };
+        // The clients of a protocol share what they learn, so this one gets a protocol of its own.
+        let mut protocol_settings = self.protocol_settings(table, self.profile.clients.isolation);
+        protocol_settings.read_login(/* is_needed */ true)?;
+        let create = standard::find(table)?;
+        Ok(create(&protocol_settings)?.client(settings, observers))
     }
 
     fn probe(&self, spec: Option<&NodeSpec>, probe_address: SocketAddr) -> Box<dyn Probe> {

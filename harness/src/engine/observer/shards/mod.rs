@@ -13,10 +13,10 @@ use faults::{BoxFuture, Shards};
 use history::NodeId;
 use parking_lot::Mutex;
 use reader::verdicts::ShardComparison;
+use records::RunFolder;
 use records::recovery::Input;
 use records::shards::{ShardEvent, ShardRecord, ShardsHeader};
 use records::values::exit::Failure;
-use records::{RunFolder, start_file};
 use runner::deployment::Deployment;
 use runner::recording::recorder::{JsonLines, Recorder};
 use runner::systems::{ShardCalls, ShardReader};
@@ -60,8 +60,7 @@ impl ShardObserver {
         recorder: &Arc<Recorder>,
         seed: u64,
     ) -> Result<Arc<Self>, Failure> {
-        let start = |file| JsonLines::start(file, &ShardsHeader::CURRENT);
-        let lines = start_file(&folder.shards(), start)?;
+        let lines = JsonLines::create(&folder.shards(), &ShardsHeader::CURRENT)?;
         let observer = Arc::new(Self {
             deployment: deployment.clone(),
             calls,

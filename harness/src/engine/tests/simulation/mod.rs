@@ -30,7 +30,6 @@ use reader::verdicts::{Check, VerdictDocument};
 use records::RunFolder;
 use records::event::{Event, Sink};
 use records::values::exit::{Exit, Failure};
-use records::values::secrets::Secrets;
 use records::values::seed::Seed;
 use runner::deployment::Deployment;
 use runner::plans::{Plan, Request, Subject};
@@ -159,7 +158,6 @@ impl Simulation {
             signals: Signals { count: cluster.signals() },
             launch: launch(cluster.clone()),
             clock: clock.clone(),
-            secrets: Secrets::default(),
         };
         let ended = tokio::time::timeout(HANG_LIMIT, Box::pin(engine::run(setup))).await;
         let result = ended.unwrap_or_else(|_| Err(Failure::environment("the run hangs")));

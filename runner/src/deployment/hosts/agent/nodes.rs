@@ -65,10 +65,9 @@ impl Nodes {
             .iter()
             .map(|(&node, paths)| (node, paths.log.clone(), assertion_file(system, &paths.data)));
         let tails = Tails::start(files, Arc::clone(outbox))?;
+        Secrets::new(secrets).make_known();
         let is_embedded = false;
         let supervisor = Supervisor::start_own(is_embedded, has_disks.then_some(Mounts::Private))?;
-        Secrets::new(secrets).make_known();
-        supervisor.mask(&system.secrets())?;
         let launcher = LocalLauncher::new(supervisor, system, &paths)?;
         launcher.attach_disks(network.namespaces())?;
         let followed = Arc::clone(&tails);

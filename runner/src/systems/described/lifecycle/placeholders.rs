@@ -56,8 +56,13 @@ impl Lifecycle {
     /// Returns the values of the commands that run beside the harness.
     pub(in super::super) fn client_values(&self) -> Values {
         let Some(shared) = self.shared.lock().clone() else { return self.file_values() };
-        let values = self.file_values().with_default(SHARED, &shared);
-        self.with_certificates(values, &shared, Scope::Run)
+        self.client_values_in(&shared)
+    }
+
+    /// Like [`Self::client_values`], with this shared folder.
+    pub(in super::super) fn client_values_in(&self, shared: &Path) -> Values {
+        let values = self.file_values().with_default(SHARED, shared);
+        self.with_certificates(values, shared, Scope::Run)
     }
 
     pub(in super::super) fn node_values(&self, spec: &NodeSpec) -> Values {

@@ -6,6 +6,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `settings` | what all protocols read from the file: the login, TLS and the variables |
+//! | `secrets` | which of these values must not be recorded |
 //! | `hosts` | which node has an address or a name that a server announces |
 //! | `routing` | the client of the two protocols below: connections, deadlines and redirects |
 //! | `results` | which values these two protocols understand as the result of an operation |
@@ -17,6 +18,7 @@ pub(in crate::systems) mod http;
 pub(in crate::systems) mod redis;
 mod results;
 mod routing;
+pub(super) mod secrets;
 mod settings;
 
 pub(crate) use hosts::HostNames;

@@ -6,13 +6,9 @@ use super::HostNames;
 use crate::systems::connector::{Connector, Preamble, TlsSettings};
 use crate::systems::{Isolation, Lifecycle};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use records::values::secrets::Secret;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio_rustls::rustls::pki_types::ServerName;
-
-/// A shorter password is not masked, because it would occur in every log by chance.
-const SHORTEST_SECRET_BYTES: usize = 4;
 
 /// The settings of a protocol. They hold a password, so they are not `Debug`.
 pub(crate) struct ProtocolSettings<'a> {
@@ -30,13 +26,9 @@ pub(crate) struct ProtocolSettings<'a> {
 }
 
 impl ProtocolSettings<'_> {
-    /// Reads the user and the password. `typed` are the variables of the command line. Without `is_needed`, the
-    /// environment may lack the password, as on a host that runs only nodes.
-    pub(in super::super) fn read_login(
-        &mut self,
-        typed: &BTreeMap<String, String>,
-        is_needed: bool,
-    ) -> Result<(), String> {
+    /// Reads the user and the password. Without `is_needed`, the environment may lack the password, as on a host that
+    /// runs only nodes.
+    pub(in super::super) fn read_login(&mut self, is_needed: bool) -> Result<(), String> {
         self.user = self.text("user")?;
         let Some(key) = self.table.get("password") else { return Ok(()) };
         if key.value.is_object() {
@@ -46,12 +38,6 @@ impl ProtocolSettings<'_> {
             let value_or_empty = std::env::var(name).ok().or((!is_needed).then(String::new));
             self.password = Some(value_or_empty.ok_or_else(unset)?);
             return Ok(());
-        }
-        let names = template::names(key.text()?);
-        if let Some(name) = names.iter().find(|name| typed.contains_key(**name)) {
-            return Err(key.wrong(&format!(
-                "the plan would record `{name}=…` from the command line; write password = {{ env = \"STORE_PASSWORD\" }}"
-            )));
         }
         // A password may have braces by chance, so an unknown name is no mistake.
         self.password = Some(self.fill(key.text()?));
@@ -99,14 +85,6 @@ impl ProtocolSettings<'_> {
             }
         };
         Ok(Connector { tls: Some(Arc::new(fill_settings)), preamble })
-    }
-
-    /// Returns the forms of the password that must not be recorded.
-    pub(in super::super) fn secrets(&self) -> Vec<Secret> {
-        let password = self.password.iter().filter(|text| text.len() >= SHORTEST_SECRET_BYTES);
-        let forms = password.flat_map(|text| [text.clone(), BASE64_STANDARD.encode(text)]);
-        let forms = forms.chain(self.basic_credentials());
-        forms.map(|value| Secret { name: "password".to_owned(), value }).collect()
     }
 
     /// Returns the login as the scheme `Basic` of HTTP encodes it.

@@ -5,7 +5,6 @@ use super::{PATIENCE, TestClient, load};
 use crate::recording::exchanges::ExchangeLog;
 use flate2::read::GzEncoder;
 use history::Nanos;
-use records::values::secrets::Secrets;
 use serde_json::{Value, json};
 use std::io::Read;
 use workloads::Invocation;
@@ -179,7 +178,6 @@ async fn a_compressed_body_is_unpacked_or_not_understood() {
 #[tokio::test]
 async fn errors_and_exchanges_are_masked_before_they_are_cut() {
     let system = load(&format!("{STORE}{RAW_READ}\npassword = 'QQQ7QQQ8QQQ'"), &[]).unwrap();
-    Secrets::new(system.profile().secrets.clone()).make_known();
     let server = Server::http(&answer(503, &"QQQ7QQQ8QQQ.".repeat(40)));
     let mut client = TestClient::new(&system, "kv", &[server.address]).client;
     let read = Invocation::on_key("read", "k", Value::Null);

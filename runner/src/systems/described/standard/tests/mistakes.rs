@@ -2,6 +2,7 @@
 
 use super::load;
 use history::NodeId;
+use records::values::secrets::{arguments, masked};
 
 #[test]
 fn a_mistake_is_told_with_its_line_its_key_and_a_remedy() {
@@ -15,14 +16,13 @@ fn a_mistake_is_told_with_its_line_its_key_and_a_remedy() {
 }
 
 #[test]
-fn a_password_is_a_secret_and_never_comes_from_the_command_line() {
+fn a_password_is_a_secret_and_so_is_a_variable_in_it() {
     let keys = "variables.word = 'sesame'\nclient = { protocol = 'redis', user = 'me', password = '{word}!' }";
-    let system = load(keys, &[]).unwrap();
-    let mut text = "sesame! bWU6c2VzYW1lIQ==".to_owned();
-    system.secrets().mask(&mut text);
-    assert_eq!(text, "[masked password] [masked password]");
-    let refusal = load(keys, &["word=other"]).err().unwrap().message;
-    assert!(refusal.contains("the plan would record `word=…`"), "{refusal}");
+    load(keys, &[]).unwrap();
+    assert_eq!(masked("sesame! bWU6c2VzYW1lIQ=="), "[masked password] [masked password]");
+    load(keys, &["word=barley"]).unwrap();
+    let words = ["word=barley", "database=barley"].map(str::to_owned);
+    assert_eq!(arguments::hide(&words, "S_"), ["word=[masked S_WORD]", "database=barley"]);
 }
 
 #[test]

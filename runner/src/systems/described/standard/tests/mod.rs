@@ -30,6 +30,17 @@ fn load(keys: &str, words: &[&str]) -> Result<SharedSystem, Failure> {
     SharedSystem::load(&selection, ClientKind::Program)
 }
 
+fn client_settings(workload: &'static str, nodes: &[SocketAddr]) -> ClientSettings {
+    ClientSettings {
+        route: Route::Node(NodeId(1)),
+        addresses: (1..).map(NodeId).zip(nodes.iter().copied()).collect(),
+        attempt: PATIENCE,
+        lease_reads: false,
+        first: 0,
+        workload,
+    }
+}
+
 /// A client that is pinned to n1.
 struct TestClient {
     client: Box<dyn KvClient>,
@@ -38,14 +49,7 @@ struct TestClient {
 
 impl TestClient {
     fn new(system: &SharedSystem, workload: &'static str, nodes: &[SocketAddr]) -> Self {
-        let settings = ClientSettings {
-            route: Route::Node(NodeId(1)),
-            addresses: (1..).map(NodeId).zip(nodes.iter().copied()).collect(),
-            attempt: PATIENCE,
-            lease_reads: false,
-            first: 0,
-            workload,
-        };
+        let settings = client_settings(workload, nodes);
         Self { client: system.client(&settings, &ClientObservers::discarding()), workload }
     }
 

@@ -1,7 +1,7 @@
 //! Tests of a `cas` whose store compares versions.
 
 use super::servers::Server;
-use super::{TestClient, load};
+use super::{TestClient, client_settings, load};
 use serde_json::json;
 
 pub(super) const STORE: &str = "[client]\nprotocol = 'http'\nwrite = { method = 'PUT', path = '/' }\n\
@@ -44,4 +44,16 @@ async fn a_mismatch_needs_both_another_value_and_a_refusal_by_the_store() {
             assert!(requests[1].contains(&format!("if-match: \"V{version}\"")), "{case}");
         }
     }
+}
+
+#[tokio::test]
+async fn the_versions_of_a_crash_state_do_not_reach_the_live_clients() {
+    let system = load(STORE, &[]).unwrap();
+    let [node, state] = [1, 7].map(|value| Server::http(&answer(value, 2, "done")));
+    let mut live = TestClient::new(&system, "kv", &[node.address]);
+    let settings = client_settings("kv", &[state.address]);
+    let client = system.isolated_client(None, "shared".as_ref(), &settings).unwrap();
+    let mut isolated = TestClient { client, workload: "kv" };
+    assert_eq!(isolated.perform("read", "k", json!(null)).await, "ok 7");
+    assert_eq!(live.perform("cas", "k", json!([1, 2])).await, "ok [1,2]");
 }
