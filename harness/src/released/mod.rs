@@ -90,7 +90,11 @@ pub mod series {
 pub mod terminal {
     #[cfg(feature = "reference")]
     pub use crate::commands::simulate::episode as simulated;
-    pub use reader::output::terminal::*;
+    pub use reader::output::terminal::{
+        Terminal, annotate, announce, announce_shared_network, failure, files, install_panic_hook,
+        listing, print, print_value, progress, protect_colours, show_log, status, stream_to_stdout,
+        style, summary, to_stderr, to_stdout,
+    };
 }
 
 #[doc(hidden)]
