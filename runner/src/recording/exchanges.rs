@@ -33,6 +33,11 @@ pub(crate) fn received(text: impl FnOnce() -> String) {
     note('<', text);
 }
 
+/// Notes a doubt about how the last answer was read.
+pub(crate) fn remark(text: &str) {
+    note('!', || text.to_owned());
+}
+
 /// Adds a line to the exchange of this task's operation. A long exchange keeps its first and its last
 /// lines, with `…` between them.
 fn note(direction: char, text: impl FnOnce() -> String) {

@@ -3,8 +3,9 @@
 use crate::engine::context::RunContext;
 use records::values::exit::Failure;
 use runner::systems::Connector;
+use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// The pause before a diagnosis, and before the one that confirms it.
 const PAUSE: Duration = Duration::from_millis(1500);
@@ -14,6 +15,7 @@ const NOT_UNDERSTOOD: [&str; 3] = ["connection", NO_CONNECTION, "status-400"];
 /// The errors of a refused login, and how long they may last. A cluster may create its users after it has formed.
 const UNAUTHORIZED: [&str; 2] = ["status-401", "status-403"];
 const UNAUTHORIZED_LIMIT: Duration = Duration::from_secs(6);
+const UNTRUSTED: &str = "the server asks for a certificate and then closes the connection, so it probably does not trust the client; check `certificate` and `key` under `client.tls`, or set `ready` if it is still starting";
 
 /// Completes when waiting has become useless. `last_error` returns the last error, and for how long it has recurred.
 pub(super) async fn denied(
@@ -41,6 +43,22 @@ pub(super) async fn denied(
     }
 }
 
+/// Returns a hint for a start that has timed out with this error, if TLS or the login may explain it.
+pub(super) fn hint(run: &RunContext<'_>, error: &str) -> Option<&'static str> {
+    let has_tls = connector(run)?.has_tls();
+    match error {
+        // The client of etcd has no code of its own for "permission denied".
+        "other-error" => Some("the user may lack rights; check `user` under `client`"),
+        "status-400" | "status-421" if has_tls => {
+            Some("the server may expect another `name` or `certificate` under `client.tls`")
+        }
+        "connection" | NO_CONNECTION if has_tls => Some(
+            "some servers refuse a cipher or a certificate without an alert; check `client.tls`",
+        ),
+        _ => None,
+    }
+}
+
 /// Tries TLS with every node. One with a wrong certificate would otherwise look as if it never recovered.
 pub(super) async fn check_certificates(run: &RunContext<'_>) -> Result<(), Failure> {
     match connector(run) {
@@ -53,17 +71,29 @@ fn connector<'a>(run: &'a RunContext<'_>) -> Option<&'a Connector> {
     run.deployment.tested_system().profile().clients.connector.as_ref()
 }
 
-/// Fails if a node and the client disagree about TLS twice in a row.
+/// Fails if a node and the client disagree about TLS.
 async fn check(run: &RunContext<'_>, connector: &Connector) -> Result<(), Failure> {
     for (node, address) in run.deployment.client_addresses() {
-        if connector.diagnose(address).await.is_none() {
-            continue;
-        }
-        sleep(PAUSE).await;
-        if let Some(cause) = connector.diagnose(address).await {
+        if let Some(cause) = lasting_cause(connector, address).await {
             return Err(Failure::usage(format!("the client cannot connect to {node}: {cause}"))
                 .hint(format!("its log is {}", run.folder.node_log(node).display())));
         }
     }
     Ok(())
+}
+
+/// Returns a cause that is evident twice in a row, or that stays likely for as long as a login may be refused.
+async fn lasting_cause(connector: &Connector, address: SocketAddr) -> Option<String> {
+    if connector.diagnose(address).await.is_some() {
+        sleep(PAUSE).await;
+        return connector.diagnose(address).await;
+    }
+    let since = Instant::now();
+    while connector.seems_untrusted(address).await {
+        if since.elapsed() >= UNAUTHORIZED_LIMIT {
+            return Some(UNTRUSTED.to_owned());
+        }
+        sleep(PAUSE).await;
+    }
+    None
 }

@@ -130,7 +130,11 @@ pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> R
     };
     let Some(served) = wait(run, limit, waiting_for, step).await? else {
         let (function, error) = function_and_error();
-        return Err(timeout_failure(run, limit, function, &error));
+        let mut failure = timeout_failure(run, limit, function, &error);
+        if let Some(hint) = last_error().and_then(|(error, _)| access::hint(run, &error)) {
+            failure.hints.insert(0, hint.to_owned());
+        }
+        return Err(failure);
     };
     served?;
     access::check_certificates(run).await

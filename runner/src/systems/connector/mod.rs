@@ -15,9 +15,11 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use tls::Identity;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::pki_types::ServerName;
 
 pub(crate) trait Socket: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
 
@@ -57,17 +59,29 @@ impl Connector {
         self.tls.is_some()
     }
 
-    pub(crate) async fn connect(&self, address: SocketAddr) -> io::Result<Stream> {
-        match &self.tls {
-            Some(settings) => self.handshake(address, settings()).await,
-            None => Ok(Box::new(dial(address).await?)),
+    /// Returns the host that requests to `address` name. A server may compare it with the name in the handshake.
+    pub(crate) fn host(&self, address: SocketAddr) -> String {
+        match self.tls.as_ref().and_then(|settings| settings().name) {
+            Some(ServerName::DnsName(name)) => name.as_ref().to_owned(),
+            _ => address.to_string(),
         }
     }
 
+    pub(crate) async fn connect(&self, address: SocketAddr) -> io::Result<Stream> {
+        let Some(settings) = &self.tls else { return Ok(Box::new(dial(address).await?)) };
+        let settings = settings();
+        let identity = settings.load_identity().map_err(|why| mistake(&why))?;
+        self.handshake(address, &settings, Arc::new(identity)).await
+    }
+
     /// Opens a connection with TLS. A mistake in the settings is an error of the kind `InvalidInput`.
-    async fn handshake(&self, address: SocketAddr, settings: TlsSettings) -> io::Result<Stream> {
-        let mistake = |why: &str| io::Error::new(ErrorKind::InvalidInput, why);
-        let mut config = settings.load().map_err(|why| mistake(&why))?;
+    async fn handshake(
+        &self,
+        address: SocketAddr,
+        settings: &TlsSettings,
+        identity: Arc<Identity>,
+    ) -> io::Result<Stream> {
+        let mut config = settings.load(identity).map_err(|why| mistake(&why))?;
         config.alpn_protocols.extend(self.preamble.alpn.map(<[u8]>::to_vec));
         let mut stream = dial(address).await?;
         if let Some(request) = self.preamble.tls_request {
@@ -79,7 +93,7 @@ impl Connector {
                 _ => return Err(io::Error::other("the server has refused the connection")),
             }
         }
-        let name = settings.name.unwrap_or_else(|| address.ip().into());
+        let name = settings.name.clone().unwrap_or_else(|| address.ip().into());
         let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await?;
         let (reader, writer) = tokio::io::split(stream);
         Ok(Box::new(tokio::io::join(LenientReader(reader), writer)))
@@ -87,6 +101,10 @@ impl Connector {
 }
 
 const NO_TLS: &str = "the server answers without TLS; turn it on there, or remove `client.tls`";
+
+fn mistake(why: &str) -> io::Error {
+    io::Error::new(ErrorKind::InvalidInput, why)
+}
 
 async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     let stream = TcpStream::connect(address).await?;

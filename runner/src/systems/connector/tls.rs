@@ -1,13 +1,16 @@
 //! Reads the certificates of a client, and verifies those of servers.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::client::{
+    ResolvesClientCert, verify_server_cert_signed_by_trust_anchor, verify_server_name,
+};
 use rustls::crypto::{self, WebPkiSupportedAlgorithms};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject};
 use rustls::server::ParsedCertificate;
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::sign::CertifiedKey;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio_rustls::rustls;
 
 /// The table `client.tls`, with its placeholders filled in.
@@ -25,7 +28,7 @@ pub(crate) struct TlsSettings {
 
 impl TlsSettings {
     /// Reads the files. Each connection does so, because a command of the run may write or replace them.
-    pub(super) fn load(&self) -> Result<ClientConfig, String> {
+    pub(super) fn load(&self, identity: Arc<Identity>) -> Result<ClientConfig, String> {
         #[allow(deprecated, reason = "the traffic of a test needs no post-quantum key exchange")]
         let provider = Arc::new(crypto::ring::default_provider());
         let verifier = Verifier {
@@ -38,8 +41,12 @@ impl TlsSettings {
             .map_err(|error| error.to_string())?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
+        Ok(builder.with_client_cert_resolver(identity))
+    }
+
+    pub(super) fn load_identity(&self) -> Result<Identity, String> {
         let Some((certificate, key)) = &self.identity else {
-            return Ok(builder.with_no_client_auth());
+            return Ok(Identity::default());
         };
         let keys = read::<PrivateKeyDer<'_>>(key, "unencrypted private key")?;
         let signer = crypto::ring::sign::any_supported_type(&keys[0])
@@ -49,7 +56,45 @@ impl TlsSettings {
         if let Err(Error::InconsistentKeys(_)) = identity.keys_match() {
             return Err(format!("{key} is not the key of {certificate}; check `client.tls`"));
         }
-        Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))))
+        Ok(Identity::new(identity))
+    }
+}
+
+/// The client's certificate in one handshake, if it has one.
+#[derive(Debug, Default)]
+pub(super) struct Identity {
+    key: Option<Arc<CertifiedKey>>,
+    was_requested: AtomicBool,
+}
+
+impl Identity {
+    fn new(key: CertifiedKey) -> Self {
+        Self { key: Some(Arc::new(key)), was_requested: AtomicBool::new(false) }
+    }
+
+    /// Returns a new, self-signed certificate, which no server can trust.
+    pub(super) fn untrusted() -> Option<Self> {
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).ok()?;
+        let certificate = rcgen::CertificateParams::default().self_signed(&key).ok()?;
+        let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
+        let signer = crypto::ring::sign::any_supported_type(&key).ok()?;
+        Some(Self::new(CertifiedKey::new(vec![certificate.der().clone()], signer)))
+    }
+
+    /// Returns whether the server has asked for a certificate.
+    pub(super) fn was_requested(&self) -> bool {
+        self.was_requested.load(Ordering::Relaxed)
+    }
+}
+
+impl ResolvesClientCert for Identity {
+    fn resolve(&self, _: &[&[u8]], _: &[rustls::SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        self.was_requested.store(true, Ordering::Relaxed);
+        self.key.clone()
+    }
+
+    fn has_certs(&self) -> bool {
+        self.key.is_some()
     }
 }
 

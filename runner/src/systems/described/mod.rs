@@ -338,7 +338,9 @@ impl DescribedSystem {
             }
         }
         self.check_programs(commands)?;
-        let warning = self.lifecycle.check_user()?;
+        let mut warnings = self.lifecycle.misleading_texts();
+        warnings.extend(self.lifecycle.check_user()?);
+        let warning = (!warnings.is_empty()).then(|| warnings.join("; "));
         let version = self.version.get_or_init(|| self.ask_version()).clone();
         Ok(Installation { version: Some(version), warning })
     }

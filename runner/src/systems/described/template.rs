@@ -216,6 +216,29 @@ pub(super) fn names(text: &str) -> Vec<&str> {
     pieces(text).into_iter().flat_map(names_in).collect()
 }
 
+/// Returns the last line of `text` if it only indents what follows, with or without the dash of a YAML item.
+pub(super) fn indentation(text: &str) -> Option<&str> {
+    let line = text.rsplit('\n').next()?;
+    let is_item = line.trim() == "-" && line.ends_with(' ');
+    (is_item || line.trim().is_empty()).then_some(line)
+}
+
+/// Returns the number of a line with a list of lines, and beside it some text that only one of those lines gets. A
+/// list within brackets is meant that way.
+pub(super) fn line_with_unrepeated_text(text: &str) -> Option<usize> {
+    let index = text.lines().position(|line| {
+        line.match_indices('{').any(|(start, _)| {
+            let (before, rest) = line.split_at(start);
+            let Some((Piece::List(list), length)) = list_at(rest) else { return false };
+            let after = rest[length..].trim();
+            let is_alone = indentation(before).is_some() && after.is_empty();
+            let is_in_brackets = after.starts_with([']', ')', '}']);
+            list.separator.is_none() && !is_alone && !is_in_brackets
+        })
+    })?;
+    Some(index + 1)
+}
+
 /// Splits a text into placeholders and what lies between them.
 pub(super) fn pieces(text: &str) -> Vec<Piece<'_>> {
     let mut pieces = Vec::new();

@@ -130,13 +130,23 @@ impl Values {
 
     /// Replaces all known placeholders in a text.
     pub(super) fn fill(&self, text: &str) -> String {
-        let fill = |piece| match piece {
-            Piece::Text(text) => text.to_owned(),
-            Piece::Name(name) => self.get(name).unwrap_or_else(|| format!("{{{name}}}")),
-            Piece::Doubled(name) => format!("{{{}}}", self.get(name).as_deref().unwrap_or(name)),
-            Piece::List(list) => self.items(list).join(list.separator.unwrap_or("\n")),
-        };
-        template::pieces(text).into_iter().map(fill).collect()
+        let mut filled = String::new();
+        for piece in template::pieces(text) {
+            let part = match piece {
+                Piece::Text(text) => text.to_owned(),
+                Piece::Name(name) => self.get(name).unwrap_or_else(|| format!("{{{name}}}")),
+                Piece::Doubled(name) => {
+                    format!("{{{}}}", self.get(name).as_deref().unwrap_or(name))
+                }
+                Piece::List(list) => {
+                    let new_line =
+                        format!("\n{}", template::indentation(&filled).unwrap_or_default());
+                    self.items(list).join(list.separator.unwrap_or(&new_line))
+                }
+            };
+            filled.push_str(&part);
+        }
+        filled
     }
 
     /// Like [`fill`](Self::fill), for a word of a command, which may become several words or none.
@@ -232,6 +242,9 @@ pub(super) mod tests {
             ("{peers(; ):{address}:1}", "10.77.0.1:1; 10.77.0.3:1"),
             ("{each:server.{number}={node}}\n", "server.1=n1\nserver.2=n2\nserver.3=n3\n"),
             (r#"{"m":[{peers:{"id":{number}}}]}"#, r#"{"m":[{"id":1},{"id":3}]}"#),
+            ("a:\n  {each_peer:{node}: 1}", "a:\n  n1: 1\n  n3: 1"),
+            ("a:\n  - {each_peer:{node}}", "a:\n  - n1\n  - n3"),
+            ("a = [{each_peer:{number},}]", "a = [1,\n3,]"),
             ("cluster { name: {node} }", "cluster { name: n2 }"),
             ("{{w:1}} {{node}} {all: true} {}{x", "{w:1} {n2} {all: true} {}{x"),
             ("{all:{node}", "{all:n2"),

@@ -23,9 +23,10 @@ const PREAMBLE: Preamble = Preamble {
 };
 const NO_USER: &str = "etcdserver: user name is empty";
 /// The errors that another attempt to log in would get too.
-const REFUSALS: [&str; 3] = [
+const REFUSALS: [&str; 4] = [
     NO_USER,
     "etcdserver: authentication failed, invalid user ID or password",
+    "auth: authentication failed, password was given for no password user",
     "etcdserver: authentication is not enabled",
 ];
 
@@ -33,7 +34,10 @@ pub(in crate::systems) fn create(
     settings: &ProtocolSettings<'_>,
 ) -> Result<Box<dyn Protocol>, String> {
     settings.table.allow(&["protocol", "user", "password", "tls"])?;
-    let login = (settings.user.is_some() || settings.password.is_some()).then(|| {
+    // Without a token, etcd takes the user from the common name of the client's certificate.
+    let needs_token =
+        settings.password.is_some() || settings.user.is_some() && settings.certificate().is_none();
+    let login = needs_token.then(|| {
         let user = settings.user.clone().unwrap_or_else(|| "root".to_owned());
         Arc::new(Login::new(user, settings.password.clone().unwrap_or_default()))
     });

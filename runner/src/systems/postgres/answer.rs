@@ -4,6 +4,23 @@ use postgres_protocol::message::backend::{ErrorFields, Message};
 use std::io;
 use tokio_postgres::fallible_iterator::FallibleIterator;
 
+/// A part of the warning about a cancelled wait for a replica, in each language of PostgreSQL 15. A proxy may pass on
+/// the text without the routine, and the SQLSTATE is that of any warning.
+const CANCELLED_WAIT: [&str; 12] = [
+    "wait for synchronous replication",
+    "auf synchrone Replikation",
+    "replicación sincrónica",
+    "réplication synchrone",
+    "replica sincrona",
+    "同期レプリケーションの待",
+    "სინქრონული რეპლიკაციის მოლოდინის",
+    "동기식 복제 작업",
+    "ожидания синхронной репликации",
+    "på synkron replikering",
+    "очікування синхронної реплікації",
+    "等待同步复制",
+];
+
 /// The messages between a query and `ReadyForQuery`.
 #[derive(Default)]
 pub(super) struct Answer {
@@ -92,7 +109,7 @@ impl Report {
     /// is shutting down, or had no open transaction.
     pub(super) fn doubts_commit(&self) -> bool {
         self.routine == "SyncRepWaitForLSN"
-            || self.message.contains("wait for synchronous replication")
+            || CANCELLED_WAIT.iter().any(|part| self.message.contains(part))
             || ["57P01", "25P01"].contains(&self.state.as_str())
     }
 }

@@ -34,19 +34,30 @@ pub(in crate::systems) fn create(
         user,
     };
     let isolation = settings.isolation.unwrap_or(Isolation::Serializable);
-    Ok(Box::new(PostgresProtocol { login, isolation }))
+    // Released files may map the name `client` to a user, so the certificate keeps that name.
+    let advice = if settings.user.is_none()
+        && settings.certificate() == Some("{client_certificate}")
+    {
+        "the user is `postgres`, but the certificate is made out to `client`; to log in by certificate, add `user = \"postgres\"` under `client`, and otherwise check `password`"
+    } else {
+        "check `user`, `password`, `database` and `tls` under `client`"
+    };
+    Ok(Box::new(PostgresProtocol { login, isolation, advice }))
 }
 
 struct PostgresProtocol {
     login: Login,
     isolation: Isolation,
+    /// What to do about a refused login.
+    advice: &'static str,
 }
 
 impl Protocol for PostgresProtocol {
     fn clients(&self) -> ClientProfile {
         let login = self.login.clone();
+        let advice = self.advice;
         ClientProfile {
-            set_up: Some(Arc::new(move |nodes| Box::pin(set_up(login.clone(), nodes)))),
+            set_up: Some(Arc::new(move |nodes| Box::pin(set_up(login.clone(), advice, nodes)))),
             connector: Some(self.login.connector.clone()),
             ..super::clients(self.isolation)
         }
@@ -66,7 +77,11 @@ impl Protocol for PostgresProtocol {
 }
 
 /// Creates the tables on the first node that is a primary.
-async fn set_up(login: Login, nodes: BTreeMap<NodeId, SocketAddr>) -> Result<(), SetUpError> {
+async fn set_up(
+    login: Login,
+    advice: &str,
+    nodes: BTreeMap<NodeId, SocketAddr>,
+) -> Result<(), SetUpError> {
     let mut last_error = SetUpError { why: SqlError::NoPrimary.to_string(), is_final: false };
     for (node, address) in nodes {
         let step = async {
@@ -77,7 +92,6 @@ async fn set_up(login: Login, nodes: BTreeMap<NodeId, SocketAddr>) -> Result<(),
             }
             Ok(is_primary)
         };
-        let advice = "check `user`, `password`, `database` and `tls` under `client`";
         match within(SET_UP_LIMIT, step).await {
             Ok(true) => return Ok(()),
             Ok(false) => {}

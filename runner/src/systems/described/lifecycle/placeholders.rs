@@ -134,6 +134,35 @@ impl Lifecycle {
         unset
     }
 
+    /// Returns a warning for each text that means something else than it seems to. Released files may rely on that.
+    pub(in super::super) fn misleading_texts(&self) -> Vec<String> {
+        let mut warnings = Vec::from_iter(self.unfilled_variable());
+        for file in self.description.kinds.iter().flat_map(|kind| &kind.files) {
+            if let Some(number) = template::line_with_unrepeated_text(&file.text) {
+                warnings.push(format!(
+                    "line {number} of `{}`: the text beside the list is written only once; to repeat it for each node, move it into the braces",
+                    file.path.display()
+                ));
+            }
+        }
+        warnings
+    }
+
+    /// Describes the first variable of `environment` whose placeholder stays plain text, with the remedy.
+    fn unfilled_variable(&self) -> Option<String> {
+        if self.has_folders || self.project.is_some() {
+            return None;
+        }
+        let main = self.description.main();
+        let port = main.ports.client.map_or("PORT".to_owned(), |port| port.to_string());
+        main.environment.iter().find_map(|(variable, value)| {
+            let name = template::names(value).into_iter().find(|name| template::is_built_in(name))?;
+            Some(format!(
+                "`environment.{variable}` keeps `{{{name}}}` as plain text, because these nodes have no folders of their own; add `ready = {port}` to give them folders and fill it in"
+            ))
+        })
+    }
+
     /// Checks that each command has the placeholders of the `environment` variables that it reads.
     pub(in super::super) fn check_environment(&self) -> Result<(), String> {
         let file = &self.description;
@@ -247,6 +276,22 @@ mod tests {
         let mixed = lifecycle(&format!("{text}\nsetup = 'go $HARNESS_CLIENT_KEY'"), &[]);
         assert!(mixed.has_certificates);
         assert_eq!(mixed.start(&spec(1)).args[0], "mine");
+    }
+
+    #[test]
+    fn a_text_that_keeps_a_surprising_meaning_gets_a_warning() {
+        for (keys, expected) in [
+            ("environment.ID = '{node}'", "`environment.ID` keeps `{node}` as plain text"),
+            ("environment.ID = '{node}'\nready = 1", "none"),
+            ("environment.FORMAT = '{level}'", "none"),
+            ("files.a = 'peer {each:{node}}'", "line 1 of `a`"),
+            ("files.a = \"b:\\n- {each:{node}}:1\"", "line 2 of `a`"),
+            ("files.a = '  - {each:{node}:1}'", "none"),
+            ("files.a = 'b = [{each:{number},}] {all:{node}}'", "none"),
+        ] {
+            let warning = lifecycle(&format!("start = 'go'\n{keys}"), &[]).misleading_texts().pop();
+            assert!(warning.as_deref().unwrap_or("none").starts_with(expected), "{warning:?}");
+        }
     }
 
     #[test]

@@ -9,12 +9,14 @@
 //! | `secrets` | which of these values must not be recorded |
 //! | `hosts` | which node has an address or a name that a server announces |
 //! | `routing` | the client of the two protocols below: connections, deadlines and redirects |
+//! | `open_writes` | which operations write the same value at the same time |
 //! | `results` | which values these two protocols understand as the result of an operation |
 //! | `redis` | the commands of Redis, and what its errors prove |
 //! | `http` | requests and answers that the file describes |
 
 mod hosts;
 pub(in crate::systems) mod http;
+mod open_writes;
 pub(in crate::systems) mod redis;
 mod results;
 mod routing;

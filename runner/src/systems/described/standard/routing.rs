@@ -8,6 +8,7 @@
 //! - A connection is used again only after a whole answer, so a late answer is never taken for that of a later request.
 
 use super::super::request::{ModelRequest, Request};
+use super::open_writes::{OpenWrite, OpenWrites};
 use super::{HostNames, results};
 use crate::systems::{ClientNotes, ClientObservers, ClientSettings, Route};
 use history::NodeId;
@@ -49,6 +50,15 @@ impl Call<'_> {
     /// Returns the value that a `cas` expects.
     pub(super) fn expected(&self) -> Option<&Value> {
         self.value.get("from").or(self.value.get(0))
+    }
+
+    /// Returns the value that a `write` or a `cas` stores.
+    fn new_value(&self) -> Option<&Value> {
+        match self.f {
+            "write" => Some(self.value),
+            "cas" => self.value.get("to").or(self.value.get(1)),
+            _ => None,
+        }
     }
 }
 
@@ -92,6 +102,11 @@ pub(super) trait Transport: Send + Sync + 'static {
     /// Returns whether the condition of a `cas` is a version that a read has shown.
     fn compares_versions(&self) -> bool {
         false
+    }
+
+    /// Returns the writes in progress, if a server may confirm a `cas` merely because its new value is there.
+    fn open_writes(&self) -> Option<&OpenWrites> {
+        None
     }
 
     /// Sends an operation once. After an error, the outcome is unknown and the connection useless.
@@ -165,8 +180,9 @@ impl<T: Transport> RoutingClient<T> {
             limit: self.settings.attempt,
         };
         let end = Instant::now() + time_limit;
+        let write = self.begin_write(&call);
         let (node, reply) = if call.f == "cas" && self.transport.compares_versions() {
-            self.read_and_swap(&mut call, end).await?
+            self.read_and_swap(&mut call, write.as_deref(), end).await?
         } else {
             self.follow(&mut call, end).await?
         };
@@ -190,12 +206,17 @@ impl<T: Transport> RoutingClient<T> {
         outcome.inspect_err(|error| self.note_error(node, call.f, error))
     }
 
+    fn begin_write(&self, call: &Call<'_>) -> Option<Arc<OpenWrite>> {
+        Some(self.transport.open_writes()?.begin(call.key, call.new_value()?))
+    }
+
     /// Performs a `cas` on a store that compares versions: reads the key, and then sends the conditional write. A
     /// refused write is a mismatch if the read has found another value, because the checkers treat a mismatch as such a
     /// read. Otherwise it is a conflict, because a version may change while the value stays.
     async fn read_and_swap(
         &mut self,
         cas: &mut Call<'_>,
+        write: Option<&OpenWrite>,
         end: Instant,
     ) -> Result<(NodeId, Reply), ClientError> {
         let mut read = Call { f: "read", value: &Value::Null, ..*cas };
@@ -213,8 +234,15 @@ impl<T: Transport> RoutingClient<T> {
             }
             other => return Ok((read_node, other)),
         };
-        let has_other_value = found.is_some_and(|value| Some(&value) != cas.expected());
-        match self.follow(cas, end).await? {
+        let has_other_value = found.is_some() && found.as_ref() != cas.expected();
+        let answered = self.follow(cas, end).await?;
+        let is_change = cas.expected() != cas.new_value();
+        let may_be_redundant = write.is_some_and(|write| write.may_be_redundant(found.as_ref()));
+        match answered {
+            (write_node, Reply::Done(_) | Reply::Empty) if is_change && may_be_redundant => {
+                let why = "the key may have held the new value, and `If-Match` then need not fail";
+                Ok((write_node, Reply::Error(unknown("same-value", why))))
+            }
             (write_node, Reply::Mismatch) if !has_other_value => Ok((write_node, Reply::Conflict)),
             (_, Reply::Mismatch) => {
                 // The write may have been redirected, but the node of the read has shown the other value.

@@ -94,6 +94,11 @@ impl ProtocolSettings<'_> {
         Some(BASE64_STANDARD.encode(format!("{user}:{password}")))
     }
 
+    /// Returns `tls.certificate`, as the file has it.
+    pub(crate) fn certificate(&self) -> Option<&str> {
+        self.table.get("tls")?.get("certificate")?.value.as_str()
+    }
+
     /// Returns the text or the number under a key of the table, with the variables filled in.
     pub(crate) fn text(&self, name: &str) -> Result<Option<String>, String> {
         let Some(key) = self.table.get(name) else { return Ok(None) };

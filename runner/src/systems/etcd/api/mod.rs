@@ -129,8 +129,9 @@ pub(super) fn channel_over(
     address: SocketAddr,
     connect_limit: Duration,
 ) -> Channel {
+    let host = connector.host(address);
     let uri = |scheme: &str| -> Uri {
-        format!("{scheme}://{address}").parse().expect("a socket address is a valid authority")
+        format!("{scheme}://{host}").parse().expect("an address or a DNS name is a valid authority")
     };
     // etcd takes the user from a client's certificate only if the requests say `https`.
     Endpoint::from(uri("http"))

@@ -136,6 +136,7 @@ async fn the_answers_to_a_write_and_its_commit_decide_the_outcome() {
         ("commit", "C QUEUED", unconfirmed),
         ("commit", "N C01000|Mcanceling wait for synchronous replication; C COMMIT", unconfirmed),
         ("commit", "N C01000|Mannulation|RSyncRepWaitForLSN; C COMMIT", unconfirmed),
+        ("commit", "N C01000|Mstorniere Warten auf synchrone Replikation; C COMMIT", unconfirmed),
         ("commit", "N C25P01; C COMMIT", unconfirmed),
         ("insert", "E C57P01", "Definite server-error"),
         ("insert", "C INSERT 0 0", "Definite not-applied"),

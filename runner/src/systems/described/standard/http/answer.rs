@@ -3,8 +3,10 @@
 use super::super::super::file::client::ClientKey;
 use super::super::routing::{Reply, unknown};
 use super::response::Answer;
+use crate::recording::exchanges;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use serde_json::Value;
+use serde_json::{Value, json};
+use std::sync::atomic::{AtomicBool, Ordering};
 use workloads::ClientError;
 
 /// The keys of an operation that describe its answers.
@@ -18,6 +20,8 @@ const CREATING: [&str; 3] = ["write", "add", "enqueue"];
 const WITHOUT_VALUE: [&str; 3] = ["cas", "delete", "remove"];
 /// The operations that return numbers, which a store may keep as texts.
 const NUMERIC: [&str; 3] = ["read", "dequeue", "drain"];
+/// What a proof says about an answer that is both a result and a refusal.
+const AMBIGUOUS: &str = "this answer also matches `refused` or `redirect` of `client`; if it is a refusal, repeat that entry in the operation";
 
 /// The answers with one status, or those among them with a certain body.
 #[derive(Default, PartialEq)]
@@ -82,6 +86,13 @@ impl Condition {
         }
     }
 
+    /// Returns whether the condition asks only for what a server sends when it leaves a field unset.
+    fn is_of_unset_field(&self) -> bool {
+        let (None, Some((_, expected))) = (&self.contains, &self.field) else { return false };
+        let zeros = [json!(false), json!(0), json!(""), json!([]), json!({})];
+        expected.as_ref().is_none_or(|value| zeros.contains(value))
+    }
+
     /// Returns whether this condition holds for all answers of `other`, and for more.
     fn is_wider_than(&self, other: &Self) -> bool {
         let own_text = self.contains.as_deref().unwrap_or_default();
@@ -108,10 +119,39 @@ enum Meaning {
     Ok,
 }
 
+/// An entry of the file.
+struct Rule {
+    condition: Condition,
+    meaning: Meaning,
+    /// Whether an answer has matched this rule and no refusal.
+    has_matched_alone: AtomicBool,
+}
+
+impl Rule {
+    fn new(condition: Condition, meaning: Meaning) -> Self {
+        Self { condition, meaning, has_matched_alone: AtomicBool::new(false) }
+    }
+
+    fn is_refusal(&self) -> bool {
+        matches!(self.meaning, Meaning::Redirect | Meaning::Refused)
+    }
+
+    /// Returns whether this result may be meant as an exception to a refusal for all operations, as "error: no key" is
+    /// to "error". Released files rely on that, and a refusal in its place would hide lost keys.
+    fn may_be_exception_to(&self, refusal: &Self) -> bool {
+        let is_explicit_refusal =
+            refusal.meaning == Meaning::Redirect || !refusal.condition.is_of_unset_field();
+        if is_explicit_refusal && self.condition.is_of_unset_field() {
+            return false;
+        }
+        !self.has_matched_alone.load(Ordering::Relaxed)
+    }
+}
+
 /// How the answers to one operation are read.
 pub(super) struct AnswerRules {
     /// In order of precedence. An operation's own refusals come first, because they claim nothing about the data.
-    conditions: Vec<(Condition, Meaning)>,
+    rules: Vec<Rule>,
     /// The JSON pointer to the value. Without it, the value is the whole body.
     value: Option<String>,
     is_base64: bool,
@@ -122,13 +162,13 @@ impl AnswerRules {
     /// `general` is the table `client`, whose keys hold for all operations. A condition that is listed twice keeps its first meaning.
     pub(super) fn parse(table: &ClientKey, general: &ClientKey) -> Result<Self, String> {
         check_outcomes(table)?;
-        let conditions = parse_conditions(table, general)?;
+        let rules = parse_rules(table, general)?;
         let decode = table.get("decode");
         if let Some(key) = decode.filter(|key| key.value != "base64") {
             return Err(key.wrong("expected \"base64\""));
         }
         let value = table.get("value").map(pointer).transpose()?;
-        Ok(Self { conditions, value, is_base64: decode.is_some() })
+        Ok(Self { rules, value, is_base64: decode.is_some() })
     }
 
     /// Interprets the answer to the function `f`.
@@ -155,21 +195,40 @@ impl AnswerRules {
         }
     }
 
-    /// Returns the meaning of the first narrowest condition that may hold, if the answer certainly has that meaning.
+    /// Returns the meaning of the rule that decides, if the answer certainly has that meaning.
     fn meaning(&self, answer: &Answer) -> Option<Meaning> {
-        let mut possible = Vec::from_iter(&self.conditions);
-        possible.retain(|(condition, _)| condition.holds(answer) != Some(false));
-        let (_, meaning) = possible.iter().find(|(condition, _)| {
-            !possible.iter().any(|(other, _)| condition.is_wider_than(other))
-        })?;
-        self.listed(*meaning)
+        let meaning = self.deciding_rule(answer)?.meaning;
+        self.listed(meaning)
             .any(|condition| condition.holds(answer) == Some(true))
-            .then_some(*meaning)
+            .then_some(meaning)
+    }
+
+    /// Chooses among the narrowest rules that may hold. A refusal wins, unless an earlier rule may be an exception to it.
+    fn deciding_rule(&self, answer: &Answer) -> Option<&Rule> {
+        let mut possible = Vec::from_iter(&self.rules);
+        possible.retain(|rule| rule.condition.holds(answer) != Some(false));
+        let mut narrowest = possible.clone();
+        narrowest.retain(|rule| {
+            !possible.iter().any(|other| rule.condition.is_wider_than(&other.condition))
+        });
+        let first = *narrowest.first()?;
+        if first.is_refusal() || first.condition.holds(answer).is_none() {
+            return Some(first);
+        }
+        let refusals = Vec::from_iter(narrowest.into_iter().filter(|rule| rule.is_refusal()));
+        if refusals.is_empty() {
+            first.has_matched_alone.store(true, Ordering::Relaxed);
+        } else if let Some(refusal) = refusals.iter().find(|rule| !first.may_be_exception_to(rule))
+        {
+            return Some(refusal);
+        } else {
+            exchanges::remark(AMBIGUOUS);
+        }
+        Some(first)
     }
 
     fn listed(&self, wanted: Meaning) -> impl Iterator<Item = &Condition> {
-        let listed = self.conditions.iter().filter(move |(_, meaning)| *meaning == wanted);
-        listed.map(|(condition, _)| condition)
+        self.rules.iter().filter(move |rule| rule.meaning == wanted).map(|rule| &rule.condition)
     }
 
     /// Returns whether an answer without a meaning has the status of a success, and a body that no cut explains.
@@ -248,11 +307,8 @@ fn check_outcomes(table: &ClientKey) -> Result<(), String> {
 
 /// Returns the conditions of an operation with their meanings. Without the key `ok`, the
 /// `OK_STATUSES` mean success.
-fn parse_conditions(
-    table: &ClientKey,
-    general: &ClientKey,
-) -> Result<Vec<(Condition, Meaning)>, String> {
-    let mut conditions: Vec<(Condition, Meaning)> = Vec::new();
+fn parse_rules(table: &ClientKey, general: &ClientKey) -> Result<Vec<Rule>, String> {
+    let mut rules: Vec<Rule> = Vec::new();
     for (key, meaning) in [
         (table.get("redirect"), Meaning::Redirect),
         (table.get("refused"), Meaning::Refused),
@@ -264,12 +320,12 @@ fn parse_conditions(
     ] {
         let Some(key) = key else { continue };
         let mut listed = Condition::parse_all(key)?;
-        listed.retain(|condition| conditions.iter().all(|(earlier, _)| earlier != condition));
-        conditions.extend(listed.into_iter().map(|condition| (condition, meaning)));
+        listed.retain(|condition| rules.iter().all(|earlier| earlier.condition != *condition));
+        rules.extend(listed.into_iter().map(|condition| Rule::new(condition, meaning)));
     }
     if table.get("ok").is_none() {
-        let ok = |status| (Condition { status, ..Condition::default() }, Meaning::Ok);
-        conditions.extend(OK_STATUSES.map(ok));
+        let ok = |status| Rule::new(Condition { status, ..Condition::default() }, Meaning::Ok);
+        rules.extend(OK_STATUSES.map(ok));
     }
-    Ok(conditions)
+    Ok(rules)
 }

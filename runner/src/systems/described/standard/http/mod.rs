@@ -11,6 +11,7 @@ mod versions;
 
 use super::super::file::client::ClientKey;
 use super::super::file::workloads::{DEFAULT_WORKLOADS, missing_operation};
+use super::open_writes::OpenWrites;
 use super::routing::{ANSWER_LIMIT_BYTES, Call, Reply, RoutingClient, Transport};
 use super::{HostNames, Protocol, ProtocolSettings};
 use crate::recording::exchanges;
@@ -19,8 +20,8 @@ use crate::systems::{ClientObservers, ClientProfile, ClientSettings};
 use answer::AnswerRules;
 use http_body_util::{BodyExt, Limited};
 use hyper::client::conn::http1;
-use hyper::header::HOST;
-use hyper::{Method, Request};
+use hyper::header::{HOST, HeaderName, IF_MATCH};
+use hyper::{HeaderMap, Method, Request};
 use hyper_util::rt::TokioIo;
 use records::values::exit::nearest;
 use request::RequestTemplate;
@@ -77,7 +78,7 @@ pub(in crate::systems) fn create(
     let workloads =
         workloads(table, settings.workloads, &Vec::from_iter(operations.keys().copied()))?;
     let connector = settings.connector(Preamble::default())?;
-    let operations = Arc::new(Operations { by_name: operations, versions, connector });
+    let operations = Arc::new(Operations::new(operations, versions, connector));
     let hosts = Arc::clone(&settings.hosts);
     Ok(Box::new(Http { operations, workloads, hosts }))
 }
@@ -133,7 +134,8 @@ impl Protocol for Http {
 struct Connection {
     sender: http1::SendRequest<String>,
     driver: AbortHandle,
-    address: SocketAddr,
+    /// The default of the header `Host`.
+    host: String,
 }
 
 impl Connection {
@@ -141,22 +143,34 @@ impl Connection {
         let stream = connector.connect(address).await.map_err(|error| error.to_string())?;
         let stream = TokioIo::new(stream);
         let (sender, driver) = http1::handshake(stream).await.map_err(|error| error.to_string())?;
-        Ok(Self { sender, driver: tokio::spawn(driver).abort_handle(), address })
+        Ok(Self {
+            sender,
+            driver: tokio::spawn(driver).abort_handle(),
+            host: connector.host(address),
+        })
     }
 
-    async fn ask(&mut self, mut request: Request<String>) -> Result<Answer, String> {
-        let host = self.address.to_string().parse().map_err(|_| "no valid host".to_owned())?;
+    /// Sends a request and reads its answer. Of their headers, only the `shown` ones are noted.
+    async fn ask(
+        &mut self,
+        mut request: Request<String>,
+        shown: &[HeaderName],
+    ) -> Result<Answer, String> {
+        let host = self.host.parse().map_err(|_| "no valid host".to_owned())?;
         request.headers_mut().entry(HOST).or_insert(host);
         let is_head = request.method() == Method::HEAD;
-        // Headers are left out, because they may hold tokens that are not known as secrets.
-        exchanges::sent(|| format!("{} {} {}", request.method(), request.uri(), request.body()));
+        exchanges::sent(|| {
+            let headers = describe_headers(request.headers(), shown);
+            format!("{} {} {headers}{}", request.method(), request.uri(), request.body())
+        });
         let answered = self.sender.send_request(request).await;
         let (head, body) = answered.map_err(|error| error.to_string())?.into_parts();
         let body = Limited::new(body, ANSWER_LIMIT_BYTES).collect().await;
         let body = body.map_err(|error| error.to_string())?.to_bytes();
         let answer = Answer::new(&head, &body, is_head);
         exchanges::received(|| {
-            format!("{} {}", head.status, answer.text.clone().unwrap_or_else(|| answer.quoted()))
+            let body = answer.text.clone().unwrap_or_else(|| answer.quoted());
+            format!("{} {}{body}", head.status, describe_headers(&head.headers, shown))
         });
         Ok(answer)
     }
@@ -168,14 +182,41 @@ impl Drop for Connection {
     }
 }
 
+fn describe_headers(headers: &HeaderMap, shown: &[HeaderName]) -> String {
+    let mut parts = Vec::new();
+    for (name, value) in headers.iter().filter(|(name, _)| shown.contains(name)) {
+        parts.push(format!("[{name}: {}] ", String::from_utf8_lossy(value.as_bytes())));
+    }
+    parts.sort();
+    parts.concat()
+}
+
 /// The operations of a file.
 struct Operations {
     by_name: BTreeMap<&'static str, (RequestTemplate, AnswerRules)>,
     versions: Option<Versions>,
     connector: Connector,
+    /// The headers that a proof shows.
+    shown: Vec<HeaderName>,
+    /// Present if the condition of a `cas` is `If-Match`.
+    open_writes: Option<OpenWrites>,
 }
 
 impl Operations {
+    fn new(
+        by_name: BTreeMap<&'static str, (RequestTemplate, AnswerRules)>,
+        versions: Option<Versions>,
+        connector: Connector,
+    ) -> Self {
+        let mut shown =
+            Vec::from_iter(by_name.values().flat_map(|(request, _)| request.shown_headers()));
+        shown.extend(versions.iter().flat_map(Versions::headers));
+        let has_if_match =
+            by_name.get("cas").is_some_and(|(cas, _)| cas.shown_headers().contains(&IF_MATCH));
+        let open_writes = has_if_match.then(OpenWrites::default);
+        Self { by_name, versions, connector, shown, open_writes }
+    }
+
     /// Returns a request without an effect that may precede `call`. A function of a model may have any effect.
     fn read_before(&self, call: &Call<'_>) -> Option<Request<String>> {
         if call.f == "read" || call.workload == ExternalModel::NAME {
@@ -202,7 +243,7 @@ impl Transport for Operations {
             return Ok(connection);
         }
         if let Some(read) = self.read_before(call) {
-            connection.ask(read).await?;
+            connection.ask(read, &self.shown).await?;
             return Connection::open(&self.connector, address).await;
         }
         tokio::time::sleep(CLOSE_DELAY.min(call.limit / 2)).await;
@@ -216,6 +257,10 @@ impl Transport for Operations {
 
     fn compares_versions(&self) -> bool {
         self.versions.is_some()
+    }
+
+    fn open_writes(&self) -> Option<&OpenWrites> {
+        self.open_writes.as_ref()
     }
 
     /// Builds the request of an operation, sends it, and interprets the answer. If the store compares versions, a read
@@ -233,7 +278,7 @@ impl Transport for Operations {
             _ => Version::new(),
         };
         let answer = match template.fill(call, &version) {
-            Ok(request) => connection.ask(request).await?,
+            Ok(request) => connection.ask(request, &self.shown).await?,
             Err(why) => return not_sent("not-sent", why),
         };
         let reply = rules.reply(call.f, &answer);

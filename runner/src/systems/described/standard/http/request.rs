@@ -8,7 +8,7 @@ use super::versions::{self, Version};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use history::value_text;
 use hyper::header::{
-    ACCEPT_ENCODING, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HeaderName, HeaderValue,
+    ACCEPT_ENCODING, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HeaderName, HeaderValue,
     USER_AGENT,
 };
 use hyper::http::uri::PathAndQuery;
@@ -265,6 +265,19 @@ impl RequestTemplate {
             }
         }
         Ok(())
+    }
+
+    /// Returns the headers that hold a condition or a part of the operation. Others may hold unknown secrets.
+    pub(super) fn shown_headers(&self) -> Vec<HeaderName> {
+        let mut shown = Vec::new();
+        for (name, value) in &self.headers {
+            let has_field = value.0.iter().any(|part| matches!(part, Part::Field { .. }));
+            let is_login = [AUTHORIZATION, COOKIE].contains(name);
+            if name.as_str().starts_with("if-") || has_field && !is_login {
+                shown.push(name.clone());
+            }
+        }
+        shown
     }
 
     /// Builds the request. A placeholder is looked up in `version` first, and then in the key and the value of `call`.

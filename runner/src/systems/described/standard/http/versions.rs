@@ -92,6 +92,11 @@ impl Versions {
         Ok(())
     }
 
+    /// Returns the headers in which an answer has a part of its version.
+    pub(super) fn headers(&self) -> impl Iterator<Item = HeaderName> {
+        self.places.iter().filter_map(|(_, place)| place.parse().ok())
+    }
+
     /// Collects the parts of the version from an answer. Fails if a part is missing.
     fn version_in(&self, answer: &Answer) -> Result<Version, ClientError> {
         let mut version = Version::new();

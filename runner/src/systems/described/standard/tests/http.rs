@@ -230,13 +230,33 @@ async fn rename(keys: &str) -> (Result<Value, &'static str>, Vec<String>) {
 }
 
 #[tokio::test]
-async fn a_general_refusal_wins_only_if_it_is_narrower() {
-    for (missing, expected) in
-        [("{ status = 404, contains = 'key' }", "ok null"), ("404", "status-404")]
-    {
-        let keys =
-            format!("missing = {missing}\n[client.refused]\nstatus = 404\ncontains = 'error'");
-        let found = outcome("kv", "read", &keys, answer(404, "error: no key").as_bytes()).await;
-        assert!(found.ends_with(expected), "{missing}: {found}");
+async fn a_general_refusal_wins_unless_the_result_may_be_an_exception_to_it() {
+    let both = answer(200, r#"{"ok": false, "found": false, "error": "no key"}"#);
+    let only_missing = answer(200, r#"{"ok": true, "found": false, "note": "no key"}"#);
+    let not_found = "at = '/found', equals = false";
+    let not_ok = "at = '/ok', equals = false";
+    for (missing, key, refusal, may_be_exception) in [
+        (not_found, "refused", "contains = 'error'", false),
+        ("lacks = '/value'", "redirect", not_ok, false),
+        (not_found, "refused", not_ok, true),
+        ("contains = 'key'", "refused", "contains = 'error'", true),
+    ] {
+        let keys = format!(
+            "[client]\nprotocol = 'http'\n{key} = {{ status = 200, {refusal} }}\n\
+            write = {{ method = 'PUT', path = '/' }}\n\
+            read = {{ method = 'GET', path = '/', missing = {{ status = 200, {missing} }} }}"
+        );
+        let system = load(&keys, &[]).unwrap();
+        for (answer, is_missing) in
+            [(&both, may_be_exception), (&only_missing, true), (&both, false)]
+        {
+            let server = Server::http(answer);
+            let mut client = TestClient::new(&system, "kv", &[server.address]);
+            let log = ExchangeLog::default();
+            let outcome = log.record(Nanos(1), client.perform("read", "k", Value::Null)).await;
+            assert_eq!(outcome == "ok null", is_missing, "{keys}: {outcome}");
+            let has_remark = log.get(Nanos(1)).unwrap().contains("also matches");
+            assert_eq!(has_remark, is_missing && *answer == both, "{keys}");
+        }
     }
 }

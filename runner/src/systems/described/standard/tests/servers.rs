@@ -45,7 +45,7 @@ impl Server {
         Self { address, requests, task: tokio::spawn(task).abort_handle() }
     }
 
-    fn start<F: Future<Output = io::Result<()>> + Send + 'static>(
+    pub(super) fn start<F: Future<Output = io::Result<()>> + Send + 'static>(
         serve: impl Fn(Stream, Requests) -> F + Send + 'static,
     ) -> Self {
         Self::spawn(|listener, requests| async move {

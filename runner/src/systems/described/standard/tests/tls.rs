@@ -6,6 +6,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use rustls::server::{ServerConfig, WebPkiClientVerifier};
 use std::sync::Arc;
 use tempfile::NamedTempFile;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 use tokio_rustls::{TlsAcceptor, rustls};
 
 /// A file with a self-signed certificate and its key.
@@ -72,4 +73,65 @@ async fn a_client_is_served_or_learns_the_cause() {
         let outcome = client.perform("write", "k", 7.into()).await;
         assert!(outcome.starts_with(if cause.is_some() { "fail" } else { "ok" }), "{outcome}");
     }
+}
+
+#[tokio::test]
+async fn an_alert_before_the_request_for_a_certificate_does_not_blame_it() {
+    const HANDSHAKE_FAILURE: [u8; 7] = [21, 3, 3, 0, 2, 2, 40];
+    let server = Server::start(|mut stream, _| async move {
+        stream.fill_buf().await?;
+        stream.write_all(&HANDSHAKE_FAILURE).await
+    });
+    let system = load("[client]\nprotocol = 'redis'\ntls.verify = false", &[]).unwrap();
+    let connector = system.profile().clients.connector.as_ref().unwrap();
+    let cause = connector.diagnose(server.address).await.unwrap();
+    assert!(cause.contains("ciphers") && !cause.contains("certificate"), "{cause}");
+}
+
+#[tokio::test]
+async fn a_close_is_suspicious_only_if_an_untrusted_client_gets_the_same() {
+    let node = Identity::new("n1", 4000);
+    let acceptor = node.acceptor();
+    let without_backend = Server::start(move |stream, _| {
+        let accepted = acceptor.accept(stream);
+        async { accepted.await.map(drop) }
+    });
+    let config = Arc::clone(node.acceptor().config());
+    let without_alerts = Server::start(move |mut stream, _| {
+        let mut tls = rustls::ServerConnection::new(Arc::clone(&config)).unwrap();
+        async move {
+            tls.read_tls(&mut stream.fill_buf().await?)?;
+            tls.process_new_packets().unwrap();
+            let mut first_answer = Vec::new();
+            tls.write_tls(&mut first_answer)?;
+            stream.write_all(&first_answer).await
+        }
+    });
+    let down = Server::start(|_, _| async { Ok(()) });
+    let system = load(&format!("[client]\nprotocol = 'redis'\n{}", node.keys(&node)), &[]).unwrap();
+    let connector = system.profile().clients.connector.as_ref().unwrap();
+    assert!(connector.seems_untrusted(without_alerts.address).await);
+    assert!(!connector.seems_untrusted(without_backend.address).await);
+    assert!(!connector.seems_untrusted(down.address).await);
+}
+
+#[tokio::test]
+async fn a_request_names_the_host_of_the_handshake() {
+    let node = Identity::new("db.test", 4000);
+    let server = Server::http("").behind(node.acceptor());
+    let keys =
+        "[client]\nprotocol = 'http'\nadd = { method = 'PUT', path = '/' }\ntls.name = 'db.test'";
+    let system = load(&format!("{keys}\n{}", node.keys(&node)), &[]).unwrap();
+    TestClient::new(&system, "set", &[server.address]).perform("add", "k", 7.into()).await;
+    assert!(server.take_requests()[0].contains("host: db.test\n"));
+}
+
+#[tokio::test]
+async fn a_user_of_etcd_with_a_certificate_asks_for_no_token() {
+    let node = Identity::new("n1", 4000);
+    let server = Server::etcd().behind(node.acceptor());
+    let keys = format!("[client]\nprotocol = 'etcd'\nuser = 'root'\n{}", node.keys(&node));
+    let mut client = TestClient::new(&load(&keys, &[]).unwrap(), "kv", &[server.address]);
+    assert_eq!(client.perform("write", "k", 7.into()).await, "ok 7");
+    assert_eq!(server.take_requests().len(), 1);
 }

@@ -2,6 +2,8 @@
 
 use super::servers::Server;
 use super::{TestClient, client_settings, load};
+use crate::recording::exchanges::ExchangeLog;
+use history::Nanos;
 use serde_json::json;
 
 pub(super) const STORE: &str = "[client]\nprotocol = 'http'\nwrite = { method = 'PUT', path = '/' }\n\
@@ -29,6 +31,7 @@ async fn a_mismatch_needs_both_another_value_and_a_refusal_by_the_store() {
         ("only the version moved", answer(1, 5, "refused"), "fail conflict", Some(5)),
         ("the read is stale", answer(7, 3, "done"), "ok", Some(5)),
         ("the value changed", answer(2, 6, "refused"), "fail mismatch", Some(5)),
+        ("the new value is there", answer(2, 6, "done"), "info same-value", Some(5)),
         ("the read is lost", String::new(), "fail connection", None),
         ("the read has no version", without_tag, "info protocol: no `ETag`", None),
         ("a version is reused", answer(2, 5, "done"), "info protocol: two values", None),
@@ -56,4 +59,34 @@ async fn the_versions_of_a_crash_state_do_not_reach_the_live_clients() {
     let mut isolated = TestClient { client, workload: "kv" };
     assert_eq!(isolated.perform("read", "k", json!(null)).await, "ok 7");
     assert_eq!(live.perform("cas", "k", json!([1, 2])).await, "ok [1,2]");
+}
+
+#[tokio::test]
+async fn a_success_proves_nothing_while_another_client_writes_the_same_value() {
+    let system = load(STORE, &[]).unwrap();
+    let server = Server::http(&answer(1, 2, "done"));
+    let mut first = TestClient::new(&system, "kv", &[server.address]);
+    let mut second = TestClient::new(&system, "kv", &[server.address]);
+    for (f, key, value, expected) in [
+        ("cas", "k", json!([1, 2]), "info same-value"),
+        ("write", "k", json!(2), "info same-value"),
+        ("write", "other", json!(2), "ok [1,2]"),
+        ("cas", "k", json!([1, 3]), "ok [1,2]"),
+    ] {
+        let cas = first.perform("cas", "k", json!([1, 2]));
+        let (outcome, _) = tokio::join!(cas, second.perform(f, key, value));
+        assert_eq!(outcome, expected, "{f} of {key}");
+    }
+}
+
+#[tokio::test]
+async fn a_proof_shows_the_version_and_no_other_header() {
+    let system = load(&format!("{STORE}\nheaders.Tenant = 'shop'"), &[]).unwrap();
+    let server = Server::http(&answer(1, 2, "done"));
+    let mut client = TestClient::new(&system, "kv", &[server.address]);
+    let log = ExchangeLog::default();
+    log.record(Nanos(1), client.perform("cas", "k", json!([1, 2]))).await;
+    let proof = log.get(Nanos(1)).unwrap();
+    assert!(proof.contains("< 200 OK [etag: \"V2\"] {"), "{proof}");
+    assert!(proof.contains("> PUT /?if=2 [if-match: \"V2\"]\n"), "{proof}");
 }
