@@ -33,8 +33,8 @@ pub mod released;
 pub mod values;
 
 pub use files::observation::{
-    CallerStats, Counters, Crash, CrashKind, ExitCause, Observation, ObservationHeader, Observed,
-    RecordedStatus, Role,
+    Absence, CallerStats, Counters, Crash, CrashKind, ExitCause, Observation, ObservationHeader,
+    Observed, RecordedStatus, Role,
 };
 pub use files::revision::{Revision, RevisionHeader};
 pub use files::statement::{

@@ -7,7 +7,8 @@
 //! The phases are deploy → elect → work → heal → settle → final reads → stop → check → report. The larger ones have
 //! their own modules, most of them in `phases`:
 //!
-//! 1. The nodes start behind their proxies (`start`), and the run waits until they can take work (`opening`).
+//! 1. The nodes start behind their proxies (`start`), and the run waits until they can take work (`opening`)
+//!    and have all joined (`formation`).
 //! 2. The clients work while the nemesis plays the schedule (`work`), if need be for longer (`extension`).
 //! 3. All faults are healed, and the system has to recover within its limit (`load::settle`). If the
 //!    workload only promises that the nodes agree after a delay, the run then waits for that long.
@@ -49,7 +50,7 @@ use faults::PlayedSchedule;
 use monitors::{audits, sampler};
 use nemesis::moments::RunMoments;
 use phases::start::{self, Launch, RunSetup};
-use phases::{judge, opening, stop, work};
+use phases::{formation, judge, opening, stop, work};
 use promises::{Drivers, Programs};
 use reader::verdicts::VerdictDocument;
 use reader::verdicts::judging::{self, CheckOptions};
@@ -383,6 +384,7 @@ async fn conclude(
     if run.load.has_history() {
         replicas::await_rejoin(&run.worker_context.recorder, run.plan.recovery_limit).await;
     }
+    formation::record_outsiders(run).await;
     run.check_files()
 }
 

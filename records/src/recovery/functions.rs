@@ -2,7 +2,8 @@
 //!
 //! A failure is *explained* if a healthy system may answer so: it is a conflict or a redirect, the state may forbid the
 //! operation, or the function had the same error before the first fault. Only unexplained failures prove a delay. A
-//! mismatch or an empty queue is neither a success nor a failure, but it ends a row of failures.
+//! mismatch or an empty queue is neither a success nor a failure, but it ends a row of failures. Many failures
+//! without any success count even so.
 
 use super::service::UNCONDITIONAL;
 use super::{
@@ -17,7 +18,7 @@ use workloads::MISMATCH;
 /// The built-in changes that may do nothing, but have an answer for that.
 const ALWAYS_ANSWERED: [&str; 3] = ["cas", "delete", "remove"];
 /// The built-in changes that return null if they did nothing.
-const NULL_IF_IDLE: [&str; 2] = ["dequeue", "acquire"];
+pub const NULL_IF_IDLE: [&str; 2] = ["dequeue", "acquire"];
 /// Fewer failures in a row are taken for chance.
 const LEAST_UNEXPLAINED: u64 = 5;
 pub const LEAST_EXPLAINED: u32 = 20;
@@ -41,13 +42,21 @@ impl fmt::Display for Function {
 /// A function, and whether the failures are explained.
 type Subject = (Function, bool);
 
+/// The failures of a function since its last success, over all calm periods.
+#[derive(Debug, Default)]
+struct Failures {
+    all: u64,
+    /// Those since the last attempt that had nothing to change.
+    in_row: u64,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct FunctionDuties {
     worked: BTreeSet<Function>,
     /// The errors of each function before the first fault.
     usual_errors: BTreeSet<(String, String)>,
-    /// The functions that have failed since their last success, with their latest failures in a row over all calm periods.
-    failures: BTreeMap<Subject, u64>,
+    /// The functions that have failed since their last success.
+    failures: BTreeMap<Subject, Failures>,
     /// What each node has served in this period. A node that makes changes must also read.
     serving: BTreeSet<(Option<NodeId>, Access)>,
     /// The functions that have succeeded in this period.
@@ -119,7 +128,7 @@ impl FunctionDuties {
     /// The function stays a suspect, because it may fail whenever it has something to change.
     fn end_row(&mut self, function: &Function) {
         let rows = self.failures.iter_mut().filter(|((failed, _), _)| failed == function);
-        rows.for_each(|(_, count)| *count = 0);
+        rows.for_each(|(_, failures)| failures.in_row = 0);
     }
 
     /// Forgets the function's failures. Its first success in a calm period also ends its streaks.
@@ -132,7 +141,9 @@ impl FunctionDuties {
     }
 
     fn fail(&mut self, subject: Subject, attempt: &Attempt<'_>, limit: Duration) {
-        *self.failures.entry(subject.clone()).or_default() += 1;
+        let failures = self.failures.entry(subject.clone()).or_default();
+        failures.all += 1;
+        failures.in_row += 1;
         let streak = self.streaks.entry(subject).or_insert_with(|| Streak::new(attempt.invoked));
         if streak.has_lapsed(attempt.invoked, limit) {
             streak.restart(attempt.invoked);
@@ -165,11 +176,12 @@ impl FunctionDuties {
         open.map(|(function, _)| function.clone()).collect()
     }
 
-    /// Returns the functions whose last attempts failed, too many of them for chance.
+    /// Returns the functions that have failed since their last success, too often for chance.
     pub(super) fn failing(&self) -> impl Iterator<Item = (&Function, u64)> {
-        let frequent =
-            self.failures.iter().filter(|(subject, count)| **count >= least_failures(subject));
-        frequent.map(|((function, _), count)| (function, *count))
+        let frequent = self.failures.iter().filter(|(subject, failures)| {
+            failures.in_row >= least_failures(subject) || failures.all >= u64::from(LEAST_EXPLAINED)
+        });
+        frequent.map(|((function, _), failures)| (function, failures.all))
     }
 
     pub(super) fn streaks(&self) -> impl Iterator<Item = &Streak> {

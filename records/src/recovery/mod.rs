@@ -26,7 +26,7 @@ mod service;
 mod shards;
 mod streak;
 
-pub use functions::{Function, LEAST_EXPLAINED};
+pub use functions::{Function, LEAST_EXPLAINED, NULL_IF_IDLE};
 pub use health::{Baseline, Progress};
 pub use lost_time::{Loss, LostTime, Wait, time_between};
 pub use redirect::{error_of_declined, is_redirect, is_refusal};
@@ -36,7 +36,7 @@ pub use streak::{Access, Attempt, Streak};
 
 use super::event::Phase;
 use super::shards::ShardEvent;
-use super::{ExitCause, Observed};
+use super::{Absence, ExitCause, Observed};
 use functions::FunctionDuties;
 use health::Health;
 use history::{Nanos, NodeId};
@@ -355,6 +355,12 @@ impl Recovery {
     pub fn awaits_replicas(&self) -> bool {
         let mut waits = self.replicas.open().map(|delay| delay.wait);
         waits.any(|wait| !self.lost.has_expired(wait.from, wait.to, self.claim.limit))
+    }
+
+    /// Returns what shows that a running node has never followed.
+    #[doc(hidden)]
+    pub fn absence(&self, node: NodeId) -> Option<Absence> {
+        if self.down.contains_key(&node) { None } else { self.replicas.absence(node) }
     }
 
     #[doc(hidden)]

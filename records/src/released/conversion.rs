@@ -130,6 +130,7 @@ impl From<Observed> for Released {
             Observed::Finding { node, text, request } => {
                 Self::Finding { node, text: finding_text(&text, request.as_deref()) }
             }
+            Observed::NeverFollowed { node, absence } => Self::Note { text: absence.describe(node) },
             Observed::NoPeerTraffic => Self::Note { text: NO_PEER_TRAFFIC.to_owned() },
         }
     }

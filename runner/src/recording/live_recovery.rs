@@ -2,8 +2,8 @@
 
 use history::{Nanos, NodeId};
 use parking_lot::Mutex;
-use records::Observed;
 use records::recovery::{Claim, Function, Input, LostTime, Progress, Recovery, RecoveryState};
+use records::{Absence, Observed};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -46,6 +46,10 @@ impl LiveRecovery {
 
     pub fn awaits_replicas(&self) -> bool {
         self.machine.lock().awaits_replicas()
+    }
+
+    pub fn absence(&self, node: NodeId) -> Option<Absence> {
+        self.machine.lock().absence(node)
     }
 
     pub fn has_missed_limit(&self) -> bool {

@@ -16,6 +16,8 @@ const SAMPLE_STATES: usize = 16;
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct ModelEffects {
+    /// The functions that only read.
+    pub reads: &'static [&'static str],
     /// The functions that cannot complete in some state.
     pub waiting: BTreeSet<&'static str>,
     /// The answered operations that are no reads, and left the state as it was.

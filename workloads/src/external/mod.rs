@@ -117,7 +117,8 @@ impl ExternalModel {
     #[doc(hidden)]
     pub fn effects(&self, history: &History, options: &JudgeOptions<'_>) -> ModelEffects {
         let waiting = self.survey().waiting.clone();
-        let mut effects = ModelEffects { waiting, ..ModelEffects::default() };
+        let reads = self.description.reads;
+        let mut effects = ModelEffects { reads, waiting, ..ModelEffects::default() };
         if !self.survey().has_change() {
             return effects;
         }

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use workloads::{Caller, Completion};
+use workloads::{Caller, Completion, MISMATCH};
 
 /// Time between two operations.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -80,7 +80,10 @@ async fn retry_through(
             Completion::Info { .. } => false,
         };
         *answered.entry(invocation.f).or_default() |= is_answered;
-        let has_suspect_failed = !is_answered && suspects.iter().any(|f| f == invocation.f);
+        // A conflict is an answer, but a function that only ever conflicts does not work.
+        let is_conflict = matches!(&completion, Completion::Fail { error } if !is_refusal(error) && error != MISMATCH);
+        let has_suspect_failed =
+            (!is_answered || is_conflict) && suspects.iter().any(|f| f == invocation.f);
         fruitless = if has_suspect_failed { 0 } else { fruitless + 1 };
         sleep(PAUSE).await;
     }

@@ -48,7 +48,7 @@ const LIMIT: Duration = Duration::from_millis(250);
 /// A node whose answer looks stuck for this long is asked on a new connection. This is also the longest timeout.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// The minimum interval between recorded samples of a node when only its log indexes have changed.
-const WRITE_EVERY: Duration = Duration::from_millis(500);
+pub(super) const WRITE_EVERY: Duration = Duration::from_millis(500);
 
 /// Gives the observer access to the nodes of a deployment.
 pub trait Nodes: Send + Sync {
@@ -291,6 +291,8 @@ pub(super) struct KindView {
 pub struct Observer {
     /// The main kind comes first.
     pub(super) kinds: Vec<KindView>,
+    /// The main kind, if it has replicas but no elections.
+    replicas: Option<KindView>,
     tasks: JoinSet<()>,
 }
 
@@ -317,10 +319,10 @@ impl Observer {
                 tasks.spawn(NodePoller::new(node, nodes, &kind.view, journal).run());
             }
         }
-        Self { kinds, tasks }
+        Self { kinds, replicas: None, tasks }
     }
 
-    /// Records the status of a main kind without elections. Only `recovery` needs it, so faults do not learn of it.
+    /// Records the status of a main kind without elections. Faults do not learn of it.
     pub(super) fn record_replicas(&mut self, nodes: &Arc<dyn Nodes>, journal: &Arc<Journal>) {
         let view = Arc::new(ClusterView::new());
         for &node in &self.kinds[0].nodes {
@@ -333,6 +335,14 @@ impl Observer {
                 }
             });
         }
+        self.replicas =
+            Some(KindView { nodes: self.kinds[0].nodes.clone(), is_polled: true, view });
+    }
+
+    /// Returns the kinds that have several nodes, and are asked for their roles.
+    pub(super) fn clusters(&self) -> impl Iterator<Item = &KindView> {
+        let kinds = self.replicas.iter().chain(&self.kinds);
+        kinds.filter(|kind| kind.is_polled && kind.nodes.len() > 1)
     }
 
     /// Stops polling. Called before the nodes are stopped.

@@ -3,8 +3,10 @@
 //! `start` launches the nodes, and `opening` waits until they can take work; with a model, `solo` then compares it with
 //! the system. `work` lets the clients work under faults until `extension` ends that. `stop` ends the nodes, and `judge`
 //! writes the verdict. The recovery and the final reads depend on the kind of run, so they are in `load`.
+//! `formation` waits before the work until all nodes have joined, and names at the end those that never did.
 
 mod extension;
+pub(super) mod formation;
 pub(super) mod judge;
 pub(super) mod opening;
 mod solo;

@@ -36,6 +36,7 @@ pub(in crate::engine) async fn open(run: &mut RunContext<'_>) -> Result<Programs
     let run = &*run;
     let system = run.deployment.tested_system();
     let limit = system.lifecycle().map_or(ELECTION_LIMIT, |lifecycle| lifecycle.start_limit());
+    let mut had_setup = false;
     if let Some(lifecycle) = system.lifecycle() {
         let addresses = run.deployment.own_addresses();
         let host = run.deployment.clients_host();
@@ -44,6 +45,7 @@ pub(in crate::engine) async fn open(run: &mut RunContext<'_>) -> Result<Programs
         let data = std::path::absolute(&data).unwrap_or(data);
         if let Some(command) = lifecycle.setup(addresses, &data, host) {
             set_up(run, command, limit).await?;
+            had_setup = true;
         }
         run.load.open(run, limit).await?;
     }
@@ -56,6 +58,7 @@ pub(in crate::engine) async fn open(run: &mut RunContext<'_>) -> Result<Programs
         let message = format!("some shard had no leader within {} s", limit.as_secs());
         return Err(Failure::environment(message).details(log_lines(run)));
     }
+    super::formation::await_nodes(run, limit, had_setup).await?;
     super::solo::compare(run).await?;
     let programs = Programs::open(run, limit).await?;
     if system.profile().faults.is_set_up_durable {

@@ -120,3 +120,16 @@ fn a_function_that_fails_on_one_node_is_tried_for_the_whole_limit() {
     let stuck = run(Duration::MAX).expect(Exit::Invalid);
     assert!(stuck.check("recovery").message.starts_with("no cas through n3 succeeded"));
 }
+
+#[test]
+fn a_function_that_only_conflicts_is_tried_for_the_whole_limit() {
+    let kill = "[[entry]]\nat = '3s'\nfault = 'kill'\ntarget = 'n3'\nfor = '1s'\n";
+    for (outage, exit) in [(SECOND * 12, Exit::Valid), (Duration::MAX, Exit::Unknown)] {
+        let system = Simulation::of_file("recovery_limit = '15s'").replying(move |call| {
+            let is_cas = matches!(call.operation, KvOperation::Cas { .. });
+            let is_late = call.heals > 0 && call.since_heal < outage;
+            if is_cas && is_late { Reply::Refuse("conflict") } else { Reply::Serve }
+        });
+        system.schedule(kill).run("--time 6s").expect(exit);
+    }
+}

@@ -97,3 +97,50 @@ fn the_crash_of_the_only_serving_node_is_not_told_as_a_crash_of_all() {
     let told = serde_json::to_string(run.verdict()).unwrap();
     assert!(told.contains("only by n1, which had crashed"), "{told}");
 }
+
+/// Returns a fixed primary whose replica n2 is a candidate from the start.
+fn unformed() -> Simulation {
+    Simulation::of_file("failover = 'none'\nrecovery_limit = '3s'")
+        .printing_digests()
+        .schedule(KILL)
+        .with_candidates(&[2])
+}
+
+#[test]
+fn faults_begin_when_every_node_has_joined() {
+    let late = || unformed().at(SECOND * 5, |cluster| cluster.set_candidate(NodeId(2), false));
+    let took = late().run("--time 6s").expect(Exit::Valid).took;
+    assert!((11..14).contains(&took.as_secs()), "{took:?}");
+    // The node drops out again shortly before its kill.
+    let lost = late().at(SECOND * 6, |cluster| cluster.set_candidate(NodeId(2), true));
+    let run = lost.run("--time 6s").expect(Exit::Invalid);
+    assert!(run.check("recovery").message.starts_with("n2 did not rejoin"));
+}
+
+#[test]
+fn a_node_that_never_follows_is_no_pass_unless_it_may_be_a_spare() {
+    let never = "n2 was never seen to follow";
+    let run = unformed().run("--time 6s").expect(Exit::Unknown);
+    assert!(run.check("coverage").message.starts_with(never));
+    assert!(run.judge_again().checks.contains(run.check("coverage")));
+    let own_probe = |nodes| {
+        Simulation::of_file("probe = 'x'").with_candidates(nodes).run("--faults none --time 6s")
+    };
+    own_probe(&[2, 3]).expect(Exit::Unknown);
+    let spare = own_probe(&[2]).expect(Exit::Valid);
+    assert!(spare.check("coverage").warnings.iter().any(|text| text.starts_with(never)));
+}
+
+#[test]
+fn an_index_that_never_moves_is_no_pass() {
+    let lagging_until = |seconds| {
+        Simulation::of_file("failover = 'none'")
+            .printing_digests()
+            .at(SECOND / 4, |cluster| cluster.set_lagging(NodeId(2), true))
+            .at(SECOND * seconds, |cluster| cluster.set_lagging(NodeId(2), false))
+            .run("--faults none --time 6s")
+    };
+    lagging_until(25).expect(Exit::Valid);
+    let run = lagging_until(99).expect(Exit::Unknown);
+    assert!(run.check("coverage").message.contains("it stood still at index"));
+}

@@ -99,6 +99,27 @@ impl fmt::Display for Role {
     }
 }
 
+/// What shows that a node has never followed.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Absence {
+    /// The node reported no other role than `candidate`.
+    Candidate,
+    /// The node reported no other index than this one, while others went on.
+    Index(u64),
+}
+
+impl Absence {
+    pub fn describe(self, node: NodeId) -> String {
+        let seen = match self {
+            Self::Candidate => "it kept reporting the role `candidate`".to_owned(),
+            Self::Index(index) => format!("it stood still at index {index}"),
+        };
+        format!("{node} was never seen to follow: {seen}")
+    }
+}
+
 /// The kinds of observations.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "kebab-case")]
@@ -222,6 +243,13 @@ pub enum Observed {
         index: u64,
         /// The index that another node had reached at the start of the wait.
         target: u64,
+    },
+    /// A node that cannot be a spare did not follow at any time of the run.
+    NeverFollowed {
+        /// The node.
+        node: NodeId,
+        /// What its probe reported.
+        absence: Absence,
     },
     /// The nodes' status responses violate a Raft safety invariant. Only the first violation is recorded.
     Unsafe {

@@ -2,7 +2,8 @@
 //!
 //! Clients cannot see this, because a node that has dropped out may still redirect them or serve old data. So this
 //! duty is judged from the recorded answers of the probes. Each kind of node is compared with how it looked before the
-//! first fault. Nodes may swap their roles, and a node that never had a role or a moving index owes none.
+//! first fault. Nodes may swap their roles, and a node that never had a role or a moving index owes none. Such a
+//! node is an *outsider*: it is not late, but the run has not tested it as a replica.
 //!
 //! The recovery limit begins after 4 s, or 12 s for a silent probe. An index is not judged if it is
 //! 0, lacks only the leader's last two changes, or belongs to a former PostgreSQL primary with
@@ -13,7 +14,7 @@ mod tests;
 
 use super::{Delay, Duty, Wait};
 use crate::event::Phase;
-use crate::{Observed, Role};
+use crate::{Absence, Observed, Role};
 use history::{Nanos, NodeId};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -72,6 +73,8 @@ struct Node {
     /// Whether the index ever changed. That of a witness does not.
     has_moved: bool,
     has_led: bool,
+    /// Whether the node has reported another role than `candidate` since the work began.
+    has_joined: bool,
     /// Whether this is a former leader that keeps its log, but is set up to follow no other node.
     is_retired: bool,
     open: Vec<(Deficit, Wait)>,
@@ -147,11 +150,20 @@ impl Group {
         self.nodes.values().filter(|node| node.usual == role).count()
     }
 
-    /// Notes the usual roles. A cluster that was still forming at the first fault shows them later.
-    fn learn_roles(&mut self, has_had_faults: bool) {
+    /// Notes the usual roles. A cluster that was still forming at the first fault shows them later, and a node that
+    /// drops out during the work does not make that usual.
+    fn learn_roles(&mut self, stage: Stage) {
         let is_formed = self.nodes.values().all(Node::leads_or_follows)
             && self.count(Some(Role::Leader)) == self.usual_count(Some(Role::Leader));
-        if is_formed || !has_had_faults {
+        let candidate = Some(Role::Candidate);
+        let is_usual = match stage {
+            Stage::Forming => true,
+            Stage::Working => {
+                self.count(candidate) <= self.usual_count(candidate) + self.usual_count(None)
+            }
+            Stage::Faulted => is_formed,
+        };
+        if is_usual {
             self.nodes.values_mut().for_each(|node| node.usual = node.role);
         }
     }
@@ -206,8 +218,7 @@ impl Group {
     fn deficits(&self, node: &Node, have_writes_ended: bool) -> Vec<Deficit> {
         let mut deficits = Vec::from_iter(self.role_deficit(node));
         let index = node.index;
-        // A node owes the oldest of the leader's recent indexes, and nothing until enough of them are known.
-        let target = if self.recent.len() == RECENT_INDEXES { self.recent[0] } else { 0 };
+        let target = self.owed_index();
         let has_index = !node.is_silent && node.has_index;
         let must_follow = node.has_moved && !node.is_retired;
         if must_follow && has_index && index < target {
@@ -220,6 +231,30 @@ impl Group {
         }
         deficits
     }
+
+    /// Returns the oldest of the leader's recent indexes, or 0 until enough of them are known.
+    fn owed_index(&self) -> u64 {
+        if self.recent.len() == RECENT_INDEXES { self.recent[0] } else { 0 }
+    }
+
+    /// Returns what shows that the node has never followed.
+    fn absence(&self, node: &Node) -> Option<Absence> {
+        if !node.has_joined && node.role == Some(Role::Candidate) {
+            return Some(Absence::Candidate);
+        }
+        let is_behind = (1..self.owed_index()).contains(&node.index);
+        (is_behind && !node.has_moved && !node.has_led).then_some(Absence::Index(node.index))
+    }
+}
+
+/// How far a run has come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Stage {
+    #[default]
+    Forming,
+    Working,
+    /// The first fault has begun.
+    Faulted,
 }
 
 /// What the probes have shown of all nodes.
@@ -227,7 +262,7 @@ impl Group {
 pub(super) struct ReplicaDuties {
     limit: Duration,
     groups: Vec<Group>,
-    has_had_faults: bool,
+    stage: Stage,
     have_writes_ended: bool,
     /// The waits of this period that took the limit, and have ended.
     late: Vec<Delay>,
@@ -242,8 +277,9 @@ impl ReplicaDuties {
         Self { limit, groups: kinds.iter().map(group).collect(), ..Self::default() }
     }
 
+    /// The first period begins with the work.
     pub(super) fn begin_period(&mut self, follows_fault: bool) {
-        self.has_had_faults |= follows_fault;
+        self.stage = if follows_fault { Stage::Faulted } else { Stage::Working };
         self.late.clear();
         for group in &mut self.groups {
             group.nodes.values_mut().for_each(|node| node.open.clear());
@@ -267,7 +303,9 @@ impl ReplicaDuties {
                 }
                 _ => node.is_silent = true,
             }
-            group.learn_roles(self.has_had_faults);
+            let has_place = node.role.is_some_and(|role| role != Role::Candidate);
+            node.has_joined = has_place || (node.has_joined && self.stage != Stage::Forming);
+            group.learn_roles(self.stage);
             group.follow_front(self.have_writes_ended);
             let deficits = |node| group.deficits(node, self.have_writes_ended);
             let deficits = Vec::from_iter(group.nodes.values().map(deficits));
@@ -284,6 +322,10 @@ impl ReplicaDuties {
                 }
             }
         }
+    }
+
+    pub(super) fn absence(&self, node: NodeId) -> Option<Absence> {
+        self.groups.iter().find_map(|group| group.absence(group.nodes.get(&node)?))
     }
 
     /// Returns the waits that go on, however short.

@@ -50,6 +50,7 @@ type Replies = Box<dyn Fn(&Call) -> Reply + Send>;
 pub(super) struct Behaviour {
     pub(super) reply: Option<Replies>,
     pub(super) restart_time: Duration,
+    pub(super) first_candidates: &'static [u16],
     pub(super) loses_writes: bool,
     pub(super) prints_digests: bool,
     pub(super) has_digests_at_indexes: bool,
@@ -138,6 +139,10 @@ impl Cluster {
     pub(super) fn found(&self, paths: &BTreeMap<NodeId, NodePaths>) {
         let node = |paths: &NodePaths| Node { log: paths.log.clone(), ..Node::default() };
         self.lock().nodes = paths.iter().map(|(id, paths)| (*id, node(paths))).collect();
+        let candidates = self.lock().behaviour.first_candidates;
+        for &node in candidates {
+            self.set_candidate(NodeId(node), true);
+        }
         let cluster = self.clone();
         tokio::spawn(async move {
             loop {

@@ -93,6 +93,12 @@ impl Simulation {
         self
     }
 
+    /// Makes these nodes report the role `candidate` from their first start.
+    pub(super) fn with_candidates(mut self, nodes: &'static [u16]) -> Self {
+        self.behaviour.first_candidates = nodes;
+        self
+    }
+
     /// Lets the probe of a file report digests.
     pub(super) fn printing_digests(mut self) -> Self {
         self.behaviour.prints_digests = true;

@@ -1,11 +1,13 @@
 //! Puts the check `coverage` together from its parts.
 
-use super::parts::combine;
+use super::parts::{combine, lack};
 use super::{Conditions, coverage_of, failover, moments, outages, stalled_rounds, upgrades};
 use crate::verdicts::checks::crash_states;
 use crate::verdicts::checks::promises;
 use crate::verdicts::evidence::Evidence;
+use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::{Check, Verdict};
+use records::Observed;
 use records::plan::PlanRecord;
 
 pub(in crate::verdicts) fn check(evidence: &Evidence<'_>) -> Option<Check> {
@@ -23,7 +25,8 @@ pub(in crate::verdicts) fn check(evidence: &Evidence<'_>) -> Option<Check> {
         classes.hints.insert(0, promises::QUIET_HINT.to_owned());
     }
     // A lack that explains others comes before them.
-    let mut parts = Vec::from_iter(moments::missed(plan, receipts));
+    let mut parts = Vec::from_iter(outsiders(facts));
+    parts.extend(moments::missed(plan, receipts));
     parts.extend(stall(evidence, plan));
     parts.push(classes);
     parts.push(super::classes::part(plan, &conditions));
@@ -38,6 +41,18 @@ pub(in crate::verdicts) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     }
     check.warnings.extend(crash_states::unjudged(evidence));
     Some(check)
+}
+
+/// Returns an unknown part if some nodes never followed.
+fn outsiders(facts: &Facts<'_>) -> Option<Check> {
+    let mut texts = Vec::new();
+    for observation in facts.observations {
+        if let Observed::NeverFollowed { node, absence } = observation.what {
+            texts.push(absence.describe(node));
+        }
+    }
+    let hint = "a node that never follows is not tested as a replica; its log may say why";
+    (!texts.is_empty()).then(|| Check { hints: vec![hint.to_owned()], ..lack(texts.join("; ")) })
 }
 
 /// Returns an unknown part if the rounds waited for a recovery in vain. After a quiet period that a program has asked

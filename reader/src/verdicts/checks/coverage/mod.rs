@@ -195,17 +195,21 @@ fn missing_part(facts: &Facts<'_>) -> Option<&'static str> {
     if facts.phase(Phase::Stop).is_none() {
         return Some("the run ended in its final reads");
     }
-    let answered =
-        ok_operations(&facts.history.operations).filter(|(op, _)| op.invoked >= reads_began);
-    let answered: BTreeSet<_> = answered.map(|(op, _)| op.key.as_deref()).collect();
-    if answered.is_empty() {
+    if !ok_operations(&facts.history.operations).any(|(op, _)| op.invoked >= reads_began) {
         return Some("no final read was answered");
     }
     // A system that has lost a whole key may answer only with errors.
-    let mut asked = facts.history.operations.iter().filter(|op| op.invoked >= reads_began);
-    asked
-        .any(|op| !answered.contains(&op.key.as_deref()))
-        .then_some("no node answered the final reads of some key, so its data may be lost")
+    let lacks_key = !unanswered_final_reads(facts).is_empty();
+    lacks_key.then_some("no node answered the final reads of some key, so its data may be lost")
+}
+
+/// Returns the final reads of the keys that no node answered.
+pub(super) fn unanswered_final_reads<'a>(facts: &Facts<'a>) -> Vec<&'a history::Operation> {
+    let Some(began) = facts.phase(Phase::FinalReads) else { return Vec::new() };
+    let operations = &facts.history.operations;
+    let answered = ok_operations(operations).filter(|(op, _)| op.invoked >= began);
+    let answered = BTreeSet::from_iter(answered.map(|(op, _)| &op.key));
+    operations.iter().filter(|op| op.invoked >= began && !answered.contains(&op.key)).collect()
 }
 
 /// Warns if nodes claimed to lead, but the faults never made another one take over.
@@ -291,7 +295,7 @@ fn describe(facts: &Facts<'_>, coverage: &Coverage, work: &str) -> String {
     parts.join(" · ")
 }
 
-fn counted(count: u64, noun: &str) -> String {
+pub(super) fn counted(count: u64, noun: &str) -> String {
     let ending = match count {
         1 => "",
         _ if noun.ends_with(['s', 'h', 'x']) => "es",

@@ -1,5 +1,6 @@
 //! The check `power`: a run in which nothing could go wrong proves nothing.
 
+mod functions;
 mod unanswered;
 
 use super::shortfall::{Remedy, Shortfall};
@@ -95,6 +96,7 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check
     {
         weakness.add_hint(&mut check, errors.failed());
     }
+    check.warnings.extend(functions::warnings(facts, &work));
     if !has_ended_before_final_reads(facts) {
         for f in &power.never_issued {
             check.warn_of_time(format!("no {f} was issued; try a longer `--time`"));
@@ -192,6 +194,11 @@ fn weakness<'a>(
         let hint = Some(unanswered::HINT);
         return Some(Weakness { message, operations: operations.collect(), what, hint });
     }
+    if never_ok.is_empty() && has_changed_nothing(facts, work) {
+        let message = "no operation changed the state while clients worked".to_owned();
+        let hint = Some("the answers in the history and the nodes' logs may say why");
+        return Some(Weakness { message, operations: work.to_vec(), what: WORK, hint });
+    }
     failing_functions(facts, work, never_ok)
 }
 
@@ -239,6 +246,15 @@ fn failing_functions<'a>(
         return weak_functions(format!("no {kind} succeeded while clients worked"), tried);
     }
     None
+}
+
+/// Returns whether changes were tried in the `work` of a run with a model, and none is known to have had an effect.
+fn has_changed_nothing(facts: &Facts<'_>, work: &[&Operation]) -> bool {
+    let Some(effects) = facts.effects else { return false };
+    let is_change = |operation: &&&Operation| !effects.reads.contains(&operation.f.as_str());
+    let mut changes = work.iter().filter(is_change).peekable();
+    changes.peek().is_some()
+        && changes.all(|change| !is_ok(change) || facts.changed_nothing(change))
 }
 
 /// Returns whether all faults were over before the first operation of the work succeeded.

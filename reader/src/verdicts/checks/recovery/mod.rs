@@ -19,7 +19,7 @@ use records::plan::KindProfile;
 use records::recovery::{Access, Claim, Delay, Duty, Recovery, Service, Streak, time_between};
 use records::shards::ShardRecord;
 use records::values::duration::short;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use workloads::Properties;
 
 /// Checks that the system recovered within its limit in every calm period. The verdict is unknown if a busy machine
@@ -185,11 +185,25 @@ fn gap_in_evidence(
         format!("no client was ready to see {what} within {limit} of the last heal")
     } else if !down.is_empty() {
         format!("{} still down at the end, due to an injected fault", down.join(", "))
+    } else if let Some(unread) = unread_keys(facts) {
+        unread
     } else {
         let (function, count) = machine.failing_function()?;
-        format!("{function} worked before, but its last {count} attempts without a fault failed")
+        format!(
+            "{function} worked before, but has since failed {count} times without a fault, and never succeeded"
+        )
     };
     Some(message)
+}
+
+/// Says how many keys failed all their final reads. That proves no delay: a drain, for one, may take any time.
+fn unread_keys(facts: &Facts<'_>) -> Option<String> {
+    let mut reads = super::coverage::unanswered_final_reads(facts);
+    reads.retain(|read| !facts.may_wait(&read.f));
+    let f = &reads.first()?.f;
+    let keys = BTreeSet::from_iter(reads.iter().map(|read| &read.key));
+    let keys = super::coverage::counted(keys.len() as u64, "key");
+    Some(format!("every final {f} of {keys} failed"))
 }
 
 /// Returns whether the attempts at a service began or succeeded too late to show a recovery within the limit.

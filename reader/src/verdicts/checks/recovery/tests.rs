@@ -28,6 +28,7 @@ fn fault(class: &str, start: u64, end: Option<u64>) -> Injection {
         id: start,
         fault,
         detail,
+        began: at(start),
         start: at(start),
         end: end.map(at),
         ..Injection::default()
@@ -373,6 +374,14 @@ fn a_function_that_worked_must_work_again() {
         (function("read a ok", 10..40, "cas a fail no-script"), "valid -", "it never worked"),
         (function("cas a ok", 10..40, "cas a fail mismatch"), "valid -", "an answer"),
         (function("cas a ok", 10..21, "cas a fail conflict"), "valid -", "contention"),
+        (
+            cas(10..18)
+                .with(10..18, "cas b fail no-script")
+                .with(10..18, "cas c fail no-script")
+                .with(18..19, "cas a fail mismatch"),
+            "unknown -",
+            "too many refusals",
+        ),
         (dequeue(10..21), "valid -", "the queue may be empty"),
         (dequeue(10..40).with(10..40, "dequeue b ok"), "unknown not-served", "no item came"),
     ] {
@@ -393,4 +402,37 @@ fn a_model_says_what_may_wait_and_what_is_a_write() {
     effects.declined.extend(2..100);
     let busy = Run { operations: vec![(1, "write a ok")], ..Run::new() };
     assert_eq!(result(busy.with(10..21, "write a ok busy"), &effects), "unknown not-served");
+}
+
+#[test]
+fn a_queue_whose_drains_keep_failing_has_not_recovered() {
+    let run = Run::new().seen(10, Observed::Phase { phase: Phase::FinalReads });
+    let run = run.with(10..11, "drain b ok").with(11..14, "drain a info timeout");
+    assert_eq!(run.check().message, "every final drain of 1 key failed");
+    assert_eq!(run.with(14..15, "drain a ok").result(), "valid -");
+}
+
+#[test]
+fn functions_that_do_little_without_a_fault_get_a_warning() {
+    let hanging = |seconds| Run::new().with(seconds, "write a info timeout");
+    let refused = |seconds| function("acquire a ok 1", seconds, "acquire a ok");
+    for (run, warning, is_expected) in [
+        (hanging(0..5), "5 of 6 calls of write timed out", true),
+        (hanging(1..9), "timed out", false),
+        (refused(5..30), "but in none of 20 later calls", true),
+        (refused(5..29), "later calls", false),
+    ] {
+        let warnings = run.judge(|facts| power(facts, 0)).warnings.join("\n");
+        assert_eq!(warnings.contains(warning), is_expected, "{warnings}");
+    }
+}
+
+#[test]
+fn changes_before_the_work_do_not_make_up_for_refusals_in_it() {
+    let mut effects = ModelEffects::default();
+    effects.reads = &["read"];
+    effects.unchanged.extend(2..100);
+    let run = Run { effects: Some(effects), injections: Vec::new(), ..Run::new() };
+    let check = run.seen(2, Observed::Phase { phase: Phase::Work }).judge(|facts| power(facts, 0));
+    assert_eq!(check.message, "no operation changed the state while clients worked");
 }

@@ -1,0 +1,119 @@
+//! Warns of functions that did little although no fault was in effect.
+//!
+//! A correct system may be overloaded, or in a state that forbids a change. So no verdict rests on these warnings.
+
+use super::is_ok;
+use crate::verdicts::evidence::facts::{Facts, completed};
+use history::{Operation, Outcome};
+use records::recovery::{NULL_IF_IDLE, is_redirect};
+use std::collections::BTreeMap;
+
+/// Parts of the errors that mean a timeout, in lower case.
+const TIMEOUTS: [&str; 3] = ["timeout", "timed", "deadline"];
+/// Fewer unanswered calls are taken for chance.
+const LEAST_UNANSWERED: usize = 5;
+/// So is less than one in this many calls.
+const CALLS_PER_UNANSWERED: usize = 20;
+/// A function has stopped if its earlier rate would have given this many more effects.
+const LEAST_MISSED_EFFECTS: usize = 20;
+
+/// Returns the warnings about all functions. `work` holds the operations of the work phase.
+pub(super) fn warnings(facts: &Facts<'_>, work: &[&Operation]) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let subscriptions = facts.properties().subscriptions;
+    for (f, calls) in by_function(work.iter().copied()) {
+        if !facts.may_wait(f) && !subscriptions.contains(&f) {
+            warnings.extend(unanswered(facts, f, &calls));
+        }
+    }
+    for (f, calls) in by_function(facts.history.operations.iter()) {
+        warnings.extend(without_effect(facts, f, &calls));
+    }
+    warnings
+}
+
+fn by_function<'a>(
+    operations: impl Iterator<Item = &'a Operation>,
+) -> BTreeMap<&'a str, Vec<&'a Operation>> {
+    let mut functions = BTreeMap::<_, Vec<_>>::new();
+    for operation in operations {
+        functions.entry(operation.f.as_str()).or_default().push(operation);
+    }
+    functions
+}
+
+/// Warns if many `calls` timed out or had an unknown outcome before the first fault.
+fn unanswered(facts: &Facts<'_>, f: &str, calls: &[&Operation]) -> Option<String> {
+    let first_fault = facts.injections.iter().map(|fault| fault.began).min();
+    let mut all = 0;
+    let mut timeouts = 0;
+    let mut unknown = 0;
+    for call in calls {
+        if completed(call).is_none_or(|end| first_fault.is_some_and(|fault| fault <= end)) {
+            continue;
+        }
+        all += 1;
+        let error = error(call).to_lowercase();
+        if TIMEOUTS.iter().any(|part| error.contains(part)) {
+            timeouts += 1;
+        } else if matches!(call.outcome, Outcome::Info { .. }) {
+            unknown += 1;
+        }
+    }
+    let count = timeouts + unknown;
+    if count < LEAST_UNANSWERED || count * CALLS_PER_UNANSWERED < all {
+        return None;
+    }
+    let how = match (timeouts, unknown) {
+        (_, 0) => "timed out",
+        (0, _) => "had an unknown outcome",
+        _ => "timed out or had an unknown outcome",
+    };
+    Some(format!(
+        "without any fault, {count} of {all} calls of {f} {how}; a lower `--rate` shows whether the load is the cause"
+    ))
+}
+
+/// Warns if the system always declined the function, or if its effects ended for good.
+fn without_effect(facts: &Facts<'_>, f: &str, calls: &[&Operation]) -> Option<String> {
+    let Some(last) = calls.iter().rposition(|call| has_effect(facts, call)) else {
+        let declined = &facts.effects?.declined;
+        let count = calls.iter().filter(|call| declined.contains(&call.index)).count();
+        return (count > 0).then(|| {
+            format!(
+                "no {f} changed the state, although the model allowed it in {count} of {} calls",
+                calls.len()
+            )
+        });
+    };
+    let (earlier, later) = calls.split_at(last + 1);
+    let effects = earlier.iter().filter(|call| has_effect(facts, call)).count();
+    let idle = later
+        .iter()
+        .filter(|call| is_undisturbed(facts, call) && !is_redirect(error(call)))
+        .count();
+    let since = completed(calls[last])?.as_seconds();
+    let has_stopped = idle * effects >= LEAST_MISSED_EFFECTS * earlier.len();
+    has_stopped.then(|| format!("{f} worked in {effects} of {} calls until {since:.1} s, but in none of {idle} later calls without a fault", earlier.len()))
+}
+
+/// Returns whether the call succeeded, and did not answer that it had done nothing.
+fn has_effect(facts: &Facts<'_>, call: &Operation) -> bool {
+    let is_null = matches!(&call.outcome, Outcome::Ok { value, .. } if value.is_null());
+    let is_idle = facts.effects.is_none() && is_null && NULL_IF_IDLE.contains(&call.f.as_str());
+    is_ok(call) && !is_idle && !facts.changed_nothing(call)
+}
+
+fn is_undisturbed(facts: &Facts<'_>, call: &Operation) -> bool {
+    let Some(end) = completed(call) else { return false };
+    !facts.injections.iter().any(|fault| fault.overlaps(call.invoked, end))
+}
+
+fn error(call: &Operation) -> &str {
+    match &call.outcome {
+        Outcome::Ok { .. } => "",
+        Outcome::Fail { error, .. } | Outcome::Info { error, .. } => {
+            error.as_deref().unwrap_or_default()
+        }
+    }
+}
