@@ -15,7 +15,6 @@ use history::{Header, NodeId};
 use records::ExitCause;
 use records::event::{Event, Phase, Sink};
 use records::values::exit::Failure;
-use records::values::exit_status::ExitStatus;
 use records::{Observed, RunFolder};
 use runner::deployment::{Deployment, DeploymentRecord, NodeEvent, NodeExit};
 use runner::plans::Plan;
@@ -143,8 +142,8 @@ pub(super) fn record_node_events(
                 let NodeExit { node, at, status, cause, log, .. } = exit;
                 collector.finish_node(node);
                 // A system may list exit codes with which a node asks to be restarted.
-                let mut codes = restart_codes.get(&node).into_iter().flatten();
-                let is_listed = codes.any(|code| status == ExitStatus::Code(*code));
+                let is_listed =
+                    restart_codes.get(&node).is_some_and(|codes| status.is_among(codes));
                 let asks_restart =
                     is_listed && matches!(cause, ExitCause::Permitted | ExitCause::NotReady);
                 (at, Observed::Exit { node, status: status.into(), cause, asks_restart, log })

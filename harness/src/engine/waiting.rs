@@ -21,7 +21,7 @@ pub(super) fn show_wait(sink: &dyn Sink, at: Duration, began: Instant, what: Str
 /// Drives `step` and shows `what` it waits for. Returns `None` after `limit`.
 ///
 /// # Errors
-/// A node has ended.
+/// A node has panicked, or has ended and is not started again.
 pub(super) async fn wait<T>(
     run: &RunContext<'_>,
     limit: Duration,
@@ -29,19 +29,16 @@ pub(super) async fn wait<T>(
     step: impl Future<Output = T>,
 ) -> Result<Option<T>, Failure> {
     let began = Instant::now();
+    let mut searched = began;
     tokio::pin!(step);
     while began.elapsed() < limit {
         if let Ok(done) = tokio::time::timeout(REPORT_INTERVAL, &mut step).await {
             return Ok(Some(done));
         }
-        if let Some(exit) = run.deployment.exits().into_iter().next() {
-            let node = exit.node;
-            let log = run.folder.node_log(exit.node);
-            let message = format!("{node} exited before the work began ({})", exit.status);
-            return Err(Failure::environment(message)
-                .details(run.deployment.log_tail(node))
-                .hint(format!("its whole log is {}", log.display())));
+        if let Some(error) = run.deployment.early_exit() {
+            return Err(error.into());
         }
+        run.deployment.check_panics(&mut searched)?;
         show_wait(&*run.sink, run.elapsed(), began, what());
     }
     Ok(None)

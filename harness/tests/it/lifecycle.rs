@@ -159,7 +159,15 @@ fn a_step_that_fails_is_told_with_its_reason() {
         (
             // Without the immediate report, n1 would be awaited for ten minutes.
             "start = 'exec sleep 1000'\nnode.n3.start = 'echo no disk; exit 4'\nstart_limit = '10m'",
-            &["n3 exited before it listened (exit code 4)", "no disk"],
+            &["n3 exited before it listened (exit code 4)", "no disk", "restart_on = [4]"],
+        ),
+        (
+            "start = 'exit 4'\nrestart_on = [4]\nkind.other = { nodes = 1, start = 'sleep 1000', ready = 'false' }",
+            &["has started it again 5 times", "`start_after`"],
+        ),
+        (
+            r#"start = "echo \"thread 'a' panicked at b\"; sleep 1000""#,
+            &["panicked during the start", "panicked at b"],
         ),
         (
             "start = 'exec sleep 1000'\nready = 'true'\nsetup = 'echo not yet >&2; false'\nstart_limit = '2s'",
@@ -189,8 +197,8 @@ fn a_command_that_goes_into_the_background_is_no_crash() {
 
 #[test]
 fn lines_and_a_survived_panic_are_on_the_clock_of_the_run_across_a_restart() {
-    let keys = r#"start = "echo \"thread 'a' panicked at b\"; SERVE"
-restart = "echo again; SERVE""#;
+    let keys = r#"start = "SERVE"
+restart = "echo again; echo \"thread 'a' panicked at b\"; SERVE""#;
     let Some((place, left)) = run(keys, "--min-time 1s --schedule kill.toml") else { return };
     assert_eq!(left.code, 1, "{} {}", left.stdout, left.stderr);
     let printed = place.harness("logs results/latest --node n2").stdout;

@@ -15,6 +15,7 @@ mod crash_states;
 mod deployment;
 mod described;
 mod disk;
+mod endings;
 mod etcd;
 mod files;
 mod folder;

@@ -119,7 +119,10 @@ pub fn ends_go_program(lines: &[String]) -> bool {
 pub fn uncaught<T: AsRef<str>>(lines: &[T]) -> Option<Uncaught> {
     let FatalError { first, message, .. } = find(lines)?;
     let lines = Vec::from_iter(lines[first..].iter().map(|line| line.as_ref().trim_end()));
-    if is_rust_panic(lines[0]) || is_abort(lines[0]) {
+    if lines[0].starts_with("panic: ") {
+        let trace = lines.iter().take(LINES_AFTER_UNCAUGHT).map(|line| (*line).to_owned());
+        ends_go_program(&Vec::from_iter(trace)).then_some(Uncaught::Panic)
+    } else if is_rust_panic(lines[0]) || is_abort(lines[0]) {
         Some(Uncaught::Panic)
     } else if lines[0].starts_with("fatal error: ") {
         // Without a trace of Go, these are the program's own words.
@@ -353,6 +356,8 @@ mod tests {
             ("db.rb:3:in `open': no log (RuntimeError)", Some(Uncaught::Exception)),
             ("Unhandled exception. System.Exception: no log", Some(Uncaught::Exception)),
             ("Traceback (most recent call last):\n  x\nKeyboardInterrupt", None),
+            ("panic: bad request\ngoroutine 8 [running]:\nruntime/debug.Stack()", None),
+            ("panic: bad request", None),
             ("fatal error: this member was removed", None),
             ("ERROR cannot open the log", None),
         ] {

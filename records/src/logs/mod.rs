@@ -7,6 +7,8 @@
 //! `fatal_error`, `logged_error`, `sanitizer` and `cross_device` find in such lines why a program has ended.
 
 pub mod cross_device;
+#[doc(hidden)]
+pub mod exit_kind;
 pub mod fatal_error;
 mod logged_error;
 mod reader;

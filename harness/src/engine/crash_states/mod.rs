@@ -14,7 +14,9 @@ use crate::engine::nemesis::moments::RunMoments;
 use faults::Fault;
 use history::NodeId;
 use records::crash_states::{self, StateFolder, StateRecord};
+use records::logs::exit_kind::{ExitKind, restart_advice};
 use records::values::exit::Failure;
+use records::values::exit_status::ExitStatus;
 use runner::deployment::Sandbox;
 use runner::plans::Plan;
 use search::{Search, SearchLinks, SearchStage};
@@ -22,7 +24,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
-use trial::TrialSettings;
+use trial::{ServerEnd, TrialSettings};
 
 /// A shorter run needs the machine for its own faults.
 const LEAST_TIME: Duration = Duration::from_secs(30);
@@ -57,7 +59,14 @@ pub(super) async fn try_during(
     let (stage, mut stage_receiver) = watch::channel(SearchStage::Trying);
     let generator = run.load.generator();
     let moments = Arc::clone(&moments.log);
-    let links = SearchLinks { generator, moments, records: Arc::clone(&records), stage };
+    let first_end = Arc::default();
+    let links = SearchLinks {
+        generator,
+        moments,
+        records: Arc::clone(&records),
+        stage,
+        first_end: Arc::clone(&first_end),
+    };
     let folder = run.folder.clone();
     let is_embedded = run.host.is_test();
     let failure_limit = if run.options.fail_fast { 1 } else { FAILURE_LIMIT };
@@ -90,9 +99,20 @@ pub(super) async fn try_during(
     if let Err(error) = search.await.unwrap_or_else(|panic| Err(panic.into())) {
         records.append(&StateRecord::GivenUp { why: error.to_string() });
     }
+    suggest_restart(run, first_end.get());
     match records.failure() {
         Some(why) => Err(Failure::environment(format!("the run folder cannot be written: {why}"))),
         None => ending,
+    }
+}
+
+/// Names `restart_on` if it may cure the `end` of a server on a failed state.
+fn suggest_restart(run: &RunContext<'_>, end: Option<&ServerEnd>) {
+    if let Some(ServerEnd { kind: ExitKind::Plain, status, asks_restart: false }) = end
+        && let Some(ExitStatus::Code(code)) = status
+        && run.deployment.tested_system().lifecycle().is_some()
+    {
+        run.warn(format!("a server exited on a crash state; {}", restart_advice(*code)));
     }
 }
 

@@ -9,6 +9,7 @@
 //!   data folder that has moved on.
 //!
 //! If the sandbox may explain a failure that has come this far, the failure neither accuses nor passes: the run is unknown.
+//! A crash or a wrong answer makes the run unknown even if a control fails.
 //!
 //! No states are taken while a fault wipes, replaces or upgrades the node, or after its files were
 //! damaged.
@@ -17,7 +18,7 @@
 //! not used as controls either.
 
 use super::past::{Expectation, Past};
-use super::trial::{Patience, Trial, TrialSettings};
+use super::trial::{Patience, ServerEnd, Trial, TrialSettings};
 use crate::engine::load::{CONVERGENCE_TIME, SharedGenerator};
 use faults::disk::{StateCommand, StateReply};
 use faults::{Moment, MomentLog, Random};
@@ -25,6 +26,7 @@ use history::{Nanos, NodeId};
 use records::JsonLines;
 use records::RunFolder;
 use records::crash_states::{CrashState, StateFailure, StateFailureKind, StateRecord, TrialResult};
+use records::logs::exit_kind::ExitKind;
 use runner::deployment::{READY_LIMIT, Sandbox};
 use runner::recording::ring;
 use runner::systems::NodeSpec;
@@ -34,7 +36,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Error, Result};
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::watch;
 use workloads::{ExternalModel, Invocation, Object};
@@ -66,6 +68,8 @@ pub(super) struct SearchLinks {
     pub(super) moments: Arc<Mutex<MomentLog>>,
     pub(super) records: Arc<JsonLines>,
     pub(super) stage: watch::Sender<SearchStage>,
+    /// How the server ended on the first state that failed for good.
+    pub(super) first_end: Arc<OnceLock<ServerEnd>>,
 }
 
 /// A state with all that its trial needs.
@@ -77,6 +81,8 @@ struct Case {
     is_baseline: bool,
     /// How the harness may have caused the last failure on this state.
     doubt: Option<String>,
+    /// How the server ended in the last trial of this state.
+    end: Option<ServerEnd>,
 }
 
 /// The syncs before which a snapshot was tried, such as `sync wal/N.log`, for each node.
@@ -325,7 +331,7 @@ impl<'a> Search<'a> {
         let expectation = self.past.expectation(time, reads, &mut self.random).map(Rc::new);
         let state =
             CrashState { node, time, moment, form: 0, survived: String::new(), is_first_start };
-        let case = Case { state, spec, expectation, is_baseline: false, doubt: None };
+        let case = Case { state, spec, expectation, is_baseline: false, doubt: None, end: None };
         Ok(self.past.is_undisturbed(node, time).then_some(case))
     }
 
@@ -421,6 +427,11 @@ impl<'a> Search<'a> {
             TrialResult::Unconfirmed(_) if case.doubt.is_some() => self.failures.push(failure),
             _ => {}
         }
+        if let (TrialResult::Invalid(_) | TrialResult::Unconfirmed(_), Some(end)) =
+            (&result, case.end)
+        {
+            self.links.first_end.get_or_init(|| end);
+        }
         self.record(&case, result);
         self.links.stage.send_replace(if is_confirmed {
             SearchStage::Failed
@@ -463,9 +474,13 @@ impl<'a> Search<'a> {
         let rest = self.confirmation_rest(failure, took);
         let patience = Patience { limit: self.full_limit(), rest };
         let first_doubt = case.doubt.take();
+        // A server that the sandbox has never let run shows nothing by a crash.
+        let can_run = first_doubt.is_none() || !self.baselines.is_empty();
+        let has_crashed = can_run && case.end.is_some_and(|end| end.kind == ExitKind::Crash);
         let unconfirmed = |why: &str| {
             let why = if self.is_over() { RUN_ENDED } else { why };
-            Ok(failure.doubted(first_doubt.as_deref().unwrap_or(why)))
+            let why = first_doubt.as_deref().unwrap_or(why);
+            Ok(if has_crashed { failure.unconfirmed(why) } else { failure.doubted(why) })
         };
         if !self.control_passes(passed, patience)? {
             return unconfirmed("no other state of that moment passed");
@@ -482,7 +497,7 @@ impl<'a> Search<'a> {
                 })
             }
             Some(TrialResult::Unknown(_)) if self.is_over() => Ok(failure.unconfirmed(RUN_ENDED)),
-            Some(result @ TrialResult::Unknown(_)) => Ok(result),
+            Some(result @ TrialResult::Unknown(_)) if !has_crashed => Ok(result),
             // The first answer came before the time that the system may take to converge.
             Some(TrialResult::Valid)
                 if failure.kind == StateFailureKind::WrongAnswer && !rest.is_zero() =>
@@ -523,7 +538,7 @@ impl<'a> Search<'a> {
     /// Runs one trial. Returns `None` if the snapshot has no such state. Notes in `case` what has survived and, after
     /// a failure, how the harness may have caused it.
     fn attempt(&self, case: &mut Case, patience: Patience) -> Result<Option<TrialResult>> {
-        let Case { state, spec, expectation, is_baseline, doubt } = case;
+        let Case { state, spec, expectation, is_baseline, doubt, end } = case;
         let Some(survived) = self.sandbox.write_state(spec, *is_baseline, state.form)? else {
             return Ok(None);
         };
@@ -535,11 +550,8 @@ impl<'a> Search<'a> {
             Error::other(format!("cannot copy the folders of {}: {error}", state.node))
         })?;
         let mut trial = Trial::start(self.settings, &self.sandbox, spec, patience)?;
-        let result = if state.is_first_start {
-            trial.run_without_clients()
-        } else {
-            trial.run(expectation.as_deref())
-        };
+        let result = trial.run(spec, state.is_first_start, expectation.as_deref())?;
+        *end = trial.end();
         if let TrialResult::Invalid(failure) = &result {
             let changed_file = changes.used().map(|path| {
                 format!("{} is outside `{{data}}` and has changed since", path.display())

@@ -10,12 +10,14 @@ use history::{Event, Header, History, Kind, NodeId, Order, Process};
 use reader::verdicts::judging::crash_states::judge_answers;
 use records::crash_states::{StateFailure, StateFailureKind, TrialResult};
 use records::fatal_error;
+use records::logs::exit_kind::ExitKind;
 use runner::deployment::launcher::ExitStatus;
 use runner::deployment::{Sandbox, SandboxServer};
 use runner::plans::Plan;
 use runner::recording::recorder::Recorder;
 use runner::systems::{ClientObservers, ClientSettings, NodeSpec, Route};
 use serde_json::Value;
+use std::cell::Cell;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -37,6 +39,7 @@ const PACKET_DELAY: Duration = Duration::from_millis(200);
 /// A single node never gets the recovery operations of this one, so their keys and values are unused.
 const ABSENT_NODE: NodeId = NodeId(2);
 const NO_PEERS: &str = "it had called its peers in vain";
+const RESTARTED: &str = "`restart_on` allows that exit";
 /// How long a server that has panicked gets to finish its message and to end.
 const PANIC_TIME: Duration = Duration::from_millis(300);
 
@@ -71,6 +74,16 @@ pub(super) struct Patience {
     pub(super) rest: Duration,
 }
 
+/// How the server of a trial has ended.
+#[derive(Clone, Copy)]
+pub(super) struct ServerEnd {
+    pub(super) kind: ExitKind,
+    /// `None` if the process has survived its panic.
+    pub(super) status: Option<ExitStatus>,
+    /// Whether `restart_on` allows this end.
+    pub(super) asks_restart: bool,
+}
+
 /// Ends a trial early with its result.
 type Progress<T = ()> = Result<T, TrialResult>;
 
@@ -84,6 +97,7 @@ pub(super) struct Trial<'a> {
     patience: Patience,
     events: Vec<Event>,
     last_process: u64,
+    end: Cell<Option<ServerEnd>>,
 }
 
 impl<'a> Trial<'a> {
@@ -104,17 +118,43 @@ impl<'a> Trial<'a> {
             patience,
             events: Vec::new(),
             last_process: 0,
+            end: Cell::new(None),
         })
     }
 
-    pub(super) fn run(&mut self, expectation: Option<&Expectation>) -> TrialResult {
-        let ended = if self.settings.asks_clients() { self.ask(expectation) } else { self.watch() };
-        ended.unwrap_or_else(|early| early)
+    /// Tries the server, and starts it again after each exit that `restart_on` allows. On a state of the first start,
+    /// even a single node only has to keep running.
+    pub(super) fn run(
+        &mut self,
+        spec: &NodeSpec,
+        is_first_start: bool,
+        mut expectation: Option<&Expectation>,
+    ) -> io::Result<TrialResult> {
+        let asks = self.settings.asks_clients() && !is_first_start;
+        let mut exception: Option<StateFailure> = None;
+        loop {
+            self.end.set(None);
+            let ended = if asks { self.ask(expectation) } else { self.watch() };
+            let result = ended.unwrap_or_else(|early| early);
+            let TrialResult::Invalid(failure) = result else {
+                return Ok(exception.map_or(result, |failure| failure.unconfirmed(RESTARTED)));
+            };
+            let asks_restart = self.end().is_some_and(|end| end.asks_restart);
+            if !asks_restart || !self.server.restart(spec)? {
+                return Ok(TrialResult::Invalid(failure));
+            }
+            if self.end().is_some_and(|end| end.kind == ExitKind::Exception) {
+                exception = Some(failure);
+            }
+            // The operations so far may have changed the data, so it cannot be judged any more.
+            if !self.events.is_empty() {
+                expectation = None;
+            }
+        }
     }
 
-    /// Like [`Self::run`], but even a single node only has to keep running.
-    pub(super) fn run_without_clients(&self) -> TrialResult {
-        self.watch().unwrap_or_else(|early| early)
+    pub(super) fn end(&self) -> Option<ServerEnd> {
+        self.end.get()
     }
 
     /// Says why a failure of this trial cannot accuse the server, even if it is confirmed.
@@ -371,10 +411,18 @@ impl<'a> Trial<'a> {
             (None, None) => return Ok(()),
         };
         let what = format!("{} {how}{}", self.node, error_suffix(&details));
+        let codes = self.server.restart_codes();
+        let kind = match status {
+            Some(status) if !has_panicked => ExitKind::of(status, &details, codes),
+            _ => ExitKind::Crash,
+        };
+        let is_listed = status.is_some_and(|status| status.is_among(codes));
+        let asks_restart = is_listed && kind != ExitKind::Crash;
+        self.end.set(Some(ServerEnd { kind, status, asks_restart }));
         if !self.settings.asks_clients() {
             std::thread::sleep(PACKET_DELAY);
             // A member may give up in an orderly way if its state needs the help of peers.
-            if self.server.has_traffic() && !has_panicked {
+            if self.server.has_traffic() && kind != ExitKind::Crash {
                 return Err(unknown(format!("{what}; but {NO_PEERS}")));
             }
         }

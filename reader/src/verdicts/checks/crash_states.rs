@@ -113,7 +113,7 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
     let doubts = unknown
         .first()
         .map(|why| and_more(&format!("a crash state proves nothing: {why}"), unknown.len() - 1));
-    if started == 0 && failed.is_empty() {
+    if started == 0 && failed.is_empty() && unconfirmed.is_none() {
         let why = given_up.unwrap_or("no trial had a result before the run ended");
         let mut warnings = vec![format!(
             "no crash states (copies of a disk as a power loss would leave it) were judged: {why}"
@@ -248,8 +248,10 @@ mod tests {
         let check = last_check(vec![unknown(), TrialResult::Started], true);
         assert_eq!((check.verdict, check.warnings.len()), (Verdict::Valid, 1));
         assert!(check.facts["started"] == 1 && check.facts["read"] == 0, "{check:?}");
-        let results = vec![TrialResult::Valid, TrialResult::Unconfirmed(String::new())];
-        assert_eq!(last_check(results, true).verdict, Verdict::Unknown);
+        for other in [TrialResult::Valid, unknown()] {
+            let results = vec![other, TrialResult::Unconfirmed(String::new())];
+            assert_eq!(last_check(results, true).verdict, Verdict::Unknown);
+        }
     }
 
     #[test]

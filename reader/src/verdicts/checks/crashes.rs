@@ -5,8 +5,12 @@ use crate::verdicts::explanation::SANITIZER;
 use crate::verdicts::{Check, CheckName, Verdict, fact};
 use faults::{DiskError, Fault, Membership, registry};
 use history::{Nanos, NodeId};
+use records::event::Phase;
 use records::fatal_error;
+use records::logs::exit_kind::{ExitKind, ORDER_ADVICE, restart_advice};
+use records::plan::KindProfile;
 use records::recovery::Wait;
+use records::values::exit_status::ExitStatus;
 use records::values::text::first_of;
 use records::{Crash, CrashKind, ExitCause, Observed, RecordedStatus};
 use std::collections::BTreeSet;
@@ -16,6 +20,12 @@ use std::time::Duration;
 const BUILT_IN_RESTART_LIMIT: Duration = Duration::from_secs(10);
 
 const UNRELATED: &str = "a fault let it stop, but may not have caused this uncaught error";
+const RESTARTED: &str =
+    "`restart_on` allows the exit code, but nothing explains this uncaught error";
+
+/// Parts of the errors of a server that cannot reach another one, in lower case.
+const NETWORK_ERRORS: [&str; 6] =
+    ["connect", "econn", "timeout", "timed out", "unreachable", "broken pipe"];
 
 /// Parts of the errors that a failed sync or a damaged file causes, in lower case.
 const STORAGE_ERRORS: [&str; 14] = [
@@ -63,7 +73,7 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
         (Verdict::Valid, explained_exits(by_fault, permitted.len(), restarts))
     };
     let check = Check {
-        hints: Vec::from_iter(restart_hint(facts)),
+        hints: Vec::from_iter(stop_hint(facts).or_else(|| restart_hint(facts))),
         warnings: Vec::from_iter(first_of(&permitted_errors)),
         ..Check::of(CheckName::Crashes, verdict, message)
     }
@@ -94,7 +104,7 @@ struct Exits {
 }
 
 impl Exits {
-    /// Sorts each observed exit by its cause. The exits at the run's own stop are left out.
+    /// Sorts each observed exit by its cause. The orderly exits at the run's own stop are left out.
     fn new(facts: &Facts<'_>) -> Self {
         let mut exits = Self::default();
         for observation in facts.observations {
@@ -110,7 +120,20 @@ impl Exits {
             match cause {
                 ExitCause::Stop | ExitCause::NotReady | ExitCause::Unexplained => {}
                 ExitCause::Fault => exits.by_fault += 1,
-                ExitCause::Permitted if *asks_restart => exits.restarts += 1,
+                ExitCause::Permitted if *asks_restart => {
+                    exits.restarts += 1;
+                    let Some(error) = uncaught_error(log) else { continue };
+                    if exit_kind(status, log) != Some(ExitKind::Exception)
+                        || is_related(facts, *node, observation.time, &error)
+                        || is_of_absent_peer(facts, observation.time, &error)
+                    {
+                        exits
+                            .permitted_errors
+                            .push(format!("{exit}, and was started again: {error}"));
+                    } else {
+                        exits.doubtful.push(format!("{exit}: {error}; {RESTARTED}"));
+                    }
+                }
                 ExitCause::Permitted => match uncaught_error(log) {
                     None => exits.permitted.push(exit),
                     Some(error) if is_related(facts, *node, observation.time, &error) => {
@@ -184,37 +207,51 @@ fn explained_exits(by_fault: u64, permitted: usize, restarts: u64) -> String {
     message
 }
 
-/// Suggests `restart_on` for the exit code of the first unexplained exit. Returns `None` for a built-in system, an
-/// uncaught error, and a node that had not become ready.
-fn restart_hint(facts: &Facts<'_>) -> Option<String> {
-    let mut ready = BTreeSet::new();
-    let mut first_unexplained = None;
-    for observation in facts.observations {
-        match &observation.what {
-            Observed::Ready { node } => {
-                ready.insert(*node);
-            }
-            Observed::SurvivedPanic { .. } => return None,
-            Observed::Exit { node, status, log, cause, .. } => {
-                let was_ready = ready.remove(node);
-                if *cause == ExitCause::Unexplained {
-                    first_unexplained = Some((status, log, was_ready));
-                    break;
-                }
-            }
-            _ => {}
-        }
-    }
-    let (status, log, was_ready) = first_unexplained?;
+fn first_crash<'a>(facts: &Facts<'a>) -> Option<Crash<'a>> {
+    facts.observations.iter().find_map(|observation| observation.crash())
+}
+
+/// Returns `None` for an end by a signal.
+fn exit_kind(status: &RecordedStatus, log: &[String]) -> Option<ExitKind> {
     let RecordedStatus::Code(code) = *status else { return None };
-    // A Rust program that panics ends with 101, and a shell reports a signal by a code above 128.
-    let is_uncaught = matches!(code, 101 | 129..160) || fatal_error::uncaught(log).is_some();
-    if facts.own_clients || is_uncaught || !was_ready {
+    Some(ExitKind::of(ExitStatus::Code(code), log, &[]))
+}
+
+/// Says so if the first crash was an exit at the last stop.
+fn stop_hint(facts: &Facts<'_>) -> Option<String> {
+    let Crash { time, node, kind: CrashKind::Exit(_), .. } = first_crash(facts)? else {
         return None;
+    };
+    (time >= facts.phase(Phase::Stop)?)
+        .then(|| format!("{node} crashed while the nodes were stopped at the end of the run"))
+}
+
+/// Suggests `restart_on` if the first crash is a plain exit, unless the system is built in.
+fn restart_hint(facts: &Facts<'_>) -> Option<String> {
+    let crash = first_crash(facts)?;
+    let CrashKind::Exit(status @ RecordedStatus::Code(code)) = crash.kind else { return None };
+    let is_plain =
+        exit_kind(status, crash.log)? == ExitKind::Plain && !is_sanitizer_report(crash.log);
+    (is_plain && !facts.own_clients).then(|| restart_advice(*code))
+}
+
+/// Suggests `start_after` if the first crash is a node that gave up its start while another kind was not ready.
+pub(super) fn order_hint(facts: &Facts<'_>, kinds: &[KindProfile]) -> Option<String> {
+    let crash = first_crash(facts)?;
+    let (CrashKind::Exit(status) | CrashKind::Loop(status)) = crash.kind else { return None };
+    let mut ready = BTreeSet::new();
+    for observation in facts.observations.iter().take_while(|seen| seen.crash().is_none()) {
+        match observation.what {
+            Observed::Ready { node } => ready.insert(node),
+            Observed::Exit { node, .. } => ready.remove(&node),
+            _ => continue,
+        };
     }
-    Some(format!(
-        "if the server exits on purpose, for a service manager to start it again, write `restart_on = [{code}]` in its system file"
-    ))
+    let other_kinds = kinds.iter().filter(|other| !other.kind.nodes.contains(&crash.node));
+    let lacks_other =
+        other_kinds.flat_map(|other| &other.kind.nodes).any(|node| !ready.contains(node));
+    let gave_up = exit_kind(status, crash.log)? != ExitKind::Crash && !ready.contains(&crash.node);
+    (gave_up && lacks_other).then(|| ORDER_ADVICE.to_owned())
 }
 
 pub(crate) fn is_sanitizer_report(log: &[String]) -> bool {
@@ -230,13 +267,23 @@ fn uncaught_error(log: &[String]) -> Option<String> {
     fatal_error::uncaught(log).and(fatal_error::find(log)).map(|error| error.message)
 }
 
+/// Returns an error in lower case. The source location in parentheses is left out, because it names a file.
+fn error_words(error: &str) -> String {
+    error.rsplit_once(" (").map_or(error, |(words, _)| words).to_lowercase()
+}
+
+/// Returns whether an error is about the network, and came in the start of the cluster or after a fault had begun.
+fn is_of_absent_peer(facts: &Facts<'_>, time: Nanos, error: &str) -> bool {
+    let is_disturbed = facts.phase(Phase::Work).is_none_or(|work| time < work)
+        || facts.injections.iter().any(|fault| fault.began <= time);
+    is_disturbed && NETWORK_ERRORS.iter().any(|part| error_words(error).contains(part))
+}
+
 /// Returns whether a fault explains an uncaught error: the node had just been removed or its files damaged, or its disk
 /// has had a fault and the error is about storage.
 fn is_related(facts: &Facts<'_>, node: NodeId, time: Nanos, error: &str) -> bool {
-    // The source location in parentheses names a file, and not the error.
-    let words = error.rsplit_once(" (").map_or(error, |(words, _)| words).to_lowercase();
     // These contain "sync", but say nothing about storage.
-    let words = words.replace("async", " ").replace(": sync: ", " ");
+    let words = error_words(error).replace("async", " ").replace(": sync: ", " ");
     // The built-in etcd logs the error of the disk apart from the panic.
     let is_of_storage = STORAGE_ERRORS.iter().any(|part| words.contains(part))
         || facts.own_clients && words.contains("failed to");

@@ -70,7 +70,8 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Vec<Check> {
 
 fn crashes(evidence: &Evidence<'_>) -> Option<Check> {
     let plan = evidence.plan?;
-    let check = crashes::crashes(&evidence.facts);
+    let mut check = crashes::crashes(&evidence.facts);
+    check.hints.extend(crashes::order_hint(&evidence.facts, &plan.kinds));
     Some(coverage::upgrades::name_in_crashes(check, &evidence.facts, plan, evidence.receipts))
 }
 

@@ -145,17 +145,18 @@ fn only_an_unexplained_exit_is_a_crash() {
 fn only_a_related_fault_excuses_an_uncaught_error() {
     let python =
         |error| format!("Traceback (most recent call last):\n  File \"disk.py\", line 1\n{error}");
+    let go = |error| format!("panic: {error}\ngoroutine 1 [running]:\nmain.main()");
     for (class, at, log, expected) in [
         ("drain", 6, "asked to stop".to_owned(), Verdict::Valid),
         ("drain", 6, python("KeyError: 3"), Verdict::Unknown),
         ("disk-error", 6, python("OSError: [Errno 5] Input/output error"), Verdict::Valid),
         ("disk-error", 6, python("KeyError: 3"), Verdict::Unknown),
-        ("disk-error", 6, "panic: sync: negative counter".to_owned(), Verdict::Unknown),
-        ("disk-error", 2, "panic: input/output error".to_owned(), Verdict::Unknown),
-        ("membership", 6, "panic: no such member".to_owned(), Verdict::Valid),
-        ("bit-flip", 6, "panic: index out of range".to_owned(), Verdict::Valid),
-        ("bit-flip", 20, "panic: index out of range".to_owned(), Verdict::Unknown),
-        ("bit-flip", 20, "panic: wrong checksum".to_owned(), Verdict::Valid),
+        ("disk-error", 6, go("sync: negative counter"), Verdict::Unknown),
+        ("disk-error", 2, go("input/output error"), Verdict::Unknown),
+        ("membership", 6, go("no such member"), Verdict::Valid),
+        ("bit-flip", 6, go("index out of range"), Verdict::Valid),
+        ("bit-flip", 20, go("index out of range"), Verdict::Unknown),
+        ("bit-flip", 20, go("wrong checksum"), Verdict::Valid),
     ] {
         let node = NodeId(2);
         let log = log.lines().map(str::to_owned).collect();
@@ -528,7 +529,7 @@ fn a_node_must_answer_but_may_refuse() {
 }
 
 #[test]
-fn restart_on_is_not_suggested_after_a_traceback_or_a_failed_start() {
+fn restart_on_is_suggested_only_after_a_plain_exit() {
     let empty = history(&[]);
     let hints = |before: Observed, log: &str| {
         let node = NodeId(2);
@@ -542,5 +543,5 @@ fn restart_on_is_not_suggested_after_a_traceback_or_a_failed_start() {
         "Traceback (most recent call last):\n  File \"a.py\", line 1, in f\nKeyError: 1";
     assert_eq!(hints(leads(2, 1), "lost the lease"), 1);
     assert_eq!(hints(leads(2, 1), traceback), 0);
-    assert_eq!(hints(exit(ExitCause::Fault), "unknown format"), 0);
+    assert_eq!(hints(exit(ExitCause::Fault), "no coordinator"), 1);
 }

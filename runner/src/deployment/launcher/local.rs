@@ -119,8 +119,17 @@ impl Launcher for LocalLauncher {
         let disk = self.disks.mount_point(node);
         // The process stays paused until it follows the node's clocks, so that it never reads the real time.
         let is_held = self.clocks.is_skewed(node);
-        let confinement = self.confinement.clone();
-        let surroundings = Surroundings { names, machine, workplace, disk, confinement, is_held };
+        let restart_codes = system.lifecycle().map(|lifecycle| lifecycle.restart_codes(node));
+        let surroundings = Surroundings {
+            names,
+            machine,
+            workplace,
+            disk,
+            confinement: self.confinement.clone(),
+            is_held,
+            may_wrap_server: system.lifecycle().is_some() && step != Step::Prepare,
+            restart_codes: restart_codes.unwrap_or_default().to_vec(),
+        };
         let marks = NodeMarks::new(node, network.as_ref().map(|paths| paths.net.as_path()));
         let spawn = Spawn { node, program, args, env, log, network };
         let pid = self.supervisor.spawn_in(spawn, surroundings)?;

@@ -8,7 +8,8 @@ use super::node_process::NodeProcess;
 use crate::systems::NodeAddresses;
 use history::{Nanos, NodeId};
 use records::ExitCause;
-use records::fatal_error::{Uncaught, uncaught};
+use records::logs::exit_kind::ExitKind;
+use records::values::exit_status::RUST_PANIC;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -153,6 +154,11 @@ impl ProcessLog {
     /// the log.
     pub(super) fn starting(&mut self, node: NodeId, log: &Path) {
         self.outputs.insert(node, (log.to_owned(), length(log)));
+    }
+
+    /// Returns a node's log, and where the output of its last process begins.
+    pub(super) fn output(&self, node: NodeId) -> Option<(PathBuf, u64)> {
+        self.outputs.get(&node).cloned()
     }
 
     /// Forgets the exit of a process that ran in the place of a node, and was never registered.
@@ -308,14 +314,15 @@ impl ProcessLog {
             return false;
         };
         let mut state = std::mem::take(state);
-        if self.is_restart_code(node, status) {
+        if status.is_among(self.restart_codes(node)) {
             state.intents.push(Intent::Restart);
         }
         let was_kill_intended =
             state.intents.iter().any(|intent| matches!(intent, Intent::Kill | Intent::Force));
         let is_killed_by_harness = was_kill_intended && status == ExitStatus::Signal(libc::SIGKILL);
         let log = if is_killed_by_harness { Vec::new() } else { self.exit_lines(node, LOG_LINES) };
-        let cause = cause(&state.intents, status, uncaught(&log));
+        let kind = ExitKind::of(status, &log, self.restart_codes(node));
+        let cause = cause(&state.intents, status, kind);
         tracing::debug!(%node, pid, %status, ?cause, intents = ?state.intents, "a node exited");
         // A command that succeeds during the start and leaves processes has put its server into the background.
         let is_starting =
@@ -339,9 +346,8 @@ impl ProcessLog {
         self.restart_codes.insert(node, codes.to_vec());
     }
 
-    fn is_restart_code(&self, node: NodeId, status: ExitStatus) -> bool {
-        let mut codes = self.restart_codes.get(&node).into_iter().flatten();
-        codes.any(|code| status == ExitStatus::Code(*code))
+    fn restart_codes(&self, node: NodeId) -> &[i32] {
+        self.restart_codes.get(&node).map_or(&[], Vec::as_slice)
     }
 
     /// Returns whether a node has exited in order to be started again. A node that was told to leave, or that may refuse
@@ -351,7 +357,7 @@ impl ProcessLog {
             return false;
         }
         self.last_exit(node).is_some_and(|exit| {
-            exit.cause == ExitCause::Permitted && self.is_restart_code(node, exit.status)
+            exit.cause == ExitCause::Permitted && exit.status.is_among(self.restart_codes(node))
         })
     }
 
@@ -403,21 +409,24 @@ fn length(log: &Path) -> u64 {
     std::fs::metadata(log).map_or(0, |log| log.len())
 }
 
-/// Returns the cause of an exit: the first intent that is consistent with the status and with the `error` in the log.
+/// Returns the cause of an exit: the first intent that is consistent with its status and its `kind`.
 ///
-/// At the end of the run, a node may stop in any way, because no promise to clients depends on it. Before that, only
-/// a failing disk or a removal permits a panic. The check `crashes` decides whether the fault explains the error.
-fn cause(intents: &[Intent], status: ExitStatus, error: Option<Uncaught>) -> ExitCause {
-    let ExitSymptoms { killed, stopped_as_told, panicked, exited_with_error, aborted } =
-        ExitSymptoms::new(status, error);
+/// Only a failing disk or a removal permits a panic. The check `crashes` decides whether the fault explains the error.
+fn cause(intents: &[Intent], status: ExitStatus, kind: ExitKind) -> ExitCause {
+    let killed = status == ExitStatus::Signal(libc::SIGKILL);
+    let panicked = kind == ExitKind::Crash;
+    let is_code = matches!(status, ExitStatus::Code(_)) && !status.is_crash_signal();
+    let exited_with_error = is_code && !status.is_success() && status != RUST_PANIC;
+    let aborted = is_code || status.is_signal(libc::SIGABRT);
     // With damaged files, a node may also hang during its start.
     let may_exit = intents.contains(&Intent::PermitExit) || intents.contains(&Intent::Leave);
     let is_run_stopping = intents.contains(&Intent::Stop);
+    let permitted = if is_run_stopping { ExitCause::Stop } else { ExitCause::Permitted };
     let explained = intents.iter().find_map(|intent| match intent {
         Intent::Kill if killed => Some(ExitCause::Fault),
         Intent::Remove if panicked && exited_with_error && may_exit => Some(ExitCause::Permitted),
         // These intents do not explain a panic, but a later intent still may.
-        Intent::Shutdown | Intent::Remove | Intent::Leave if panicked => None,
+        Intent::Shutdown | Intent::Remove | Intent::Leave | Intent::Stop if panicked => None,
         Intent::Restart if !panicked => Some(ExitCause::Permitted),
         Intent::Shutdown => Some(ExitCause::Fault),
         Intent::Remove if REMOVED_EXIT_CODES.map(ExitStatus::Code).contains(&status) => {
@@ -425,54 +434,14 @@ fn cause(intents: &[Intent], status: ExitStatus, error: Option<Uncaught>) -> Exi
         }
         Intent::KillUnready if killed && may_exit => Some(ExitCause::Permitted),
         Intent::KillUnready if killed => Some(ExitCause::NotReady),
-        Intent::Leave if stopped_as_told && !is_run_stopping => Some(ExitCause::Fault),
+        Intent::Leave if status.is_obedient() && !is_run_stopping => Some(ExitCause::Fault),
         Intent::Stop => Some(ExitCause::Stop),
         Intent::Force if killed => Some(ExitCause::Stop),
-        Intent::PermitExit | Intent::Leave if exited_with_error && !is_run_stopping => {
-            Some(ExitCause::Permitted)
-        }
-        Intent::PermitAbort if aborted && !is_run_stopping => Some(ExitCause::Permitted),
+        Intent::PermitExit | Intent::Leave if exited_with_error => Some(permitted.clone()),
+        Intent::PermitAbort if aborted => Some(permitted.clone()),
         _ => None,
     });
     explained.unwrap_or(ExitCause::Unexplained)
-}
-
-/// What the status and the log of a process show about its exit. Several symptoms can hold at once.
-struct ExitSymptoms {
-    /// It ended by SIGKILL.
-    killed: bool,
-    /// It ended with code 0, or by a signal that asks for its end.
-    stopped_as_told: bool,
-    /// It crashed, got SIGABRT, or failed with a panic in its log.
-    panicked: bool,
-    /// It ended with a non-zero code that does not stand for a crash.
-    exited_with_error: bool,
-    /// It ended itself, by SIGABRT or with any code that does not stand for a processor fault.
-    aborted: bool,
-}
-
-impl ExitSymptoms {
-    fn new(status: ExitStatus, error: Option<Uncaught>) -> Self {
-        let killed = status == ExitStatus::Signal(libc::SIGKILL);
-        // A shell reports the signal that ended its server by a code. If it hides a panic, the search of the log finds it.
-        let is_signal = |signal: i32| {
-            [ExitStatus::Signal(signal), ExitStatus::Code(128 + signal)].contains(&status)
-        };
-        let hit_processor_fault =
-            [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGTRAP]
-                .into_iter()
-                .any(is_signal);
-        // A Rust program that panics ends with code 101.
-        let crashed = hit_processor_fault || status == ExitStatus::Code(101);
-        let stopped_as_told = status == ExitStatus::Code(0)
-            || [libc::SIGTERM, libc::SIGINT, libc::SIGKILL].into_iter().any(is_signal);
-        let logged_panic = !stopped_as_told && error == Some(Uncaught::Panic);
-        let panicked = crashed || is_signal(libc::SIGABRT) || logged_panic;
-        let exited_with_error = !crashed && matches!(status, ExitStatus::Code(code) if code != 0);
-        let aborted = !hit_processor_fault
-            && matches!(status, ExitStatus::Code(_) | ExitStatus::Signal(libc::SIGABRT));
-        Self { killed, stopped_as_told, panicked, exited_with_error, aborted }
-    }
 }
 
 #[cfg(test)]

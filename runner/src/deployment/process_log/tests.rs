@@ -4,6 +4,7 @@ use super::*;
 use std::sync::Arc;
 
 const NODE: NodeId = NodeId(1);
+const GO_PANIC: &str = "panic: x\n\ngoroutine 1 [running]:\nmain.main()";
 
 fn process_log() -> ProcessLog {
     let mut process_log = ProcessLog::new(String::new(), Arc::new(|| Nanos(7)));
@@ -52,9 +53,9 @@ fn only_what_was_asked_for_explains_an_exit() {
         (&[Stop], Signal(15), ExitCause::Stop),
         (&[Stop], Signal(9), ExitCause::Stop),
         (&[Stop], Code(1), ExitCause::Stop),
-        (&[Stop], Signal(11), ExitCause::Stop),
+        (&[Stop], Signal(11), ExitCause::Unexplained),
         (&[Stop, Force], Signal(9), ExitCause::Stop),
-        (&[Stop, Force], Signal(6), ExitCause::Stop),
+        (&[Intent::PermitAbort, Stop], Signal(6), ExitCause::Stop),
         (&[PermitExit], Code(255), ExitCause::Permitted),
         (&[Intent::PermitAbort], Signal(6), ExitCause::Permitted),
         (&[Intent::PermitAbort], Signal(11), ExitCause::Unexplained),
@@ -81,8 +82,8 @@ fn only_what_was_asked_for_explains_an_exit() {
 #[test]
 fn a_node_that_may_stop_must_not_panic() {
     let log = tempfile::NamedTempFile::new().unwrap();
-    for intent in [Intent::Leave, Intent::Shutdown] {
-        for (code, text) in [(1, "bye"), (2, "panic: x"), (0, "panic: x"), (134, ""), (139, "")] {
+    for intent in [Intent::Leave, Intent::Shutdown, Intent::Stop] {
+        for (code, text) in [(1, "bye"), (2, GO_PANIC), (0, GO_PANIC), (134, ""), (139, "")] {
             let mut process_log = process_log();
             process_log.outputs.insert(NODE, (log.path().to_owned(), 0));
             std::fs::write(log.path(), text).unwrap();
@@ -203,11 +204,13 @@ fn only_a_listed_exit_without_a_panic_asks_for_a_restart() {
     for (code, text, cause) in [
         (3, "stepping down", ExitCause::Permitted),
         (4, "stepping down", ExitCause::Unexplained),
-        (3, "panic: x", ExitCause::Unexplained),
+        (3, GO_PANIC, ExitCause::Unexplained),
+        (101, "stepping down", ExitCause::Permitted),
+        (101, "thread 'main' panicked at a.rs:1:1:", ExitCause::Unexplained),
         (139, "", ExitCause::Unexplained),
     ] {
         let mut process_log = process_log();
-        process_log.restart_on(NODE, &[3, 139]);
+        process_log.restart_on(NODE, &[3, 101, 139]);
         process_log.outputs.insert(NODE, (log.path().to_owned(), 0));
         std::fs::write(log.path(), text).unwrap();
         process_log.exited(exit(ExitStatus::Code(code)));

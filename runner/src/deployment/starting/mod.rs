@@ -6,12 +6,14 @@
 //! | `preparation` | what happens before a node's first start: its folder, its files, a command |
 //! | `readiness` | when a node with fixed addresses is ready; any other node reports its addresses in a ready line |
 //! | `background` | a command that leaves its server behind and ends |
+//! | `panics` | a node that panics, and neither ends nor becomes ready |
 //! | `restart` | later starts, and how long they may take |
 //! | `service` | the order of kinds, and nodes that exit in order to be started again |
 //! | `sandbox` | a second server for a node, on a crash state |
 
 mod background;
 mod choice;
+mod panics;
 mod preparation;
 mod readiness;
 mod restart;
@@ -117,18 +119,19 @@ impl Inner {
             // The work folder is new, and must not seem to have changed after the first states.
             std::thread::sleep(sandbox::FILE_TIME_ERROR * 2);
         }
+        self.process_log.lock().restart_on(node, self.restart_codes(node));
         self.spawn(node, Step::Start)
     }
 
     /// Waits until the first process of every node is ready.
     pub(super) fn await_first(
         self,
-        processes: Vec<NodeProcess>,
+        mut processes: Vec<NodeProcess>,
         on_wait: OnWait<'_>,
     ) -> Result<Deployment, DeployError> {
         let deadline = Instant::now() + self.ready_limit();
         if processes.iter().all(|process| self.traffic.fixed_addresses(process.node).is_some()) {
-            self.connect_all(&processes, deadline, on_wait)?;
+            self.connect_services(&mut processes, deadline, on_wait)?;
         } else {
             processes.into_iter().try_for_each(|process| self.connect(process, deadline))?;
         }

@@ -68,7 +68,7 @@ impl Inner {
 
     /// Waits for the result of each node in `missing`, and meanwhile tells `on_wait` what the nodes still lack.
     ///
-    /// Fails at once if a node exits. If nodes were only late, returns the error of the lowest of them at the end.
+    /// Fails at once if a node exits or panics. If nodes were only late, returns the error of the lowest of them at the end.
     fn collect(
         &self,
         results: &Receiver<(NodeProcess, Result<(), DeployError>)>,
@@ -77,9 +77,11 @@ impl Inner {
     ) -> Result<(), DeployError> {
         let mut ready = Vec::new();
         let mut late = BTreeMap::new();
+        let mut searched = Instant::now();
         while !missing.lock().is_empty() {
             let Ok((process, result)) = results.recv_timeout(REPORT_INTERVAL) else {
                 self.check_still_running(&ready)?;
+                self.check_panics(self.settings.nodes.keys().copied(), &mut searched)?;
                 on_wait(describe(&missing.lock()));
                 continue;
             };
@@ -123,6 +125,7 @@ impl Inner {
         tracing::debug!(%node, pid = process.pid, ?own, "waiting until a node is ready");
         let readiness = self.readiness(node, own)?;
         let mut missing = "its `ready` command did not end".to_owned();
+        let mut searched = Instant::now();
         loop {
             let began = Instant::now();
             let pause = match &readiness {
@@ -147,6 +150,7 @@ impl Inner {
                 }
             };
             on_missing(missing.clone());
+            self.check_panics([node], &mut searched)?;
             // The wait for an exit is also the pause between two checks.
             let reason = match self.launcher.await_exit(process, pause) {
                 Ok(status) if matches!(readiness, Readiness::Ports(_)) => {

@@ -3,6 +3,7 @@
 //! The sandbox has a supervisor and a packet network of its own, with the addresses and names of the live one. A server
 //! therefore runs with the command and the paths of its node. Its peers refuse all connections.
 
+use super::service::EARLY_RESTART_LIMIT;
 use crate::deployment::launcher::{
     ExitStatus, LaunchError, Launcher, LocalLauncher, NodeSignal, Step,
 };
@@ -55,6 +56,7 @@ pub struct SandboxServer<'a> {
     process: NodeProcess,
     port: Option<SocketAddr>,
     earlier_packets: u64,
+    restarts: usize,
     /// The length of the log when it was last searched for a panic.
     searched_bytes: AtomicU64,
 }
@@ -165,6 +167,7 @@ impl Sandbox {
             process: NodeProcess { node, pid },
             port,
             earlier_packets,
+            restarts: 0,
             searched_bytes: AtomicU64::new(0),
         })
     }
@@ -259,7 +262,10 @@ impl SandboxServer<'_> {
     /// Waits for at most `limit` until the server has ended.
     pub fn exit(&self, limit: Duration) -> io::Result<Option<ExitStatus>> {
         match self.sandbox.launcher.await_exit(self.process, limit) {
-            Ok(ExitStatus::Code(code)) if (1..32).contains(&(code - SIGNAL_BASE)) => {
+            Ok(ExitStatus::Code(code))
+                if (1..32).contains(&(code - SIGNAL_BASE))
+                    && !self.restart_codes().contains(&code) =>
+            {
                 Ok(Some(ExitStatus::Signal(code - SIGNAL_BASE)))
             }
             Err(LaunchError::Timeout { .. }) => Ok(None),
@@ -279,6 +285,24 @@ impl SandboxServer<'_> {
         let may_abort = false;
         let panics = logs::panics(self.process.node, &log, length, marks, may_abort);
         panics.into_iter().next().map(|panic| panic.lines)
+    }
+
+    #[doc(hidden)]
+    pub fn restart_codes(&self) -> &[i32] {
+        self.sandbox.live.inner.restart_codes(self.process.node)
+    }
+
+    /// Starts the ended server again on its files, unless that was done too often. Returns whether it did.
+    #[doc(hidden)]
+    pub fn restart(&mut self, spec: &NodeSpec) -> io::Result<bool> {
+        if self.restarts == EARLY_RESTART_LIMIT {
+            return Ok(false);
+        }
+        self.restarts += 1;
+        let system = &**self.sandbox.live.tested_system();
+        let started = self.sandbox.launcher.start(system, spec, Step::Restart);
+        self.process.pid = started.map_err(Error::other)?;
+        Ok(true)
     }
 
     pub fn is_listening(&self) -> bool {

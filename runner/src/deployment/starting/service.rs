@@ -4,10 +4,11 @@
 //! up if the node does not stay up within the limit of a restart.
 
 use super::restart::{RESTART_PAUSE, Requester};
-use crate::deployment::launcher::OnWait;
-use crate::deployment::{DeployError, Deployment, Inner, NodeProcess};
+use crate::deployment::launcher::{ExitStatus, OnWait, Step};
+use crate::deployment::{DeployError, Deployment, Inner, NodeEvent, NodeProcess};
 use history::NodeId;
 use records::ExitCause;
+use records::logs::exit_kind::{ExitKind, ORDER_ADVICE, restart_advice};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::thread::sleep;
@@ -17,6 +18,8 @@ use tokio::time::Instant;
 /// A node has stayed up if it was ready for so long.
 const STEADY: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(20);
+/// How often a node is started again in its first start, or on a crash state. A mistake in its file must show soon.
+pub(super) const EARLY_RESTART_LIMIT: usize = 5;
 
 /// The nodes that have exited on purpose, and have not stayed up since.
 #[derive(Default)]
@@ -33,10 +36,9 @@ struct Restarts {
 }
 
 impl Deployment {
-    /// Lets the nodes exit with the codes that their file names, from now on.
+    /// Starts the thread of each node that has `restart_on`.
     pub(super) fn manage_services(&self) {
-        for (node, codes) in self.restart_codes() {
-            self.inner.process_log.lock().restart_on(node, &codes);
+        for node in self.restart_codes().into_keys() {
             let deployment = Arc::downgrade(&self.inner);
             std::thread::spawn(move || {
                 // The thread ends when the deployment has been dropped.
@@ -50,10 +52,26 @@ impl Deployment {
     /// Returns the nodes that have `restart_on`, with its exit codes.
     #[doc(hidden)]
     pub fn restart_codes(&self) -> BTreeMap<NodeId, Vec<i32>> {
-        let Some(lifecycle) = self.tested_system().lifecycle() else { return BTreeMap::new() };
         let all =
-            self.nodes().into_iter().map(|node| (node, lifecycle.restart_codes(node).to_vec()));
+            self.nodes().into_iter().map(|node| (node, self.inner.restart_codes(node).to_vec()));
         all.filter(|(_, codes)| !codes.is_empty()).collect()
+    }
+
+    /// Returns the error of the run if a node has ended for good. This is for the time before the work.
+    #[doc(hidden)]
+    pub fn early_exit(&self) -> Option<DeployError> {
+        let exit = self.exits().into_iter().rfind(|exit| {
+            exit.cause != ExitCause::Permitted || self.inner.has_exited_too_often(exit.node)
+        })?;
+        let reason = format!("exited before the work began ({})", exit.status);
+        let error = DeployError::NotReady {
+            node: exit.node,
+            reason,
+            log_lines: self.log_tail(exit.node),
+            log: self.inner.log(exit.node).ok()?.to_owned(),
+            advice: self.inner.service_advice(exit.node),
+        };
+        Some(error)
     }
 
     /// Completes when every node that has exited on purpose has stayed up or was given up.
@@ -91,8 +109,72 @@ impl Inner {
                 return Ok(processes);
             }
             // Wait until the started nodes are ready, which lets further nodes start.
-            self.connect_all(&processes, Instant::now() + self.ready_limit(), on_wait)?;
+            self.connect_services(&mut processes, Instant::now() + self.ready_limit(), on_wait)?;
         }
+    }
+
+    pub(super) fn restart_codes(&self, node: NodeId) -> &[i32] {
+        self.settings.system.lifecycle().map_or(&[], |lifecycle| lifecycle.restart_codes(node))
+    }
+
+    /// Waits until the first `processes` are ready, and replaces those that exit in order to be started again.
+    pub(super) fn connect_services(
+        &self,
+        processes: &mut [NodeProcess],
+        deadline: Instant,
+        on_wait: OnWait<'_>,
+    ) -> Result<(), DeployError> {
+        while let Err(mut error) = self.connect_all(processes, deadline, on_wait) {
+            let DeployError::NotReady { node, ref mut advice, .. } = error else {
+                return Err(error);
+            };
+            let awaits_restart = self.process_log.lock().awaits_restart(node);
+            if !awaits_restart || self.has_exited_too_often(node) {
+                *advice = advice.take().or_else(|| self.service_advice(node));
+                return Err(error);
+            }
+            sleep(RESTART_PAUSE);
+            self.await_closed_ports(node)?;
+            let step = if self.was_ever_ready(node) { Step::Restart } else { Step::Start };
+            if let Some(process) = processes.iter_mut().find(|process| process.node == node) {
+                *process = self.spawn(node, step)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn was_ever_ready(&self, wanted: NodeId) -> bool {
+        let events = self.process_log.lock().node_events(0);
+        events.iter().any(|event| matches!(event, NodeEvent::Ready { node, .. } if *node == wanted))
+    }
+
+    fn has_exited_too_often(&self, node: NodeId) -> bool {
+        let exits = self.process_log.lock().exits();
+        exits.iter().filter(|exit| exit.node == node).count() > EARLY_RESTART_LIMIT
+    }
+
+    /// Names the keys that may cure a node's exit before the work. `None` for a crash, and for nodes without such keys.
+    fn service_advice(&self, node: NodeId) -> Option<String> {
+        let lifecycle = self.settings.system.lifecycle()?;
+        let exit = self.process_log.lock().exits().into_iter().rfind(|exit| exit.node == node)?;
+        let ExitStatus::Code(code) = exit.status else { return None };
+        let kind = ExitKind::of(exit.status, &exit.log, self.restart_codes(node));
+        if kind == ExitKind::Crash || self.settings.system.profile().nodes.containers.is_some() {
+            return None;
+        }
+        let mut advice = Vec::new();
+        if self.has_exited_too_often(node) {
+            advice.push(format!("`restart_on` has started it again {EARLY_RESTART_LIMIT} times"));
+        } else if kind == ExitKind::Plain && exit.cause == ExitCause::Unexplained {
+            advice.push(restart_advice(code));
+        }
+        let is_unawaited = |other: &NodeId| {
+            !lifecycle.is_same_kind(node, *other) && !lifecycle.starts_after(node, *other)
+        };
+        if !self.was_ever_ready(node) && self.settings.nodes.keys().any(is_unawaited) {
+            advice.push(ORDER_ADVICE.to_owned());
+        }
+        (!advice.is_empty()).then(|| advice.join("; "))
     }
 
     /// Returns a node that must become ready before `node` starts. A node that has failed is not awaited.
@@ -171,7 +253,7 @@ impl Inner {
     /// Returns the ID of the node's last process, if it has exited in order to be started again.
     /// This explains why a signal has missed the node. An exit that is not yet recorded is awaited.
     pub(in crate::deployment) fn exited_on_purpose(&self, node: NodeId) -> Option<i32> {
-        if self.settings.system.lifecycle()?.restart_codes(node).is_empty() {
+        if self.restart_codes(node).is_empty() {
             return None;
         }
         let running = self.process_log.lock().pid(node);

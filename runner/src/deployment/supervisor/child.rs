@@ -5,9 +5,10 @@
 //! it, the child reports that it is ready by writing one line to a pipe. A child may live in a
 //! network namespace, which it enters first.
 
-use super::ExitStatus;
 use super::confinement::Confinement;
+use super::ending::NodeEnd;
 use super::log::ChildLog;
+use super::members::Members;
 use super::message::{NamespacePaths, Spawn, Surroundings};
 use super::stop_schedule::StopSchedule;
 use super::tree::{NODE_VARIABLE, NodeMarks};
@@ -21,7 +22,6 @@ use nix::sys::signal::{SigSet, Signal};
 use nix::sys::wait::{Id, WaitPidFlag, waitid};
 use nix::unistd::Pid;
 use records::values::secrets::Secrets;
-use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs::{File, OpenOptions};
 use std::io::Read;
@@ -42,10 +42,10 @@ pub(super) struct Child {
     /// What identifies processes of this child after they have left it.
     pub(super) marks: NodeMarks,
     pub(super) log: ChildLog,
-    /// Once the node has been asked to shut down: the processes outside its group that have been asked too.
-    pub(super) asked: Option<BTreeSet<Pid>>,
-    /// How the child ended, while the rest of its node shuts down.
-    pub(super) status: Option<ExitStatus>,
+    /// `None` if the child cannot be the wrapper of a server.
+    pub(super) members: Option<Members>,
+    pub(super) restart_codes: Vec<i32>,
+    pub(super) end: NodeEnd,
     ready: Option<File>,
     ready_text: Vec<u8>,
 }
@@ -121,8 +121,9 @@ pub(super) fn start(
         stop_schedule: None,
         marks,
         log,
-        asked: None,
-        status: None,
+        members: surroundings.may_wrap_server.then(|| Members::new(Pid::from_raw(pid))),
+        restart_codes: surroundings.restart_codes,
+        end: NodeEnd::default(),
         ready,
         ready_text: Vec::new(),
     };

@@ -48,6 +48,12 @@ pub(crate) struct Surroundings {
     /// Whether the node is paused before its first instruction, until SIGCONT.
     #[serde(default)]
     pub(crate) is_held: bool,
+    /// Whether the command may be a wrapper, so that the server must be looked for behind it.
+    #[serde(default)]
+    pub(crate) may_wrap_server: bool,
+    /// The exit codes with which the command asks to be started again.
+    #[serde(default)]
+    pub(crate) restart_codes: Vec<i32>,
 }
 
 /// The namespaces that a node enters before exec. Each path is a link below `/proc` to an open

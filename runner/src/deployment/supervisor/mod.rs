@@ -33,8 +33,11 @@
 mod child;
 pub(super) mod confinement;
 mod disks;
+mod ending;
 pub mod evidence;
+mod inspection;
 mod log;
+mod members;
 mod message;
 mod process;
 mod stop_schedule;

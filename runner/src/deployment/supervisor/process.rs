@@ -7,10 +7,11 @@
 
 use super::child::{self, Child};
 use super::disks::DiskProcess;
+use super::members::Members;
 use super::message::{self, LineBuffer, NodeSignal, Notice, Request};
 use super::stop_schedule::StopSchedule;
-use super::tree::{self, NodeMarks, NodeTree};
-use super::{ExitStatus, LAST_COMMAND_LIMIT, LEFT_PROCESSES};
+use super::tree::{self, NodeTree};
+use super::{ExitStatus, LAST_COMMAND_LIMIT};
 use faults::CpuShare;
 use history::NodeId;
 use nix::errno::Errno;
@@ -20,7 +21,7 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 use records::values::secrets::{Secret, Secrets};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{ErrorKind, Read, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
@@ -165,7 +166,8 @@ impl SupervisorProcess {
         ];
         for child in self.children.values() {
             let pipes = child.ready_fd().into_iter().chain(child.log.fd());
-            watched.extend(pipes.map(|pipe| PollFd::new(pipe, PollFlags::POLLIN)));
+            let exits = child.members.iter().flat_map(Members::fds);
+            watched.extend(pipes.chain(exits).map(|fd| PollFd::new(fd, PollFlags::POLLIN)));
         }
         match poll(&mut watched, PollTimeout::from(self.tick_ms())) {
             Ok(_) | Err(Errno::EINTR) => Ok(()),
@@ -201,31 +203,30 @@ impl SupervisorProcess {
             if self.disks.as_ref().is_some_and(|disks| disks.pid == pid.as_raw()) {
                 return Err(StopReason::Disks(format!("their process ended ({status})")));
             }
+            for members in self.children.values_mut().flat_map(|child| &mut child.members) {
+                members.note_reaped(pid, status);
+            }
             if let Some(child) = self.children.get_mut(&pid.as_raw()) {
-                child.status = Some(status);
+                child.end.first_status = Some(status);
             }
         }
     }
 
-    /// Reports the nodes whose first process has ended, and kills their other processes. A node that was asked to shut
-    /// down ends only with its last process, because a shell ends long before the server behind it.
+    /// Follows the processes of each node, and reports the nodes that have ended.
     fn report_exits(&mut self) -> Result<(), StopReason> {
-        let ended = self.children.iter().filter_map(|(pid, child)| Some((*pid, child.status?)));
-        for (pid, status) in ended.collect::<Vec<_>>() {
-            let Some(mut child) = self.children.remove(&pid) else { continue };
-            let tree = self.tree(pid, &child.marks);
-            // `asked` is `Some` during a shutdown. Both calls on `tree` return whether any process was
-            // left.
-            if child.asked.as_mut().is_some_and(|asked| tree.terminate_orphans(asked)) {
-                self.children.insert(pid, child);
-                continue;
+        for pid in Vec::from_iter(self.children.keys().copied()) {
+            let Some((child, tree)) = self.child_with_tree(pid) else { continue };
+            if let Some(members) = &mut child.members {
+                members.collect_exits();
+                if members.next_look() <= Instant::now() {
+                    members.look(tree.roots());
+                }
             }
-            if tree.kill_orphans() && status == ExitStatus::Code(0) {
-                child.log.append(LEFT_PROCESSES.as_bytes());
-            }
-            // The log must be complete when the harness hears of the exit.
-            drop(child.log);
-            self.send(&Notice::Exited { node: child.node, pid, status })?;
+            let Some(status) = child.finish(&tree) else { continue };
+            let node = child.node;
+            // This completes the log, before the harness hears of the exit.
+            self.children.remove(&pid);
+            self.send(&Notice::Exited { node, pid, status })?;
         }
         Ok(())
     }
@@ -315,32 +316,24 @@ impl SupervisorProcess {
 
     /// Signals all processes of a node, and notes whether it is shutting down. Returns the ID of its first process.
     fn signal(&mut self, node: NodeId, signal: NodeSignal) -> Result<i32, String> {
-        let pid = self.child_of(node).ok_or_else(|| format!("{node} is not running"))?;
-        if let Some(child) = self.children.get_mut(&pid) {
-            // Remove the stop schedule, so that its next signal does not undo this one.
-            child.stop_schedule = None;
-            match signal {
-                NodeSignal::Terminate => {
-                    // `asked` is `Some` while the node shuts down gracefully.
-                    child.asked.get_or_insert_default();
-                }
-                NodeSignal::Kill => {
-                    child.asked = None;
-                    // If only the first process had ended, the node as a whole still ends by this kill.
-                    if child.status.is_some() {
-                        child.status = Some(ExitStatus::Signal(libc::SIGKILL));
-                    }
-                }
-                NodeSignal::Stop | NodeSignal::Continue => {}
-            }
-        }
+        let not_running = || format!("{node} is not running");
+        let pid = self.child_of(node).ok_or_else(not_running)?;
+        let (child, tree) = self.child_with_tree(pid).ok_or_else(not_running)?;
+        // Remove the stop schedule, so that its next signal does not undo this one.
+        child.stop_schedule = None;
         let signal = match signal {
-            NodeSignal::Kill => Signal::SIGKILL,
+            NodeSignal::Terminate => {
+                child.shut_down(&tree);
+                return Ok(pid);
+            }
+            NodeSignal::Kill => {
+                child.end.note_kill();
+                Signal::SIGKILL
+            }
             NodeSignal::Stop => Signal::SIGSTOP,
             NodeSignal::Continue => Signal::SIGCONT,
-            NodeSignal::Terminate => Signal::SIGTERM,
         };
-        self.signal_child(pid, signal).map_err(|errno| format!("send {signal}: {errno}"))?;
+        tree.signal_all(signal, &BTreeSet::new());
         Ok(pid)
     }
 
@@ -361,41 +354,31 @@ impl SupervisorProcess {
             Some((*pid, child.stop_schedule.as_mut()?.next_signal(now)?))
         });
         for (pid, signal) in due.collect::<Vec<_>>() {
-            // ESRCH only means that the group has already ended.
-            let _ = self.signal_child(pid, signal);
+            if let Some((_, tree)) = self.child_with_tree(pid) {
+                tree.signal_all(signal, &BTreeSet::new());
+            }
         }
     }
 
-    fn signal_child(&self, pid: i32, signal: Signal) -> nix::Result<()> {
-        let child = self.children.get(&pid).ok_or(Errno::ESRCH)?;
-        let tree = self.tree(pid, &child.marks);
-        // The child became a group leader before exec. Its ID can be reused only once it has been reaped.
-        if child.status.is_none() {
-            return tree.signal(signal);
-        }
-        tree.signal_orphans(signal);
-        Ok(())
+    fn child_with_tree(&mut self, leader: i32) -> Option<(&mut Child, NodeTree)> {
+        let disks = self.disks.as_ref().map(|disks| disks.pid);
+        let started = self.children.keys().copied().chain(disks).collect();
+        let child = self.children.get_mut(&leader)?;
+        let is_leader_reaped = child.end.first_status.is_some();
+        let tree = NodeTree { leader, is_leader_reaped, marks: child.marks.clone(), started };
+        Some((child, tree))
     }
 
-    fn tree<'a>(&self, leader: i32, marks: &'a NodeMarks) -> NodeTree<'a> {
-        NodeTree {
-            leader,
-            marks,
-            started: self
-                .children
-                .keys()
-                .copied()
-                .chain(self.disks.as_ref().map(|disks| disks.pid))
-                .collect(),
-        }
-    }
-
-    /// Returns the poll timeout: the time until the next scheduled stop or resume, capped at
+    /// Returns the poll timeout: the time until the next scheduled stop, resume or look at a node's processes, capped at
     /// [`TICK_MS`].
     fn tick_ms(&self) -> u16 {
         let now = Instant::now();
         let schedules = self.children.values().filter_map(|child| child.stop_schedule.as_ref());
-        schedules.map(|schedule| schedule.left_ms(now)).min().unwrap_or(TICK_MS).min(TICK_MS)
+        let looks = self.children.values().flat_map(|child| &child.members).map(|members| {
+            let left = members.next_look().saturating_duration_since(now);
+            u16::try_from(left.as_micros().div_ceil(1000)).unwrap_or(TICK_MS)
+        });
+        schedules.map(|schedule| schedule.left_ms(now)).chain(looks).fold(TICK_MS, u16::min)
     }
 
     /// Removes the registered files. Errors are ignored: a file may already be gone, and there is
@@ -435,7 +418,7 @@ impl SupervisorProcess {
 
     /// Sends SIGKILL to every process group, which also ends stopped processes.
     fn kill_all(&self) {
-        for (pid, _) in self.children.iter().filter(|(_, child)| child.status.is_none()) {
+        for (pid, _) in self.children.iter().filter(|(_, child)| child.end.first_status.is_none()) {
             // ESRCH only means that the group has already ended.
             let _ = killpg(Pid::from_raw(*pid), Signal::SIGKILL);
         }

@@ -44,11 +44,15 @@ impl NodeMarks {
 
     /// Returns whether a process is in the node's network namespace or has its variable.
     fn are_on(&self, pid: Pid) -> bool {
-        if self.network.is_some() && inode(format!("/proc/{pid}/ns/net")) == self.network {
+        if self.has_network_of(pid) {
             return true;
         }
         let environment = std::fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
         environment.split(|byte| *byte == 0).any(|entry| entry == self.variable.as_bytes())
+    }
+
+    fn has_network_of(&self, pid: Pid) -> bool {
+        self.network.is_some() && inode(format!("/proc/{pid}/ns/net")) == self.network
     }
 }
 
@@ -57,63 +61,92 @@ fn inode(path: impl AsRef<Path>) -> Option<u64> {
 }
 
 /// The processes of one node.
-pub(super) struct NodeTree<'a> {
+pub(super) struct NodeTree {
     /// The process that leads the node's group.
     pub(super) leader: i32,
-    pub(super) marks: &'a NodeMarks,
+    /// Once the leader has been reaped, its ID can be reused.
+    pub(super) is_leader_reaped: bool,
+    pub(super) marks: NodeMarks,
     /// The children that the supervisor has started itself.
     pub(super) started: BTreeSet<i32>,
 }
 
-impl NodeTree<'_> {
-    /// Sends a signal to the group of the leader. SIGSTOP, SIGCONT and SIGKILL also go to the node's other processes.
-    pub(super) fn signal(&self, signal: Signal) -> nix::Result<()> {
-        let leader = Pid::from_raw(self.leader);
-        match signal {
-            Signal::SIGSTOP | Signal::SIGKILL => {
-                killpg(leader, Signal::SIGSTOP)?;
-                let mut stopped = descendants(leader, stop);
-                stopped.extend(self.orphans(stop));
-                killpg(leader, signal)?;
-                stopped.into_iter().for_each(|pid| send(pid, signal));
-                Ok(())
+impl NodeTree {
+    /// Sends SIGSTOP, SIGCONT or SIGKILL to all processes but the `spared` ones. Returns whether there were any.
+    pub(super) fn signal_all(&self, signal: Signal, spared: &BTreeSet<Pid>) -> bool {
+        let needs_stop = signal != Signal::SIGCONT;
+        if needs_stop {
+            self.signal_group(Signal::SIGSTOP, spared);
+        }
+        let mut processes = self.processes(|pid| {
+            if needs_stop && !spared.contains(&pid) {
+                send(pid, Signal::SIGSTOP);
             }
-            Signal::SIGCONT => {
-                // `drop` visits a process without stopping it. Children resume before their parents.
-                let others = descendants(leader, drop).into_iter().chain(self.orphans(drop));
-                others.rev().for_each(|pid| send(pid, signal));
-                killpg(leader, signal)
-            }
-            _ => killpg(leader, signal),
+        });
+        processes.retain(|pid| !spared.contains(pid));
+        if signal == Signal::SIGCONT {
+            // Children resume before their parents.
+            processes.reverse();
+        }
+        processes.iter().for_each(|pid| send(*pid, signal));
+        self.signal_group(signal, spared);
+        !processes.is_empty()
+    }
+
+    /// Sends SIGTERM to the group of the leader, except to the `spared` processes.
+    pub(super) fn terminate_group(&self, spared: &BTreeSet<Pid>) {
+        if !self.signal_group(Signal::SIGTERM, spared) {
+            // `drop` visits a process without stopping it.
+            let mut group = self.processes(drop);
+            group.retain(|pid| self.is_in_group(*pid) && !spared.contains(pid));
+            group.into_iter().for_each(|pid| send(pid, Signal::SIGTERM));
         }
     }
 
-    /// Kills a node's remaining processes after its main process has ended. Returns whether there were any.
-    pub(super) fn kill_orphans(&self) -> bool {
-        let orphans = self.orphans(stop);
-        orphans.iter().for_each(|pid| send(*pid, Signal::SIGKILL));
-        !orphans.is_empty()
+    /// Signals the whole group in one step, if it has its leader and no process is spared. Returns whether it did.
+    fn signal_group(&self, signal: Signal, spared: &BTreeSet<Pid>) -> bool {
+        spared.is_empty()
+            && !self.is_leader_reaped
+            && killpg(Pid::from_raw(self.leader), signal).is_ok()
     }
 
-    /// Sends a signal to a node's remaining processes after its main process has ended.
-    pub(super) fn signal_orphans(&self, signal: Signal) {
-        self.orphans(drop).into_iter().for_each(|pid| send(pid, signal));
-    }
-
-    /// Sends SIGTERM once to each orphan that the signal to the group has missed. A process with a parent is left to
-    /// that parent. `asked` collects the orphans that got the signal. Returns whether the node has any
-    /// process left.
-    pub(super) fn terminate_orphans(&self, asked: &mut BTreeSet<Pid>) -> bool {
+    /// Sends SIGTERM to each orphan outside the group that is neither `spared` nor in `asked`, and adds it there. A
+    /// process with a parent is left to that parent. Returns the processes that the node has left.
+    pub(super) fn terminate_orphans(
+        &self,
+        asked: &mut BTreeSet<Pid>,
+        spared: &BTreeSet<Pid>,
+    ) -> Vec<Pid> {
         let mut orphans = self.orphans(drop);
         let adopted = children(Pid::this());
         // A process that is ending loses its marks before its children become orphans.
         orphans.extend(asked.iter().filter(|pid| adopted.contains(pid)));
         for &pid in orphans.iter().filter(|pid| adopted.contains(pid)) {
-            if !self.is_in_group(pid) && asked.insert(pid) {
+            if !self.is_in_group(pid) && !spared.contains(&pid) && asked.insert(pid) {
                 send(pid, Signal::SIGTERM);
             }
         }
-        !orphans.is_empty()
+        orphans
+    }
+
+    /// Returns the supervisor's children in the node's group or network. This reads no environments, which can block.
+    pub(super) fn roots(&self) -> Vec<Pid> {
+        let mut roots = children(Pid::this());
+        roots.retain(|pid| self.is_in_group(*pid) || self.marks.has_network_of(*pid));
+        roots
+    }
+
+    /// Returns all processes of the node, parents first. Calls `visit` on each before its children are listed.
+    fn processes(&self, visit: impl Fn(Pid)) -> Vec<Pid> {
+        let mut found = Vec::new();
+        if !self.is_leader_reaped {
+            let leader = Pid::from_raw(self.leader);
+            visit(leader);
+            found.push(leader);
+            found.extend(descendants(leader, &visit));
+        }
+        found.extend(self.orphans(visit));
+        found
     }
 
     fn is_in_group(&self, pid: Pid) -> bool {
@@ -146,10 +179,6 @@ impl NodeTree<'_> {
 /// Sends a signal. An error only means that the process has already ended.
 fn send(pid: Pid, signal: Signal) {
     let _ = kill(pid, signal);
-}
-
-fn stop(pid: Pid) {
-    send(pid, Signal::SIGSTOP);
 }
 
 /// Returns the descendants of a process, parents first. Calls `visit` on each before its children are listed.

@@ -2,6 +2,7 @@
 
 use super::entry::{Entry, Parsed};
 use super::kinds::KindKeys;
+use records::values::exit_status::{ExitStatus, RUST_PANIC};
 use serde::Deserialize;
 use toml::Spanned;
 
@@ -22,9 +23,14 @@ enum ExitGroup {
 pub(super) fn exit_codes(entry: &Entry<'_>) -> Parsed<Vec<i32>> {
     Ok(match entry.parse()? {
         ExitCodes::Listed(codes) => codes.into_iter().map(i32::from).collect(),
-        // A shell reports the signal that ended its server by one of the codes in between.
-        ExitCodes::Named(ExitGroup::Failure) => (1..=128).chain(160..=255).collect(),
+        ExitCodes::Named(ExitGroup::Failure) => (1..=255).filter(|code| !is_crash(*code)).collect(),
     })
+}
+
+/// Returns whether an exit code stands for a panic, or for a signal that no server answers with an orderly exit.
+fn is_crash(code: i32) -> bool {
+    let status = ExitStatus::Code(code);
+    status == RUST_PANIC || status.is_crash_signal() || status.is_signal(libc::SIGKILL)
 }
 
 /// Checks that `start_after` names only kinds that exist, and that no kinds wait for each other in a cycle.

@@ -257,6 +257,10 @@ impl Lifecycle {
         &self.description.kind_of(node).restart_on
     }
 
+    pub(crate) fn is_same_kind(&self, node: NodeId, other: NodeId) -> bool {
+        self.description.kind_of(node).name == self.description.kind_of(other).name
+    }
+
     /// Returns whether `node` starts only when `other` is ready.
     pub(crate) fn starts_after(&self, node: NodeId, other: NodeId) -> bool {
         let mut awaited = self.description.kind_of(node).start_after.iter();
