@@ -186,6 +186,7 @@ const OWN_WRITERS: &[&str] = &[
     "records/src/folder/json_lines.rs",
     "records/src/files/limits.rs",
     "runner/src/deployment/containers/hooks.rs",
+    "runner/src/deployment/launcher/side_logs/",
     "runner/src/deployment/supervisor/child.rs",
     "runner/src/recording/ring.rs",
     "harness/src/engine/monitors/client_notes.rs",

@@ -1,6 +1,7 @@
 //! The rule for how a server ended. It is the same in every phase of a run, and on a crash state.
 
 use super::fatal_error::{Uncaught, uncaught};
+use super::is_failed_leak_check;
 use crate::values::exit_status::{ExitStatus, RUST_PANIC};
 
 /// The exit codes of runtimes after an uncaught exception. With any other code, the program has handled the exception
@@ -21,7 +22,11 @@ pub enum ExitKind {
 impl ExitKind {
     /// Judges an exit. If `restart_codes` has the code of a Rust panic, only the log can show such a panic.
     pub fn of(status: ExitStatus, log: &[String], restart_codes: &[i32]) -> Self {
-        if status.is_crash_signal() || (status == RUST_PANIC && !status.is_among(restart_codes)) {
+        // LeakSanitizer runs when the server has already chosen to exit.
+        let is_abort_of_leak_check = status.is_signal(nix::libc::SIGABRT)
+            && log.iter().any(|line| is_failed_leak_check(line));
+        let is_crash_signal = status.is_crash_signal() && !is_abort_of_leak_check;
+        if is_crash_signal || (status == RUST_PANIC && !status.is_among(restart_codes)) {
             return Self::Crash;
         }
         match uncaught(log) {

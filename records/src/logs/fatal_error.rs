@@ -5,6 +5,7 @@
 //! C++ and some more. Without one, `logged_error` looks for an error that the program has logged.
 
 use super::logged_error;
+use super::prefix::is_prefix;
 use super::sanitizer::is_sanitizer_report;
 
 /// A message is cut after this many characters, and `…` marks the cut.
@@ -30,6 +31,21 @@ const EXCEPTION_STARTS: [&str; 8] = [
     "Fatal error: exception ",
     "Fatal error: Uncaught ",
 ];
+
+/// What marks a frame of a stack trace as that of a standard library.
+const LIBRARY_MARKS: [&str; 9] = [
+    "/rustc/",
+    "/rustlib/",
+    "at library/",
+    "/usr/local/go/",
+    "/usr/lib/go",
+    "/include/c++/",
+    "/lib/python3",
+    "at java.",
+    "(node:",
+];
+/// The crates of Rust's standard library, as they begin the names of functions.
+const RUST_LIBRARY: [&str; 5] = ["std::", "core::", "alloc::", "hashbrown::", "__rustc::"];
 
 /// An error that a program did not handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +99,8 @@ fn last_error(lines: &[&str]) -> Option<Found> {
 /// Returns whether a line starts a Rust panic message.
 #[must_use]
 pub fn is_rust_panic(line: &str) -> bool {
-    line.starts_with("thread '") && line.contains("panicked at")
+    line.split_once("thread '")
+        .is_some_and(|(start, rest)| is_prefix(start) && rest.contains("panicked at"))
 }
 
 /// Returns whether a runtime prints this line only when it ends the process.
@@ -141,7 +158,16 @@ pub fn excerpt<'a>(lines: &[&'a str], count: usize) -> Vec<&'a str> {
         return lines[lines.len().saturating_sub(count)..].to_vec();
     };
     if last - first < count {
-        return lines[first..].iter().take(count).copied().collect();
+        let mut excerpt = Vec::from_iter(lines[first..].iter().take(count).copied());
+        // The caller of the library takes the place of the last line, unless that belongs to the message.
+        if let Some(caller) = rust_caller(&lines[first..])
+            && !excerpt.contains(&caller)
+            && last - first + 1 < count
+        {
+            excerpt.pop();
+            excerpt.push(caller);
+        }
+        return excerpt;
     }
     // The trace is longer than the excerpt. Keep its first line and its end, which says where the
     // error occurred.
@@ -158,18 +184,59 @@ type Found = (String, usize, usize);
 fn rust(lines: &[&str], first: usize) -> Found {
     let begin = lines[first].find("panicked at").unwrap_or_default();
     let place = &lines[first][begin..];
-    if !place.ends_with(':') {
-        return (place.to_owned(), first, first);
-    }
+    // The ids of known failures ignore what is in parentheses.
+    let caller = rust_caller(&lines[first..]).and_then(rust_function);
+    let caller = caller.map_or(String::new(), |function| format!(" (called by {function})"));
+    let Some(place) = place.strip_suffix(':') else {
+        return (format!("{place}{caller}"), first, first);
+    };
     // Continuation lines of the message are indented. The note or backtrace heading that follows is not.
     let message: Vec<&str> = lines[first + 1..]
         .iter()
         .enumerate()
-        .take_while(|(number, line)| *number == 0 || line.starts_with(' '))
+        .take_while(|(number, line)| {
+            *number == 0 || (line.starts_with(' ') && rust_function(line).is_none())
+        })
         .take(MESSAGE_LINES)
         .map(|(_, line)| line.trim())
         .collect();
-    (format!("{place} {}", message.join(", ")), first, first + message.len())
+    (format!("{place}{caller}: {}", message.join(", ")), first, first + message.len())
+}
+
+/// If the lines begin with a panic in Rust's library, returns the first frame of its backtrace that is outside the library.
+fn rust_caller<'a>(lines: &[&'a str]) -> Option<&'a str> {
+    let (heading, rest) = lines.split_first()?;
+    if !is_rust_panic(heading) || !is_in_library(heading) {
+        return None;
+    }
+    let is_own = |function: &str| {
+        let path = function.split(['<', ' ', '&']).find(|part| part.contains("::"));
+        path.is_some_and(|path| !RUST_LIBRARY.iter().any(|name| path.starts_with(name)))
+    };
+    let mut trace = rest.iter().copied().take_while(|line| !is_rust_panic(line));
+    trace.find(|line| rust_function(line).is_some_and(is_own))
+}
+
+/// Returns the function in a frame like `  5: db::Log::cut`. A full backtrace has an address before it.
+fn rust_function(line: &str) -> Option<&str> {
+    let (number, frame) = line.trim().split_once(": ")?;
+    number.parse::<u16>().ok()?;
+    frame.rsplit(" - ").next()
+}
+
+fn is_in_library(frame: &str) -> bool {
+    LIBRARY_MARKS.iter().any(|mark| frame.contains(mark))
+}
+
+/// Describes the innermost of the frames, each a line with its source location. Adds the caller of a standard library.
+fn innermost<'a>(mut frames: impl Iterator<Item = (&'a str, String)>) -> String {
+    let Some((line, place)) = frames.next() else { return String::new() };
+    if is_in_library(line)
+        && let Some((_, caller)) = frames.find(|(line, _)| !is_in_library(line))
+    {
+        return format!(" ({place}, called by {caller})");
+    }
+    format!(" ({place})")
 }
 
 /// Parses a fatal error that begins in line `first`, for languages other than Rust.
@@ -235,12 +302,12 @@ fn python(lines: &[&str], first: usize) -> Option<Found> {
     let trace = lines[first + 1..].iter().take_while(|line| line.starts_with(' ')).count();
     let last = first + 1 + trace;
     let message = lines.get(last)?;
-    let place = lines[first..last].iter().rev().find_map(|line| {
+    let frames = lines[first..last].iter().rev().filter_map(|line| {
         let (file, rest) = line.trim_start().strip_prefix("File \"")?.split_once("\", line ")?;
         let number: String = rest.chars().take_while(char::is_ascii_digit).collect();
-        Some(format!("{file}:{number}"))
+        Some((*line, format!("{file}:{number}")))
     });
-    let place = place.map_or(String::new(), |place| format!(" ({place})"));
+    let place = innermost(frames);
     Some((format!("{message}{place}"), first, last))
 }
 
@@ -252,11 +319,16 @@ fn with_place(
     message: &str,
     place: fn(&str) -> Option<&str>,
 ) -> Found {
-    let mut trace = lines.iter().enumerate().skip(first + 1);
-    match trace.find_map(|(number, line)| Some((number, place(line)?))) {
-        Some((last, place)) => (format!("{message} ({place})"), first, last),
-        None => (message.to_owned(), first, first),
-    }
+    let Some(last) = (first + 1..lines.len()).find(|index| place(lines[*index]).is_some()) else {
+        return (message.to_owned(), first, first);
+    };
+    // Go names each function in a line without an indent. Any other such line ends the trace.
+    let trace = lines[last + 1..]
+        .iter()
+        .take_while(|line| line.starts_with([' ', '\t']) || line.ends_with(')'));
+    let trace = std::iter::once(&lines[last]).chain(trace);
+    let frames = trace.filter_map(|line| Some((*line, place(line)?.to_owned())));
+    (format!("{message}{}", innermost(frames)), first, last)
 }
 
 /// Returns the source location from a line of a Go stack trace, such as `/app/main.go:12 +0x1d`. Returns `None` for
@@ -272,7 +344,8 @@ fn sanitizer_place(line: &str) -> Option<&str> {
         word.rsplit_once(':')
             .is_some_and(|(file, number)| file.contains('.') && number.parse::<u32>().is_ok())
     };
-    let place = line.strip_prefix("    ")?.split(' ').find(is_place)?;
+    let (_, frame) = line.split_once("    ").filter(|(start, _)| is_prefix(start))?;
+    let place = frame.split(' ').find(is_place)?;
     let is_of_runtime =
         ["libsanitizer", "compiler-rt", "/runtime/"].iter().any(|name| place.contains(name));
     (!is_of_runtime).then_some(place)
@@ -408,5 +481,29 @@ mod tests {
     fn a_data_race_is_named_with_its_place_in_the_program() {
         let race = "WARNING: DATA RACE\nWrite at 0x1\n      /go/runtime/map.go:2 +0x0\n      /app/a.go:5 +0x4";
         assert_eq!(message(race).unwrap(), "WARNING: DATA RACE (/app/a.go:5)");
+    }
+
+    #[test]
+    fn an_error_in_a_standard_library_names_its_caller() {
+        let frames = "   1: <usize as core::slice::SliceIndex<[T]>>::index\n".repeat(30);
+        let rust = format!(
+            "12:00:01 thread 'a' panicked at /rustc/1/index.rs:1:2:\nboom\nstack backtrace:\n   0: rust_begin_unwind\n\
+            {frames}  31: <db::Log as core::ops::Drop>::drop\n  32: db::main"
+        );
+        for (output, end) in [
+            (&*rust, "index.rs:1:2 (called by <db::Log as core::ops::Drop>::drop): boom"),
+            (
+                "panic: x\n\t/usr/local/go/src/sync/a.go:1\nmain.cut()\n\t/app/log.go:2",
+                "a.go:1, called by /app/log.go:2)",
+            ),
+            ("panic: x\n\t/usr/lib/go/a.go:1\ngoroutine 2 [sleep]:\n\t/app/log.go:2", "a.go:1)"),
+            (
+                "Traceback (most recent call last):\n  File \"log.py\", line 2\n  File \"/usr/lib/python3/a.py\", line 1\nError",
+                "a.py:1, called by log.py:2)",
+            ),
+        ] {
+            let found = find(&excerpt(&Vec::from_iter(output.lines()), 5)).unwrap().message;
+            assert!(found.ends_with(end), "{found}");
+        }
     }
 }

@@ -24,6 +24,22 @@ const CONSEQUENCES: [&str; 6] = [
     "got signal",
 ];
 
+/// The fields that hold a level. Quoted keys belong to JSON lines, and the others to all other lines.
+const LEVEL_KEYS: [&str; 9] = [
+    "\"s\":",
+    "\"level\":",
+    "\"@level\":",
+    "\"levelname\":",
+    "\"lvl\":",
+    "\"severity\":",
+    "\"log.level\":",
+    "level=",
+    "lvl=",
+];
+/// Words that tell an error from a notice, in lower case.
+const FAILURE_WORDS: [&str; 7] =
+    ["error", "fail", "cannot", "can't", "could not", "unable", "corrupt"];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Level {
     Lower,
@@ -86,7 +102,16 @@ fn redis_cause(lines: &[&str]) -> Option<usize> {
 
 /// Returns the message of a line whose level is that of an error, or higher.
 pub fn error_message(line: &str) -> Option<String> {
-    (level(line)? >= Level::Error).then(|| message(line))
+    let is_error = level(line).map_or_else(|| is_redis_error(line), |level| level >= Level::Error);
+    is_error.then(|| message(line))
+}
+
+/// Returns whether a line is like `7:M 02 Jan 2026 12:00:01.000 # Cannot save`. Redis marks notices with `#` too.
+fn is_redis_error(line: &str) -> bool {
+    let Some((start, text)) = line.split_once(" # ") else { return false };
+    let text = text.to_lowercase();
+    [":M ", ":S ", ":C ", ":X "].iter().any(|role| start.contains(role))
+        && FAILURE_WORDS.iter().any(|word| text.contains(word))
 }
 
 /// Returns the innermost exception of the Java stack trace that begins in line `first`, and the index of its line.
@@ -118,22 +143,51 @@ fn is_exception(lines: &[&str], index: usize) -> bool {
 
 /// Returns the level of a line, from a field that holds it or else from a word near its start.
 fn level(line: &str) -> Option<Level> {
-    for key in ["\"s\":", "\"level\":", "\"severity\":", "\"log.level\":", "level="] {
-        // Quoted keys belong to JSON lines, and `level=` to all other lines.
+    if let Some(level) = level_by_letter(line) {
+        return Some(level);
+    }
+    for key in LEVEL_KEYS {
         let fits_format = line.starts_with('{') == key.starts_with('"');
         if fits_format && let Some((_, rest)) = line.split_once(key) {
-            // In a field that holds a level, an unknown name is a lower one.
-            return Some(level_named(words(rest).next()?).unwrap_or(Level::Lower));
+            let value = rest.split(|c: char| !c.is_alphanumeric()).find(|word| !word.is_empty())?;
+            return Some(match value {
+                // These are the numbers of pino and Bunyan.
+                "50" if line.starts_with('{') => Level::Error,
+                "60" if line.starts_with('{') => Level::Fatal,
+                // In a field that holds a level, an unknown name is a lower one.
+                name => level_named(name).unwrap_or(Level::Lower),
+            });
         }
     }
     let start: String = line.chars().take(LEVEL_WITHIN).collect();
-    // In a message, "error" is just a word. It is a level if it is in capitals, or if only a time precedes it.
+    // In a message, "error" is just a word. It is a level in capitals, in a row of brackets, or after only a time.
     let mut words = words(&start).filter(|word| word.len() > 1).enumerate();
     words.find_map(|(place, word)| {
         let level = level_named(word)?;
-        let is_level = place == 0 || word.chars().all(|c| c.is_ascii_uppercase());
+        let is_level = place == 0
+            || word.chars().all(|c| c.is_ascii_uppercase())
+            || start.replace("] [", "][").contains(&format!("][{word}]"));
         is_level.then_some(level)
     })
+}
+
+/// Reads a level of one letter: `E0102 12:00:01` of glog and klog, or `2026-01-02 12:00:01 E |` of etcd 3.4.
+fn level_by_letter(line: &str) -> Option<Level> {
+    let start = Vec::from_iter(line.split_whitespace().take(4));
+    let letter = match start[..] {
+        [_, _, letter, "|"] => letter,
+        [first, time, ..] if time.matches(':').count() == 2 => {
+            let (letter, date) = first.split_at_checked(1)?;
+            (date.len() >= 4 && date.parse::<u32>().is_ok()).then_some(letter)?
+        }
+        _ => return None,
+    };
+    match letter {
+        "F" | "C" => Some(Level::Fatal),
+        "E" => Some(Level::Error),
+        "W" | "N" | "I" | "D" => Some(Level::Lower),
+        _ => None,
+    }
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
@@ -142,8 +196,10 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 
 fn level_named(word: &str) -> Option<Level> {
     match word.to_ascii_lowercase().as_str() {
-        "f" | "fatal" | "ftl" | "panic" | "critical" | "crit" | "emerg" => Some(Level::Fatal),
-        "e" | "error" | "err" | "severe" => Some(Level::Error),
+        "f" | "fatal" | "fata" | "ftl" | "panic" | "critical" | "crit" | "emerg" => {
+            Some(Level::Fatal)
+        }
+        "e" | "error" | "err" | "erro" | "eror" | "severe" => Some(Level::Error),
         "info" | "inf" | "note" | "notice" | "warn" | "warning" | "wrn" | "debug" | "dbg"
         | "trace" => Some(Level::Lower),
         _ => None,
@@ -156,8 +212,9 @@ fn message(line: &str) -> String {
         // A JSON record may have been cut off.
         return line.split_once("\"msg\":").map_or(line, |(_, rest)| rest).trim().to_owned();
     };
-    let parts =
-        ["msg", "message", "error", "err", "attr"].iter().filter_map(|key| record.get(*key));
+    let parts = ["msg", "message", "@message", "error", "err", "attr"]
+        .iter()
+        .filter_map(|key| record.get(*key));
     let parts = parts.map(|part| part.get("error").unwrap_or(part));
     let parts: Vec<String> =
         parts.map(|part| part.as_str().map_or_else(|| part.to_string(), str::to_owned)).collect();
@@ -252,5 +309,23 @@ mod tests {
         let report = "errorstat_ERR:count=1\n".repeat(200);
         let log = format!("{assertion}\n7:M 1:00 # Redis 6 crashed by signal: 11\n{report}bye");
         assert_eq!(reason(&log).as_deref(), Some(assertion));
+    }
+
+    #[test]
+    fn common_formats_have_their_levels() {
+        for (format, error, lower) in [
+            ("%0102 12:00:01.123456 17 apply.cc:88] ERROR in entry", "E", "I"),
+            ("%20260102 12:00:01.123456 17 apply.cc:88] stuck at level=0", "F", "W"),
+            ("2026-01-02 12:00:01.123456 % | etcdserver: stuck", "E", "W"),
+            ("7:M 02 Jan 2026 12:00:01.123 % Cannot apply", "#", "*"),
+            ("7:M 02 Jan 2026 12:00:01.123 # Server %", "failed", "initialized"),
+            ("[2026-01-02 12:00:01.123] [raft] [%] stuck", "error", "info"),
+            ("%[0012] stuck", "ERRO", "WARN"),
+            (r#"{"level":%,"err":"stuck"}"#, "50", "30"),
+            (r#"{"@level":"%","@message":"stuck"}"#, "error", "info"),
+        ] {
+            let is_error = |level| super::error_message(&format.replace('%', level)).is_some();
+            assert_eq!([error, lower].map(is_error), [true, false], "{format}");
+        }
     }
 }

@@ -11,12 +11,13 @@ pub mod cross_device;
 pub mod exit_kind;
 pub mod fatal_error;
 mod logged_error;
+mod prefix;
 mod reader;
 mod sanitizer;
 
 pub use logged_error::error_message;
 pub use reader::{LogLine, LogReader};
-pub use sanitizer::is_sanitizer_report;
+pub use sanitizer::{is_failed_leak_check, is_sanitizer_report, sanitizer_log_path};
 
 use std::path::PathBuf;
 

@@ -4,12 +4,13 @@
 use super::supervisor::LEFT_PROCESSES;
 use crate::systems::ProtocolMarks;
 use history::NodeId;
-use records::fatal_error::{self, is_rust_panic};
-use records::logs::is_sanitizer_report;
+use records::fatal_error::{self, Uncaught, is_rust_panic};
+use records::logs::{cross_device, error_message, is_failed_leak_check, is_sanitizer_report};
 use records::lost_output::{LostOutput, OutputTotals};
 use records::values::text::without_colours;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
+use std::iter::Peekable;
 use std::path::Path;
 
 /// How many bytes at the end of a log to search for a fatal error. Stack traces can be long.
@@ -24,6 +25,10 @@ const GO_STARTS: [&str; 2] = ["panic: ", "fatal error: "];
 const GO_TRACE_LINES: usize = 12;
 /// How many lines after the heading of a sanitizer's report show where the defect is.
 const REPORT_LINES: usize = 8;
+/// How many lines after the heading of a Rust panic are searched for the program's own frame.
+const BACKTRACE_LINES: usize = 100;
+/// How many records with a time show that the server itself has begun to log.
+const SERVER_RECORDS: usize = 3;
 /// The maximum number of protocol violations to quote per node. All of them are counted.
 const VIOLATION_LIMIT: usize = 10;
 
@@ -33,7 +38,7 @@ pub struct Panic {
     /// The node.
     pub node: NodeId,
     /// The line that reports the panic. For a Rust panic, also the next line, which holds the
-    /// message. For the report of a sanitizer, its first frames.
+    /// message, and its backtrace. For the report of a sanitizer, its first frames.
     pub lines: Vec<String>,
 }
 
@@ -67,7 +72,41 @@ pub(super) fn exit_lines(output: ProcessOutput<'_>, count: usize) -> Vec<String>
     let is_own = |line: &&str| !token.is_empty() && line.contains(token);
     let lines: Vec<&str> =
         text.lines().filter(|line| !line.trim().is_empty() && !is_own(line)).collect();
-    fatal_error::excerpt(&lines, count).into_iter().map(shorten).collect()
+    let mut excerpt = fatal_error::excerpt(without_preamble(&lines), count);
+    // This line explains the exit status, so it must be kept beside any error.
+    if let Some(line) =
+        lines.iter().rev().take(REPORT_LINES).find(|line| is_failed_leak_check(line))
+        && !excerpt.contains(line)
+    {
+        excerpt.push(line);
+    }
+    excerpt.into_iter().map(shorten).collect()
+}
+
+/// Leaves out the errors that were printed before the server's first record with a time, as by a repair tool. The server
+/// has started in spite of them.
+fn without_preamble<'a, 'b>(lines: &'a [&'b str]) -> &'a [&'b str] {
+    let (preamble, records) =
+        lines.split_at(lines.iter().position(|line| has_time(line)).unwrap_or(0));
+    let has_started = records.iter().filter(|line| has_time(line)).count() >= SERVER_RECORDS;
+    let has_error = preamble.iter().any(|line| error_message(line).is_some());
+    let is_harmless = fatal_error::uncaught(preamble).is_none() && !has_lasting_error(preamble);
+    if has_started && has_error && is_harmless { records } else { lines }
+}
+
+/// Returns whether a line has a time like `12:00:01`.
+fn has_time(line: &str) -> bool {
+    let fits =
+        |(byte, wanted): (&u8, &u8)| byte == wanted || (*wanted == b'0' && byte.is_ascii_digit());
+    line.as_bytes().windows(8).any(|window| window.iter().zip(b"00:00:00").all(fits))
+}
+
+/// Returns whether the lines have an error that may end a server long after it was logged.
+pub(super) fn has_lasting_error(lines: &[impl AsRef<str>]) -> bool {
+    let lines = Vec::from_iter(lines.iter().map(|line| line.as_ref().to_owned()));
+    fatal_error::uncaught(&lines) == Some(Uncaught::Panic)
+        || lines.iter().any(|line| is_sanitizer_report(line))
+        || cross_device::advice(&lines).is_some()
 }
 
 /// Returns the lines of a whole log that best explain a failure.
@@ -91,7 +130,7 @@ pub(super) fn tail(path: &Path, start: u64) -> io::Result<String> {
 }
 
 /// Returns output as a reader sees it.
-fn plain(bytes: &[u8]) -> String {
+pub(super) fn plain(bytes: &[u8]) -> String {
     without_colours(&String::from_utf8_lossy(bytes)).into_owned()
 }
 
@@ -133,7 +172,8 @@ pub(super) fn panics(
     may_abort: bool,
 ) -> Vec<Panic> {
     let Ok(file) = File::open(path) else { return Vec::new() };
-    let mut lines = BufReader::new((&file).take(length)).split(b'\n').map_while(Result::ok);
+    let mut lines =
+        BufReader::new((&file).take(length)).split(b'\n').map_while(Result::ok).peekable();
     let mut found = Vec::new();
     // The crash of a Go program spans many lines, which are collected and judged together.
     let mut go_trace = GoTrace::default();
@@ -156,12 +196,10 @@ pub(super) fn panics(
         }
         if is_sanitizer_report(&text) {
             found.push(sanitizer_report(node, &text, &mut lines));
+        } else if is_rust_panic(&text) {
+            found.push(rust_panic(node, &text, &mut lines));
         } else if is_panic(&text, marks) || (!may_abort && fatal_error::is_abort(&text)) {
-            // Only a Rust panic has its message in the next line.
-            let message = if is_rust_panic(&text) { lines.next() } else { None };
-            let message = message.map(|line| shorten(&plain(&line)));
-            let lines = std::iter::once(shorten(&text)).chain(message).collect();
-            found.push(Panic { node, lines });
+            found.push(Panic { node, lines: vec![shorten(&text)] });
         }
     }
     found.extend(go_trace.finish(node));
@@ -193,6 +231,26 @@ fn next_sanitizer_report(node: NodeId, log: &File) -> Option<Panic> {
     let mut lines = BufReader::new(log).split(b'\n').map_while(Result::ok);
     let heading = lines.find(|line| is_sanitizer_report(&plain(line)))?;
     Some(sanitizer_report(node, &plain(&heading), lines))
+}
+
+/// Reads the message of a Rust panic from the next line, and the start of its backtrace.
+fn rust_panic(
+    node: NodeId,
+    heading: &str,
+    rest: &mut Peekable<impl Iterator<Item = Vec<u8>>>,
+) -> Panic {
+    let mut lines = vec![shorten(heading)];
+    lines.extend(rest.next().map(|line| shorten(&plain(&line))));
+    if let Some(title) = rest.next_if(|line| line.starts_with(b"stack backtrace:")) {
+        lines.push(plain(&title));
+        let frames = std::iter::from_fn(|| rest.next_if(|line| line.starts_with(b" ")));
+        lines.extend(frames.take(BACKTRACE_LINES).map(|line| shorten(&plain(&line))));
+    }
+    let all = Vec::from_iter(lines.iter().map(String::as_str));
+    Panic {
+        node,
+        lines: fatal_error::excerpt(&all, super::LOG_LINES).into_iter().map(shorten).collect(),
+    }
 }
 
 fn sanitizer_report(node: NodeId, heading: &str, rest: impl Iterator<Item = Vec<u8>>) -> Panic {
@@ -401,5 +459,22 @@ mod tests {
             assert_eq!(panics(node, log.path(), length, &[], true), [Panic { node, lines }]);
         }
         assert!(has_new_panic(log.path(), &mut 0, &[]).unwrap());
+    }
+
+    #[test]
+    fn a_survived_panic_keeps_its_backtrace() {
+        let log = file(
+            "thread 'a' panicked at /rustc/a.rs:1:2:\nboom\nstack backtrace:\n   0: db::cut\nfine\n",
+        );
+        let found = panics(NodeId(1), log.path(), u64::MAX, &[], true);
+        assert_eq!(found[0].lines.last().unwrap(), "   0: db::cut");
+    }
+
+    #[test]
+    fn the_error_of_a_tool_that_ran_before_the_server_is_left_out() {
+        let first = |text: String| last_lines(file(&text).path()).remove(0);
+        let records = "12:00:01 loading\n".repeat(SERVER_RECORDS);
+        assert_eq!(first(format!("ERROR torn tail\n{records}")), "12:00:01 loading");
+        assert_eq!(first(format!("{records}ERROR no port\n{records}")), "ERROR no port");
     }
 }

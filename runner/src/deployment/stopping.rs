@@ -44,6 +44,27 @@ impl Deployment {
         }
     }
 
+    /// Says in which ways the stops so far have tested less than they seem to.
+    #[doc(hidden)]
+    pub fn stop_warnings(&self) -> Vec<String> {
+        let lifecycle = self.tested_system().lifecycle();
+        let mut warnings =
+            Vec::from_iter(lifecycle.and_then(|lifecycle| lifecycle.failed_stop.lock().take()));
+        let process_log = self.inner.process_log.lock();
+        if let Some((node, limit)) = process_log.forced_shutdown {
+            warnings.push(format!(
+                "{node} did not shut down within {} s and was killed, so that stop was not orderly; let it end at SIGTERM or by a command in `stop`",
+                limit.as_secs()
+            ));
+        }
+        if let Some(node) = process_log.unchecked_for_leaks.first() {
+            warnings.push(format!(
+                "LeakSanitizer could not search {node} for leaks at an exit; it does not work in a traced process, as under a clock fault"
+            ));
+        }
+        warnings
+    }
+
     /// Stops one node while the run goes on, and kills it if it has not ended after `limit`.
     ///
     /// The system may use half of `limit` to prepare a ready node, before the node gets the signal to terminate.
@@ -65,6 +86,9 @@ impl Deployment {
         let _ = self.inner.signal(node, NodeSignal::Terminate);
         let time_left = deadline.saturating_duration_since(Instant::now());
         let status = self.launcher().await_exit(process, time_left).or_else(|_| {
+            if address.is_some() {
+                self.inner.process_log.lock().forced_shutdown.get_or_insert((node, limit));
+            }
             let _ = self.inner.signal(node, NodeSignal::Kill);
             self.launcher().await_exit(process, KILL_LIMIT)
         })?;

@@ -38,6 +38,7 @@ enum Start {
 #[derive(Default)]
 struct Machine {
     start: Mutex<Start>,
+    ignores_sigterm: bool,
     hook: OnceLock<ExitHook>,
     /// How the current process of each node ended, if it did.
     exits: Mutex<BTreeMap<NodeId, ExitStatus>>,
@@ -87,6 +88,7 @@ impl Launcher for FakeLauncher {
     fn signal(&self, node: NodeId, signal: NodeSignal) -> Result<i32, LaunchError> {
         match signal {
             NodeSignal::Kill => self.machine.exit(node, ExitStatus::Signal(libc::SIGKILL)),
+            NodeSignal::Terminate if self.machine.ignores_sigterm => {}
             NodeSignal::Terminate => self.machine.exit(node, ExitStatus::Code(0)),
             NodeSignal::Stop | NodeSignal::Continue => {}
         }
@@ -255,4 +257,15 @@ fn the_traffic_ends_with_the_deployment_even_if_the_exit_hook_is_kept() {
     drop(deployment);
     assert!(traffic.upgrade().is_none());
     machine.exit(N1, ExitStatus::Code(0));
+}
+
+#[test]
+fn an_orderly_stop_that_has_to_kill_leaves_a_warning() {
+    for ignores_sigterm in [false, true] {
+        let folder = tempfile::tempdir().unwrap();
+        let machine = Arc::new(Machine { ignores_sigterm, ..Machine::default() });
+        let deployment = deploy(folder.path(), &machine).unwrap();
+        deployment.shut_down(N2, Duration::ZERO).unwrap();
+        assert_eq!(deployment.stop_warnings().len(), usize::from(ignores_sigterm));
+    }
 }

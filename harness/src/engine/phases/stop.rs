@@ -40,6 +40,7 @@ pub(in crate::engine) async fn stop(
     let stopped = stopped.map_err(Failure::from)?;
     write_hosts(run)?;
     drop(run.companion.take());
+    run.deployment.stop_warnings().into_iter().for_each(|warning| run.warn(warning));
     if !stopped.forced.is_empty() {
         let nodes: Vec<String> = stopped.forced.iter().map(NodeId::to_string).collect();
         let were = if nodes.len() == 1 { "was" } else { "were" };

@@ -31,7 +31,7 @@ pub(super) fn exhibits(
     if fatal_error::find(log).is_none() {
         let mut lines = trace(&log[log.len().saturating_sub(TRACE_END_LINES)..]);
         if lines.is_empty() {
-            lines.push("(this process logged nothing)".to_owned());
+            lines.push("(this process logged nothing about its end)".to_owned());
         }
         return vec![Exhibit::of_lines(format!("The last lines of {node} {when}"), lines)];
     }

@@ -162,9 +162,11 @@ impl ContainerLauncher {
 
     /// Runs the `pre_stop` hooks of a container, if it is running. The test is over, so a failure changes nothing.
     fn run_pre_stop(&self, index: usize, limit: Duration) {
-        if matches!(self.phase(index), Phase::Up(_)) {
-            let result = self.hooks(index).pre_stop(limit);
-            tracing::debug!(index, ?result, "ran the hooks of pre_stop");
+        if matches!(self.phase(index), Phase::Up(_))
+            && let Err(why) = self.hooks(index).pre_stop(limit)
+        {
+            let name = &self.containers()[index].name;
+            self.warnings.lock().insert(format!("the container {name} {why}"));
         }
     }
 

@@ -129,18 +129,19 @@ impl Launcher for HostLauncher {
 
     fn prepare_stop(
         &self,
-        _: &dyn System,
+        system: &dyn System,
         spec: &NodeSpec,
         _: SocketAddr,
         pid: i32,
         limit: Duration,
     ) {
-        // A node that still runs receives SIGTERM next.
-        let _ = self.ask_slowly::<()>(
-            spec.node,
-            NodeRequest::PrepareStop(spec.into(), pid, limit),
-            limit,
-        );
+        let request = NodeRequest::PrepareStop(spec.into(), pid, limit);
+        // If the host does not answer, the SIGTERM that follows fails too.
+        if let Ok(Some(warning)) = self.ask_slowly(spec.node, request, limit)
+            && let Some(lifecycle) = system.lifecycle()
+        {
+            lifecycle.failed_stop.lock().get_or_insert(warning);
+        }
     }
 
     fn signal(&self, node: NodeId, signal: NodeSignal) -> Result<i32, LaunchError> {

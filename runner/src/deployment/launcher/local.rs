@@ -4,6 +4,7 @@
 use super::clocks::NodeClocks;
 use super::disks::DiskSet;
 use super::fault_commands::FaultCommands;
+use super::side_logs::{FileSearch, SideLogs};
 use super::{ExitHook, ExitStatus, LaunchError, Launcher, NodeDisks, NodeSignal, Step, files};
 use crate::deployment::audit::audit;
 use crate::deployment::error::DeployError;
@@ -21,6 +22,7 @@ use history::NodeId;
 use std::collections::BTreeMap;
 use std::os::fd::{AsRawFd, BorrowedFd};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The launcher of local processes.
@@ -32,6 +34,7 @@ pub(in crate::deployment) struct LocalLauncher {
     clocks: NodeClocks,
     commands: FaultCommands,
     logs: BTreeMap<NodeId, PathBuf>,
+    side_logs: Arc<SideLogs>,
     /// Has no entry for a node that runs in the working directory of the harness.
     workplaces: BTreeMap<NodeId, Workplace>,
 }
@@ -48,15 +51,19 @@ impl LocalLauncher {
         let workplaces = nodes.iter().filter_map(|(node, paths)| {
             Some((*node, system.lifecycle()?.workplace(*node, &paths.data)?))
         });
-        Ok(Self {
+        let launcher = Self {
             disks,
             confinement: None,
             supervisor,
             clocks: NodeClocks::default(),
             commands: FaultCommands::default(),
             logs,
+            side_logs: Arc::default(),
             workplaces: workplaces.collect(),
-        })
+        };
+        // A sandbox sets no hook, and its logs must be completed too.
+        launcher.on_exit(Box::new(drop));
+        Ok(launcher)
     }
 
     /// Lets the commands that run beside a node see its simulated disk, if it has one.
@@ -81,7 +88,11 @@ impl LocalLauncher {
 
 impl Launcher for LocalLauncher {
     fn on_exit(&self, hook: ExitHook) {
-        self.supervisor.on_exit(hook);
+        let side_logs = Arc::clone(&self.side_logs);
+        self.supervisor.on_exit(Box::new(move |exit| {
+            side_logs.finish(exit.node);
+            hook(exit);
+        }));
     }
 
     fn write_files(
@@ -131,10 +142,13 @@ impl Launcher for LocalLauncher {
             restart_codes: restart_codes.unwrap_or_default().to_vec(),
         };
         let marks = NodeMarks::new(node, network.as_ref().map(|paths| paths.net.as_path()));
+        let search = FileSearch::new(&log, &spec.data, &env);
         let spawn = Spawn { node, program, args, env, log, network };
         let pid = self.supervisor.spawn_in(spawn, surroundings)?;
         if let Some(owner) = self.supervisor.pid() {
-            self.clocks.follow(node, move || marks.processes(owner.cast_signed(), pid));
+            let processes = move || marks.processes(owner.cast_signed(), pid);
+            self.side_logs.follow(node, search, processes.clone());
+            self.clocks.follow(node, processes);
         }
         if is_held {
             // This fails only if the node has been killed meanwhile.

@@ -1,7 +1,7 @@
 //! How nodes are launched: the [`Launcher`] trait, and its implementation for local processes.
 //!
 //! Read `local` next. `steps` says what it runs, and `files` writes the files of nodes. `clocks` and `disks` are two of its optional abilities, and [`disk_server`] is
-//! the process behind the disks. `location` says where the user's programs run.
+//! the process behind the disks. `location` says where the user's programs run. `side_logs` completes the logs of nodes.
 //!
 //! A launcher only does what it is told. It never restarts a node, and does not decide whether an
 //! exit was expected; the deployment does both.
@@ -15,6 +15,7 @@ mod files;
 mod local;
 mod location;
 mod machines;
+mod side_logs;
 mod steps;
 
 // All launchers share the supervisor's words for signals, exits and errors.

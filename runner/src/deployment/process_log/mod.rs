@@ -3,15 +3,18 @@
 
 use super::Clock;
 use super::launcher::{ExitStatus, ProcessExit};
-use super::logs::{ProcessOutput, exit_lines, has_left_processes};
+use super::logs::{ProcessOutput, exit_lines, has_lasting_error, has_left_processes};
 use super::node_process::NodeProcess;
 use crate::systems::NodeAddresses;
 use history::{Nanos, NodeId};
 use records::ExitCause;
+use records::fatal_error;
 use records::logs::exit_kind::ExitKind;
+use records::logs::is_failed_leak_check;
 use records::values::exit_status::RUST_PANIC;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// The exit codes with which a node may react to its removal from the cluster: EX_CONFIG, or this
 /// program's own error code.
@@ -22,6 +25,8 @@ const LOG_LINES: usize = 20;
 /// A command that waits for its server in the background ends at most this long after the node is ready. A later end is
 /// that of the server itself.
 const BACKGROUND_NANOS: u64 = 5_000_000_000;
+/// A process that was ready for so long has survived the errors of its start.
+const SURVIVAL_NANOS: u64 = 500_000_000;
 
 /// A change of a node's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,6 +101,8 @@ struct NodeState {
     /// earlier one.
     intents: Vec<Intent>,
     paused: bool,
+    /// The length of the log when the process became ready.
+    ready_length: u64,
 }
 
 /// Called for each event when it happens, on the thread that learns of the event.
@@ -127,6 +134,10 @@ pub(super) struct ProcessLog {
     in_background: BTreeSet<NodeId>,
     /// The exit codes after which each node is started again.
     restart_codes: BTreeMap<NodeId, Vec<i32>>,
+    /// The nodes in which LeakSanitizer could not work at an exit.
+    pub(super) unchecked_for_leaks: BTreeSet<NodeId>,
+    /// The first ready node that an orderly stop had to kill, with the time that it was given.
+    pub(super) forced_shutdown: Option<(NodeId, Duration)>,
     clock: Clock,
 }
 
@@ -146,6 +157,8 @@ impl ProcessLog {
             refusals: &[Intent::PermitExit],
             in_background: BTreeSet::new(),
             restart_codes: BTreeMap::new(),
+            unchecked_for_leaks: BTreeSet::new(),
+            forced_shutdown: None,
             clock,
         }
     }
@@ -177,6 +190,23 @@ impl ProcessLog {
         exit_lines(ProcessOutput { log, start: *start, token: &self.token }, count)
     }
 
+    /// Like [`Self::exit_lines`], but without an error of the start that the process has survived.
+    fn final_lines(&self, node: NodeId, state: &NodeState) -> Vec<String> {
+        let lines = self.exit_lines(node, LOG_LINES);
+        let has_survived =
+            state.ready_at.is_some_and(|ready| ready.0 + SURVIVAL_NANOS <= (self.clock)().0);
+        if has_survived
+            && fatal_error::find(&lines).is_some()
+            && !has_lasting_error(&lines)
+            && let Some((log, _)) = self.outputs.get(&node)
+            && length(log) >= state.ready_length
+        {
+            let output = ProcessOutput { log, start: state.ready_length, token: &self.token };
+            return exit_lines(output, LOG_LINES);
+        }
+        lines
+    }
+
     /// Registers a new process with the ways in which it may end, and records its exit if that has already come.
     pub(super) fn spawned(&mut self, node: NodeId, pid: i32) {
         let mut intents =
@@ -196,6 +226,7 @@ impl ProcessLog {
         };
         state.addresses = Some(addresses);
         state.ready_at = Some(at);
+        state.ready_length = self.outputs.get(&node).map_or(0, |(log, _)| length(log));
         self.push(NodeEvent::Ready { node, pid, at });
         true
     }
@@ -320,7 +351,10 @@ impl ProcessLog {
         let was_kill_intended =
             state.intents.iter().any(|intent| matches!(intent, Intent::Kill | Intent::Force));
         let is_killed_by_harness = was_kill_intended && status == ExitStatus::Signal(libc::SIGKILL);
-        let log = if is_killed_by_harness { Vec::new() } else { self.exit_lines(node, LOG_LINES) };
+        let log = if is_killed_by_harness { Vec::new() } else { self.final_lines(node, &state) };
+        if log.iter().any(|line| is_failed_leak_check(line)) {
+            self.unchecked_for_leaks.insert(node);
+        }
         let kind = ExitKind::of(status, &log, self.restart_codes(node));
         let cause = cause(&state.intents, status, kind);
         tracing::debug!(%node, pid, %status, ?cause, intents = ?state.intents, "a node exited");

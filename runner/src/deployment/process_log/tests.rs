@@ -1,6 +1,7 @@
 //! Tests which cause each exit gets.
 
 use super::*;
+use std::io::Write;
 use std::sync::Arc;
 
 const NODE: NodeId = NodeId(1);
@@ -217,4 +218,34 @@ fn only_a_listed_exit_without_a_panic_asks_for_a_restart() {
         assert_eq!(process_log.exits()[0].cause, cause, "{code} {text}");
         assert_eq!(process_log.awaits_restart(NODE), cause == ExitCause::Permitted);
     }
+}
+
+/// Returns the record of a process that logs `early`, is ready for a second, logs `late` and aborts in an orderly stop.
+fn aborted(early: &str, late: &str) -> ProcessLog {
+    let mut log = tempfile::NamedTempFile::new().unwrap();
+    let mut process_log = process_log();
+    process_log.starting(NODE, log.path());
+    writeln!(log, "{early}").unwrap();
+    let address = "127.0.0.1:1".parse().unwrap();
+    process_log.ready(NODE, 42, NodeAddresses { peer: address, client: address });
+    process_log.clock = Arc::new(|| Nanos(1_000_000_000));
+    writeln!(log, "{late}").unwrap();
+    process_log.record_intent(NODE, Intent::Shutdown);
+    process_log.exited(exit(ExitStatus::Signal(libc::SIGABRT)));
+    process_log
+}
+
+#[test]
+fn an_error_that_the_start_has_survived_does_not_explain_an_exit() {
+    assert_eq!(aborted("ERROR torn tail", "no term").exits()[0].log, ["no term"]);
+    assert_eq!(aborted("WARNING: DATA RACE", "no term").exits()[0].log[0], "WARNING: DATA RACE");
+}
+
+#[test]
+fn the_abort_of_a_leak_check_that_cannot_work_is_no_crash() {
+    let closing = "closing\n".repeat(LOG_LINES);
+    let late = format!("ERROR no peer\n{closing}==7==LeakSanitizer has encountered a fatal error.");
+    let process_log = aborted("", &late);
+    assert_eq!(process_log.last_cause(NODE), Some(ExitCause::Fault));
+    assert!(process_log.unchecked_for_leaks.contains(&NODE));
 }

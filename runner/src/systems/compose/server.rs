@@ -66,6 +66,17 @@ pub(crate) struct ServiceConfig {
 }
 
 impl ServiceConfig {
+    /// Warns if a sanitizer writes its reports to a file, because only the output of a container is read.
+    pub(super) fn sanitizer_warning(&self) -> Option<String> {
+        let mut variables = self.environment.iter();
+        let (variable, _) = variables
+            .find(|(name, value)| records::logs::sanitizer_log_path(name, value).is_some())?;
+        Some(format!(
+            "a sanitizer's reports from `{}` are not seen: remove `log_path` from `{variable}`",
+            self.name
+        ))
+    }
+
     /// Merges the keys of a service in the `resolved` file with the defaults of its `image`.
     pub(super) fn new(name: &str, service: &Service, resolved: &Value, image: &Value) -> Self {
         let keys = &resolved["services"][name];

@@ -74,7 +74,9 @@ pub(super) fn create(
     project.has_setup = inputs.keys.get("setup").is_some();
     project.record.built_in = built_in_name.map(str::to_owned);
     let folders = adapter.as_ref().map(|adapter| adapter.data.clone()).unwrap_or_default();
-    let warning = data::protect(&mut project, &folders, &inputs)?;
+    let mut warnings = Vec::from_iter(data::protect(&mut project, &folders, &inputs)?);
+    warnings.extend(node_services.iter().find_map(ServiceConfig::sanitizer_warning));
+    let warning = (!warnings.is_empty()).then(|| warnings.join("; "));
     let project = Arc::new(project);
     let storage = Storage::new(&project, &folders);
 

@@ -394,6 +394,8 @@ fn where_the_data_lies_decides_about_faults_and_consent() {
     assert_has(&machine("volumes_from: ['container:mine:rw']").refusal(""), "`container:mine:rw`");
     let configured = machine("volumes: ['/dev/null:/a.conf']").system("");
     assert_has(&configured.check_prerequisites().unwrap().warning.unwrap(), "can change /dev/null");
+    let sanitized = machine("environment: {GORACE: log_path=/race}").system("");
+    assert_has(&sanitized.check_prerequisites().unwrap().warning.unwrap(), "from `GORACE`");
     for (mount, place) in
         [("/absent:/data", "the folder /absent"), ("theirs:/data", "volume `theirs`")]
     {

@@ -63,7 +63,7 @@ use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use values::Values;
 use variant::Variant;
 use workloads::{KvClient, Workload};
@@ -416,8 +416,19 @@ impl System for DescribedSystem {
                 _ => probe_address,
             };
             let values = self.lifecycle.node_values(spec).with_probe_address(address).with_pid(pid);
-            // Errors are ignored, because a node that is still running receives SIGTERM next.
-            let _ = process::run(&self.lifecycle.beside(spec, command, &values), limit);
+            let began = Instant::now();
+            let program = self.lifecycle.beside(spec, command, &values);
+            let output = process::run_until(&program, &|| began.elapsed() >= limit);
+            if output.is_success() {
+                return;
+            }
+            let why = if output.is_cancelled() {
+                format!("was cut short after {} s", limit.as_secs_f64())
+            } else {
+                output.failure()
+            };
+            let warning = format!("the `stop` command of {} {why}", spec.node);
+            self.lifecycle.failed_stop.lock().get_or_insert(warning);
         }
     }
 
@@ -613,5 +624,22 @@ mod tests {
             (down(ToleratedFailures::Nodes(9), 3), down(ToleratedFailures::Nodes(0), 3)),
             (2, 0)
         );
+    }
+
+    #[test]
+    fn a_stop_command_that_fails_or_is_cut_short_leaves_a_warning() {
+        let warning = |stop: &str, seconds| {
+            let text = format!(
+                "name = 'one'\nabout = 'a b'\nclient = 'x'\nstart = 'x'\nstop = '{stop}'\nports = {{ peers = [1], client = 2 }}"
+            );
+            let file = parse(&text, Path::new("/"), ClientKind::Program).unwrap();
+            let system = DescribedSystem::new("my.toml", file, Variant::default(), None);
+            let address = SocketAddr::from(([127, 0, 0, 1], 2));
+            system.stop(&values::tests::spec(1), address, 1, Duration::from_secs(seconds));
+            system.lifecycle.failed_stop.lock().take()
+        };
+        assert_eq!(warning("true", 30), None);
+        assert!(warning("echo no such option; exit 2", 30).unwrap().ends_with(": no such option"));
+        assert!(warning("sleep 30", 0).unwrap().ends_with("n1 was cut short after 0 s"));
     }
 }

@@ -149,7 +149,7 @@ impl Nodes {
             }
             NodeRequest::PrepareStop(given, pid, limit) => {
                 system.stop(&spec(given), probe_address?, pid, limit);
-                value(())
+                value(system.lifecycle().and_then(|lifecycle| lifecycle.failed_stop.lock().take()))
             }
             NodeRequest::Signal(signal) => launched(launcher.signal(node, signal)),
             NodeRequest::State(pid) => value(launcher.state(process(pid))),

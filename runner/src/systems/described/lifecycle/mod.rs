@@ -50,6 +50,8 @@ pub struct Lifecycle {
     project: Option<Arc<Project>>,
     /// The names by which servers may refer a built-in client to other nodes.
     pub hosts: Arc<HostNames>,
+    /// The warning about the first `stop` command that failed. The end of a run takes it.
+    pub(crate) failed_stop: Mutex<Option<String>>,
 }
 
 /// A configuration file of one node.
@@ -118,6 +120,7 @@ impl Lifecycle {
             accounts,
             project,
             hosts,
+            failed_stop: Mutex::default(),
         };
         lifecycle.has_certificates =
             CERTIFICATES.iter().any(|(name, _)| lifecycle.uses_built_in(name));

@@ -1,0 +1,175 @@
+//! Tests which results each limit makes unknown.
+
+use super::*;
+use crate::verdicts::evidence::FurtherRecords;
+use history::{Header, History, Order};
+use records::limits::LimitNote;
+use records::released;
+
+fn at(seconds: u64) -> Nanos {
+    Nanos(seconds * 1_000_000_000)
+}
+
+fn history() -> History {
+    History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap()
+}
+
+fn note(limit: Limit, node: u16, seconds: u64) -> LimitNote {
+    LimitNote { time: at(seconds), node: Some(NodeId(node)), limit, detail: String::new() }
+}
+
+/// Returns an exit of n1 at 5 s.
+fn exit(cause: ExitCause, text: &str) -> Observation {
+    let log = vec![text.to_owned()];
+    let what = released::Observed::Exit { node: NodeId(1), status: text.to_owned(), cause, log };
+    Observation { time: at(5), what: what.into() }
+}
+
+/// Returns a fault of n1 that takes effect at 6 s.
+fn fault(class: &str) -> Injection {
+    Injection {
+        fault: class.to_owned(),
+        nodes: vec![NodeId(1)],
+        start: at(6),
+        ..Injection::default()
+    }
+}
+
+/// Returns whether a crash and a wrong answer are excused.
+fn excused(evidence: &Evidence<'_>) -> [bool; 2] {
+    let checks = ["crashes", "linearizable"].map(|name| Check::new(name, Verdict::Invalid, ""));
+    checks.map(|check| qualify(check, evidence).verdict == Verdict::Unknown)
+}
+
+#[test]
+fn a_limit_excuses_only_later_failures_that_it_can_cause() {
+    let history = history();
+    let disk = |limitation, node, seconds| Some(note(Limit::Disk(limitation), node, seconds));
+    let of_run = |limit| Some(LimitNote::of_run(limit, ""));
+    for (note, line, expected) in [
+        (disk(Limitation::NoSpace, 2, 4), "", [true, true]),
+        (disk(Limitation::Ioctl, 1, 4), "", [true, false]),
+        (disk(Limitation::Ioctl, 1, 9), "", [false, false]),
+        (disk(Limitation::Ioctl, 2, 4), "", [false, false]),
+        (disk(Limitation::UnknownRange, 1, 4), "", [false, false]),
+        (disk(Limitation::UnknownRange, 1, 4), "Operation not supported", [true, false]),
+        (None, "Operation not supported", [false, false]),
+        (None, "Invalid cross-device link", [true, false]),
+        (of_run(Limit::MissingFile), "", [true, false]),
+        (of_run(Limit::Emulated), "SIGILL", [true, true]),
+        (of_run(Limit::Emulated), "SIGSEGV", [false, false]),
+        (None, "SIGILL", [false, false]),
+    ] {
+        let observations = &[exit(ExitCause::Unexplained, line)];
+        let facts = Facts { observations, ..Facts::of(&history) };
+        let limits = note.as_slice().to_vec();
+        let has_simulated_disks = note.is_some();
+        let further = &FurtherRecords { limits, has_simulated_disks, ..Default::default() };
+        let evidence = Evidence { further, ..Evidence::of(facts) };
+        assert_eq!(excused(&evidence), expected, "{note:?} {line}");
+    }
+}
+
+#[test]
+fn a_limit_withdraws_a_pass_if_it_has_weakened_a_fault() {
+    let history = history();
+    let range = Limit::Disk(Limitation::UnknownRange);
+    for (note, class, verdict, durability) in [
+        (note(range, 1, 4), "power-loss", Verdict::Unknown, "crash"),
+        (note(range, 1, 9), "power-loss", Verdict::Valid, "power-loss"),
+        (note(range, 2, 4), "power-loss", Verdict::Valid, "power-loss"),
+        (note(range, 1, 4), "disk-slow", Verdict::Valid, "power-loss"),
+        (note(Limit::OutsideData, 1, 6), "power-loss", Verdict::Unknown, "crash"),
+        (note(Limit::UnixSocket, 1, 0), "partition", Verdict::Unknown, "power-loss"),
+        (note(Limit::UnixSocket, 1, 0), "kill", Verdict::Valid, "power-loss"),
+    ] {
+        let facts = Facts { injections: &[fault(class)], ..Facts::of(&history) };
+        let further = &FurtherRecords { limits: vec![note.clone()], ..Default::default() };
+        let pass = Check::new("coverage", Verdict::Valid, "").fact("durability", "power-loss");
+        let check = qualify(pass, &Evidence { further, ..Evidence::of(facts) });
+        assert_eq!(check.verdict, verdict, "{note:?} {class}");
+        assert_eq!(check.facts["durability"], durability, "{note:?} {class}");
+    }
+}
+
+#[test]
+fn only_an_error_from_missing_files_excuses_a_crash() {
+    let history = history();
+    for reason in [Some(Reason::MissingFiles), None] {
+        let mut error = Check::of(CheckName::Run, Verdict::Error, "");
+        error.set_reason(reason);
+        let further = &FurtherRecords { run_errors: vec![error], ..Default::default() };
+        let evidence = Evidence { further, ..Evidence::of(Facts::of(&history)) };
+        assert_eq!(excused(&evidence), [reason.is_some(), false]);
+    }
+}
+
+#[test]
+fn a_timer_that_could_not_follow_a_drift_accuses_no_node() {
+    let history = history();
+    let observations = &[exit(ExitCause::Unexplained, "")];
+    for (node, began, expected) in [(1, 4, true), (1, 6, false), (2, 4, false)] {
+        let fixed_timers = vec![NodeId(node)];
+        let injections = &[Injection { fixed_timers, began: at(began), ..fault("clock") }];
+        let facts = Facts { injections, observations, ..Facts::of(&history) };
+        assert_eq!(excused(&Evidence::of(facts)), [expected, false], "n{node} at {began}");
+    }
+}
+
+#[test]
+fn only_a_durable_cluster_must_survive_the_kill_in_an_upgrade() {
+    let history = history();
+    let injections = &[fault("upgrade")];
+    for (status, budget, expected) in
+        [("SIGKILL", 1, true), ("SIGTERM", 1, false), ("SIGKILL", 3, false)]
+    {
+        let observations = &[exit(ExitCause::Fault, status)];
+        let facts = Facts { nodes: 3, injections, observations, ..Facts::of(&history) };
+        assert_eq!(killed_in_upgrade(&facts, budget).is_some(), expected, "{status} {budget}");
+    }
+}
+
+#[test]
+fn a_mention_of_an_illegal_instruction_is_no_report() {
+    for (line, expected) in [
+        ("Illegal instruction", true),
+        ("start.sh: line 3:  71 Illegal instruction  ./server", true),
+        ("SIGILL: illegal instruction", true),
+        ("#  SIGILL (0x4) at pc=0x7f01", true),
+        ("Command 'server' died with <Signals.SIGILL: 4>.", true),
+        ("installed handlers for SIGSEGV, SIGILL and SIGBUS", false),
+        ("handling SIGILL (Illegal instruction)", false),
+        ("killed by SIGTERM", false),
+    ] {
+        assert_eq!(reports_illegal_instruction(line), expected, "{line}");
+    }
+}
+
+#[test]
+fn a_removed_wal_segment_is_found_in_the_logs() {
+    let history = history();
+    let root = tempfile::tempdir().unwrap();
+    let folder = records::RunFolder::at(root.path());
+    std::fs::create_dir_all(folder.node(NodeId(2))).unwrap();
+    let evidence = Evidence { folder: Some(&folder), ..Evidence::of(Facts::of(&history)) };
+    let check = Check::of(CheckName::Recovery, Verdict::Invalid, "");
+    for (line, expected) in [
+        ("ERROR:  requested WAL segment 0001 has already been removed\n", true),
+        ("LOG:  invalid contrecord length 7\n", false),
+    ] {
+        std::fs::write(folder.node_log(NodeId(2)), line).unwrap();
+        assert_eq!(logged_wal_removal(&evidence, &check).is_some(), expected, "{line}");
+        assert!(removed_wal(&evidence, &check).is_none(), "the system is not built in");
+    }
+}
+
+#[test]
+fn a_leak_check_that_fails_under_a_clock_fault_hides_the_exit_status() {
+    let history = history();
+    let line = "==7==LeakSanitizer has encountered a fatal error.";
+    let observations = &[exit(ExitCause::Unexplained, line)];
+    for (class, is_excused) in [("clock", true), ("pause", false)] {
+        let facts = Facts { observations, injections: &[fault(class)], ..Facts::of(&history) };
+        assert_eq!(excused(&Evidence::of(facts)), [is_excused, false]);
+    }
+}

@@ -1,0 +1,137 @@
+//! Copies the reports of defects into a node's log, if the node has written them to another file.
+//!
+//! Everything that judges a node reads only its log. A thread therefore follows the files that `search` finds, from a
+//! start of the node to its exit. It cannot wait for the end of the run, because a restart or a power loss may empty them.
+
+mod search;
+#[cfg(test)]
+mod tests;
+
+pub(super) use search::FileSearch;
+
+use crate::deployment::logs::{self, plain};
+use history::NodeId;
+use parking_lot::Mutex;
+use records::fatal_error::{is_abort, is_rust_panic};
+use records::logs::{is_failed_leak_check, is_sanitizer_report};
+use records::values::secrets::masked;
+use search::SideFile;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::time::{Duration, Instant};
+
+/// The pause between two looks grows with the age of the node, between these limits.
+const SHORTEST_PAUSE: Duration = Duration::from_millis(2);
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+/// How long an exit waits for the last look. A simulated disk may be slow.
+const FINISH_LIMIT: Duration = Duration::from_secs(1);
+/// How many lines are copied from the heading of a report on.
+const REPORT_LINES: usize = 60;
+/// A longer line is read in parts.
+const LINE_BYTES: u64 = 1 << 16;
+
+/// How far each file has been read.
+type Offsets = BTreeMap<PathBuf, u64>;
+
+/// The threads that follow the running nodes.
+#[derive(Default)]
+pub(super) struct SideLogs {
+    /// Dropping the sender asks the thread for its last look.
+    threads: Mutex<BTreeMap<NodeId, (Sender<()>, Receiver<Offsets>)>>,
+    offsets: Mutex<BTreeMap<NodeId, Offsets>>,
+}
+
+impl SideLogs {
+    /// Follows a node that has just been started. `processes` lists its processes.
+    pub(super) fn follow(
+        &self,
+        node: NodeId,
+        mut search: FileSearch,
+        processes: impl Fn() -> Vec<i32> + Send + 'static,
+    ) {
+        let (stop, stopped) = mpsc::channel();
+        let (finish, finished) = mpsc::channel();
+        self.threads.lock().insert(node, (stop, finished));
+        search.earlier_offsets = self.offsets.lock().remove(&node).unwrap_or_default();
+        std::thread::spawn(move || {
+            let began = Instant::now();
+            loop {
+                copy_all(&mut search, &processes());
+                let pause = (began.elapsed() / 4).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
+                if stopped.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
+                    break;
+                }
+            }
+            copy_all(&mut search, &[]);
+            // This fails only if the exit has stopped waiting.
+            let _ = finish.send(search.into_offsets());
+        });
+    }
+
+    /// Completes the log of a node that has ended.
+    pub(super) fn finish(&self, node: NodeId) {
+        let Some((stop, finished)) = self.threads.lock().remove(&node) else { return };
+        drop(stop);
+        if let Ok(offsets) = finished.recv_timeout(FINISH_LIMIT) {
+            self.offsets.lock().insert(node, offsets);
+        }
+    }
+}
+
+fn copy_all(search: &mut FileSearch, processes: &[i32]) {
+    search.look(processes);
+    for file in search.files.values_mut() {
+        if let Err(error) = copy_reports(file, &search.log) {
+            tracing::debug!(path = ?file.path, %error, "cannot copy from a node's file");
+        }
+    }
+}
+
+/// Reads the new complete lines of a file, and appends the reports among them to the log.
+fn copy_reports(file: &mut SideFile, log: &Path) -> io::Result<()> {
+    let mut opened = file.open()?;
+    let length = opened.metadata()?.len();
+    if length < file.offset {
+        file.offset = 0;
+    }
+    opened.seek(SeekFrom::Start(file.offset))?;
+    let mut reader = BufReader::new(opened.take(length - file.offset));
+    let mut report = String::new();
+    loop {
+        let mut bytes = Vec::new();
+        let count = (&mut reader).take(LINE_BYTES).read_until(b'\n', &mut bytes)? as u64;
+        if !bytes.ends_with(b"\n") && count < LINE_BYTES {
+            return append(log, &report);
+        }
+        file.offset += count;
+        let line = plain(&bytes);
+        // With `tee`, the log has the report already.
+        if is_heading(&line) && !logs::tail(log, 0)?.contains(&masked(&line)) {
+            append(log, &report)?;
+            report = format!("harness: copied from {}\n", file.path.display());
+            file.lines_to_copy = REPORT_LINES;
+        }
+        if file.lines_to_copy > 0 {
+            file.lines_to_copy -= 1;
+            report += &line;
+        }
+    }
+}
+
+fn is_heading(line: &str) -> bool {
+    is_sanitizer_report(line)
+        || is_failed_leak_check(line)
+        || is_rust_panic(line)
+        || is_abort(line.trim_end())
+}
+
+/// Appends with one write, so that the node's own lines do not come in between.
+fn append(log: &Path, report: &str) -> io::Result<()> {
+    if report.is_empty() {
+        return Ok(());
+    }
+    File::options().append(true).open(log)?.write_all(masked(report).as_bytes())
+}
