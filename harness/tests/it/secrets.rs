@@ -81,7 +81,7 @@ fn crash_state(place: &Place) {
     run(place, "--faults power-loss", "state");
     for file in ["log", "command", "trial.jsonl"] {
         let text = place.read(&format!("results/latest/crash-state/{file}"));
-        assert!(text.contains("[masked "), "{file}: {text}");
+        assert!(text.contains("[masked"), "{file}: {text}");
     }
 }
 
