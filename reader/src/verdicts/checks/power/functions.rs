@@ -6,10 +6,13 @@ use super::is_ok;
 use crate::verdicts::evidence::facts::{Facts, completed};
 use history::{Operation, Outcome};
 use records::recovery::{NULL_IF_IDLE, is_redirect};
+use records::values::text::label;
 use std::collections::BTreeMap;
 
 /// Parts of the errors that mean a timeout, in lower case.
 const TIMEOUTS: [&str; 3] = ["timeout", "timed", "deadline"];
+/// The maximum length of a quoted error, in characters.
+const ERROR_LIMIT: usize = 60;
 /// Fewer unanswered calls are taken for chance.
 const LEAST_UNANSWERED: usize = 5;
 /// So is less than one in this many calls.
@@ -26,7 +29,10 @@ pub(super) fn warnings(facts: &Facts<'_>, work: &[&Operation]) -> Vec<String> {
             warnings.extend(unanswered(facts, f, &calls));
         }
     }
-    for (f, calls) in by_function(facts.history.operations.iter()) {
+    // A system that has stopped serving altogether is left to the checks `recovery` and `crashes`.
+    let operations = &facts.history.operations;
+    let while_serving = operations.iter().rposition(is_ok).map_or(0, |last| last + 1);
+    for (f, calls) in by_function(operations.iter().take(while_serving)) {
         warnings.extend(without_effect(facts, f, &calls));
     }
     warnings
@@ -46,32 +52,36 @@ fn by_function<'a>(
 fn unanswered(facts: &Facts<'_>, f: &str, calls: &[&Operation]) -> Option<String> {
     let first_fault = facts.injections.iter().map(|fault| fault.began).min();
     let mut all = 0;
-    let mut timeouts = 0;
-    let mut unknown = 0;
+    let mut errors = Vec::new();
     for call in calls {
         if completed(call).is_none_or(|end| first_fault.is_some_and(|fault| fault <= end)) {
             continue;
         }
         all += 1;
-        let error = error(call).to_lowercase();
-        if TIMEOUTS.iter().any(|part| error.contains(part)) {
-            timeouts += 1;
-        } else if matches!(call.outcome, Outcome::Info { .. }) {
-            unknown += 1;
+        if is_timeout(error(call)) || matches!(call.outcome, Outcome::Info { .. }) {
+            errors.push(error(call));
         }
     }
-    let count = timeouts + unknown;
+    let count = errors.len();
     if count < LEAST_UNANSWERED || count * CALLS_PER_UNANSWERED < all {
         return None;
     }
-    let how = match (timeouts, unknown) {
-        (_, 0) => "timed out",
-        (0, _) => "had an unknown outcome",
-        _ => "timed out or had an unknown outcome",
-    };
-    Some(format!(
-        "without any fault, {count} of {all} calls of {f} {how}; a lower `--rate` shows whether the load is the cause"
-    ))
+    let timeouts = errors.iter().filter(|error| is_timeout(error)).count();
+    Some(match errors.iter().find(|error| !is_timeout(error)) {
+        Some(other) if timeouts < LEAST_UNANSWERED => format!(
+            "without any fault, {} of {all} calls of {f} had an unknown outcome, with errors such as `{}`",
+            count - timeouts,
+            label(other, ERROR_LIMIT)
+        ),
+        _ => format!(
+            "without any fault, {timeouts} of {all} calls of {f} timed out; a lower `--rate` shows whether the load is the cause"
+        ),
+    })
+}
+
+fn is_timeout(error: &str) -> bool {
+    let error = error.to_lowercase();
+    TIMEOUTS.iter().any(|part| error.contains(part))
 }
 
 /// Warns if the system always declined the function, or if its effects ended for good.

@@ -136,6 +136,9 @@ fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> C
     let Some(took) = machine.services().filter_map(|(_, streak)| streak.took()).max() else {
         return check(Verdict::Unknown, "no node was left to serve after the last heal".to_owned());
     };
+    if let Some(unread) = unread_keys(facts) {
+        return check(Verdict::Unknown, unread);
+    }
     let limit = short(facts.recovery_limit);
     let mut message = format!("{} after the last heal, limit {limit}", short(took));
     if machine.longest_earlier > took.max(facts.recovery_limit / 2) {
@@ -185,8 +188,6 @@ fn gap_in_evidence(
         format!("no client was ready to see {what} within {limit} of the last heal")
     } else if !down.is_empty() {
         format!("{} still down at the end, due to an injected fault", down.join(", "))
-    } else if let Some(unread) = unread_keys(facts) {
-        unread
     } else {
         let (function, count) = machine.failing_function()?;
         format!(

@@ -419,6 +419,8 @@ fn functions_that_do_little_without_a_fault_get_a_warning() {
     for (run, warning, is_expected) in [
         (hanging(0..5), "5 of 6 calls of write timed out", true),
         (hanging(1..9), "timed out", false),
+        (Run::new().with(0..5, "write a info reset"), "errors such as `reset`", true),
+        (Run::new().with(10..40, "write a fail down"), "later calls", false),
         (refused(5..30), "but in none of 20 later calls", true),
         (refused(5..29), "later calls", false),
     ] {
