@@ -190,6 +190,11 @@ pub(super) fn is_built_in(name: &str) -> bool {
         || addressed_node(name).is_some()
 }
 
+/// Returns whether the whole text is one built-in placeholder.
+pub(super) fn is_placeholder(text: &str) -> bool {
+    text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).is_some_and(is_built_in)
+}
+
 pub(super) fn is_certificate(name: &str) -> bool {
     CERTIFICATES.iter().any(|(known, _)| *known == name)
 }

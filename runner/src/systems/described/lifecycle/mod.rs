@@ -485,7 +485,12 @@ impl Lifecycle {
             let command = command.to_node_command(values, more, environment);
             return NodeCommand { program: anchored(command.program), ..command };
         }
-        // A file that uses neither node folders nor containers keeps the older rule: braces in its environment are plain text.
+        // In a released file without node folders, a longer text with braces may be a template of the server itself.
+        for value in environment.values_mut() {
+            if template::is_placeholder(value) {
+                *value = values.fill(value);
+            }
+        }
         let command = command.to_node_command(values, more, &Default::default());
         NodeCommand { env: environment.clone().into_iter().chain(command.env).collect(), ..command }
     }

@@ -114,7 +114,7 @@ impl Lifecycle {
 
     /// Returns the variables of `environment` that commands of this scope lack, each with a sentence that says why.
     fn unset_variables(&self, scope: Scope) -> Vec<(&str, String)> {
-        // Without node folders or containers, `environment` has no placeholders, so all is set.
+        // Without node folders or containers, every command gets all of `environment`.
         if !self.has_folders && self.project.is_none() {
             return Vec::new();
         }
@@ -155,7 +155,9 @@ impl Lifecycle {
         }
         let main = self.description.main();
         let port = main.ports.client.map_or("PORT".to_owned(), |port| port.to_string());
-        main.environment.iter().find_map(|(variable, value)| {
+        let mut texts =
+            main.environment.iter().filter(|(_, value)| !template::is_placeholder(value));
+        texts.find_map(|(variable, value)| {
             let name = template::names(value).into_iter().find(|name| template::is_built_in(name))?;
             Some(format!(
                 "`environment.{variable}` keeps `{{{name}}}` as plain text, because these nodes have no folders of their own; add `ready = {port}` to give them folders and fill it in"
@@ -281,8 +283,9 @@ mod tests {
     #[test]
     fn a_text_that_keeps_a_surprising_meaning_gets_a_warning() {
         for (keys, expected) in [
-            ("environment.ID = '{node}'", "`environment.ID` keeps `{node}` as plain text"),
-            ("environment.ID = '{node}'\nready = 1", "none"),
+            ("environment.ID = '{node}'", "none"),
+            ("environment.ID = '{node}:1'", "`environment.ID` keeps `{node}` as plain text"),
+            ("environment.ID = '{node}:1'\nready = 1", "none"),
             ("environment.FORMAT = '{level}'", "none"),
             ("files.a = 'peer {each:{node}}'", "line 1 of `a`"),
             ("files.a = \"b:\\n- {each:{node}}:1\"", "line 2 of `a`"),

@@ -57,6 +57,15 @@ fn a_file_without_these_keys_keeps_the_working_directory() {
 }
 
 #[test]
+fn without_folders_only_a_whole_value_of_the_environment_is_filled() {
+    for (value, expected) in [("{node}", "n1"), ("http://{node}", "http://{node}")] {
+        let lifecycle = lifecycle(&format!("start = 'go'\nenvironment.A = '{value}'"), &[]);
+        let environment = lifecycle.start(&spec(1)).env;
+        assert!(environment.contains(&("A".into(), expected.into())), "{environment:?}");
+    }
+}
+
+#[test]
 fn names_are_found_in_words_and_in_lines() {
     let text = "start = 'go wal $A_TOKEN'\nready = ['grep', 'up', 'logs/{node}.log']\n\
             probe = 'tail <$HARNESS_FOLDER/roles'";
