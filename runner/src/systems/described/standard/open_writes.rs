@@ -5,14 +5,18 @@
 
 use parking_lot::Mutex;
 use serde_json::Value;
+use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
 
-/// The writes in progress, of which each client has at most one.
+/// The most writes that are remembered. The oldest is dropped first, and its key has long been retired by then.
+const MAX_OPEN: usize = 4096;
+
+/// The writes that may yet take effect: those in progress, and those of unknown outcome.
 #[derive(Default)]
-pub(super) struct OpenWrites(Mutex<Vec<Weak<OpenWrite>>>);
+pub(super) struct OpenWrites(Mutex<VecDeque<Arc<OpenWrite>>>);
 
-/// A write that is in progress until it is dropped.
+/// A write that may yet take effect.
 pub(super) struct OpenWrite {
     key: Option<String>,
     value: Value,
@@ -24,15 +28,22 @@ impl OpenWrites {
         let key = key.map(str::to_owned);
         let write = Arc::new(OpenWrite { key, value: value.clone(), has_duplicate: false.into() });
         let mut open = self.0.lock();
-        open.retain(|other| other.strong_count() > 0);
-        for other in open.iter().filter_map(Weak::upgrade) {
+        for other in open.iter() {
             if other.key == write.key && other.value == write.value {
                 other.has_duplicate.store(true, Ordering::SeqCst);
                 write.has_duplicate.store(true, Ordering::SeqCst);
             }
         }
-        open.push(Arc::downgrade(&write));
+        if open.len() == MAX_OPEN {
+            open.pop_front();
+        }
+        open.push_back(Arc::clone(&write));
         write
+    }
+
+    /// Forgets a write that can no longer take effect.
+    pub(super) fn close(&self, write: &Arc<OpenWrite>) {
+        self.0.lock().retain(|other| !Arc::ptr_eq(other, write));
     }
 }
 
@@ -40,5 +51,20 @@ impl OpenWrite {
     /// Returns whether the key may have held the new value already. `found` is what this operation has read.
     pub(super) fn may_be_redundant(&self, found: Option<&Value>) -> bool {
         found == Some(&self.value) || self.has_duplicate.load(Ordering::SeqCst)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::OpenWrites;
+    use serde_json::json;
+
+    #[test]
+    fn a_write_counts_until_it_is_closed_even_if_its_client_has_given_up() {
+        let writes = OpenWrites::default();
+        writes.close(&writes.begin(Some("k"), &json!(1)));
+        drop(writes.begin(Some("k"), &json!(2)));
+        assert!(!writes.begin(Some("k"), &json!(1)).may_be_redundant(None));
+        assert!(writes.begin(Some("k"), &json!(2)).may_be_redundant(None));
     }
 }

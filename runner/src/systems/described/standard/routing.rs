@@ -117,6 +117,9 @@ pub(super) trait Transport: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Reply, String>> + Send;
 }
 
+/// The error of a `cas` that the server may have confirmed without comparing.
+const SAME_VALUE: &str = "same-value";
+
 /// Creates the error of an operation that may have happened.
 pub(super) fn unknown(code: &'static str, message: impl Into<String>) -> ClientError {
     ClientError { class: ErrorClass::Indefinite, code, message: message.into() }
@@ -186,6 +189,7 @@ impl<T: Transport> RoutingClient<T> {
         } else {
             self.follow(&mut call, end).await?
         };
+        self.end_write(write, &reply);
         let outcome = match reply {
             Reply::Done(value) => result(operation, &call, &value),
             Reply::Missing => {
@@ -208,6 +212,21 @@ impl<T: Transport> RoutingClient<T> {
 
     fn begin_write(&self, call: &Call<'_>) -> Option<Arc<OpenWrite>> {
         Some(self.transport.open_writes()?.begin(call.key, call.new_value()?))
+    }
+
+    fn end_write(&self, write: Option<Arc<OpenWrite>>, reply: &Reply) {
+        let may_happen_later = match reply {
+            Reply::Error(error) => {
+                error.class == ErrorClass::Indefinite && error.code != SAME_VALUE
+            }
+            _ => false,
+        };
+        if !may_happen_later
+            && let Some(write) = write
+            && let Some(writes) = self.transport.open_writes()
+        {
+            writes.close(&write);
+        }
     }
 
     /// Performs a `cas` on a store that compares versions: reads the key, and then sends the conditional write. A
@@ -241,7 +260,7 @@ impl<T: Transport> RoutingClient<T> {
         match answered {
             (write_node, Reply::Done(_) | Reply::Empty) if is_change && may_be_redundant => {
                 let why = "the key may have held the new value, and `If-Match` then need not fail";
-                Ok((write_node, Reply::Error(unknown("same-value", why))))
+                Ok((write_node, Reply::Error(unknown(SAME_VALUE, why))))
             }
             (write_node, Reply::Mismatch) if !has_other_value => Ok((write_node, Reply::Conflict)),
             (_, Reply::Mismatch) => {
