@@ -33,8 +33,8 @@ static void start_helper(void) {
 }
 
 static void end(const char *how) {
-    // A reader of the output that has got SIGTERM is gone after this time.
-    usleep(100000);
+    // In this time, the supervisor sees a new process, and a reader that has got SIGTERM ends.
+    usleep(400000);
     fputs("ending\n", stderr);
     if (IS(how, "Error")) exit(3);
     if (IS(how, "Signal")) raise(SIGSEGV);

@@ -128,7 +128,7 @@ fn check(verdict: &str, name: &str) -> Value {
 }
 
 /// Returns whether the kernel tells the status of a process that its parent has reaped.
-fn keeps_exit_statuses() -> bool {
+pub(crate) fn keeps_exit_statuses() -> bool {
     let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
     release.split('.').map_while(|number| number.parse::<u32>().ok()).ge([6, 15])
 }

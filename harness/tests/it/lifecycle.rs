@@ -257,3 +257,14 @@ fn a_node_that_never_stays_up_does_not_pass() {
     assert!(crashes["message"].as_str().unwrap().starts_with("n2 did not"), "{crashes}");
     assert_ne!(crashes["verdict"], "valid");
 }
+
+#[test]
+fn an_exception_is_quoted_although_a_wrapper_starts_the_server_again() {
+    if !crate::endings::keeps_exit_statuses() {
+        return;
+    }
+    let fail = "import socket, time; port = socket.create_server(('', 7002)); time.sleep(1); [][7]";
+    let keys = format!("start = '''python3 -c \"{fail}\"; seq 9; SERVE'''");
+    let Some((_place, left)) = run(&keys, "--faults none --time 1s") else { return };
+    assert!(left.stderr.contains("the server of n1 failed after `IndexError"), "{left:?}");
+}

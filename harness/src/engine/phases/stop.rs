@@ -51,6 +51,7 @@ pub(in crate::engine) async fn stop(
         run.warn(error.to_string());
     }
     write_panics(run);
+    run.deployment.wrapper_warnings().into_iter().for_each(|warning| run.warn(warning));
     write_protocol_reports(run);
     write_marks(run);
     warn_of_unused_links(run).await;

@@ -1,8 +1,9 @@
 //! What a deployment reports for the run folder and the verdict. Nothing here judges.
 //!
-//! `crashes` has what the logs show, `limits` where nodes were beyond the reach of faults, and `record` the addresses
+//! `crashes` and `wrappers` have what the logs show, `limits` where nodes were beyond the reach of faults, and `record` the addresses
 //! and paths of the nodes.
 
 pub(super) mod crashes;
 pub(super) mod limits;
 pub(super) mod record;
+mod wrappers;

@@ -14,6 +14,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::{Duration, Instant};
 
+/// The line that the supervisor adds to the log when a new server follows one that has failed.
+pub(in crate::deployment) const SERVER_REPLACED: &str =
+    "harness: the server had ended, and its wrapper has started it again\n";
+
 /// The pause between two looks grows with the age of the node, between these limits.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(1);
 const LONGEST_PAUSE: Duration = Duration::from_millis(100);
@@ -80,8 +84,11 @@ impl Members {
         self.watches.values().map(AsFd::as_fd)
     }
 
-    /// Gives a job to each process below the `roots`, which are children of the supervisor.
-    pub(super) fn look(&mut self, roots: Vec<Pid>) {
+    /// Gives a job to each process below the `roots`, which are children of the supervisor. Returns whether a new
+    /// server has replaced one that has failed.
+    pub(super) fn look(&mut self, roots: Vec<Pid>) -> bool {
+        let had_failed =
+            self.has_served && self.last_status.is_some_and(|status| !status.is_obedient());
         let processes = ProcessInfo::below(roots);
         self.jobs.retain(|pid, _| kill(*pid, None).is_ok() || self.watches.contains_key(pid));
         for process in &processes {
@@ -107,6 +114,7 @@ impl Members {
             SERVING_PAUSE
         };
         self.next_look = Instant::now() + pause;
+        had_failed && self.last_status.is_none()
     }
 
     /// Decides the job of a process. Its parent already has one.

@@ -44,6 +44,7 @@ mod stop_schedule;
 mod tree;
 mod workplace;
 
+pub(super) use members::SERVER_REPLACED;
 pub(crate) use message::Surroundings;
 pub use message::{NamespacePaths, NodeSignal, Spawn};
 pub use records::values::exit_status::ExitStatus;
