@@ -155,7 +155,7 @@ pub(super) fn has_new_panic(path: &Path, searched: &mut u64, marks: &[String]) -
 }
 
 /// Returns whether a line reports a panic or the finding of a sanitizer, or contains one of the system's own crash markers.
-fn is_panic(line: &str, marks: &[String]) -> bool {
+pub(super) fn is_panic(line: &str, marks: &[String]) -> bool {
     is_rust_panic(line)
         || is_sanitizer_report(line)
         || marks.iter().any(|mark| line.contains(mark.as_str()))

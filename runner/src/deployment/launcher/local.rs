@@ -4,7 +4,7 @@
 use super::clocks::NodeClocks;
 use super::disks::DiskSet;
 use super::fault_commands::FaultCommands;
-use super::side_logs::{FileSearch, SideLogs};
+use super::side_logs::{FileSearch, NodeLog, SideLogs};
 use super::{ExitHook, ExitStatus, LaunchError, Launcher, NodeDisks, NodeSignal, Step, files};
 use crate::deployment::audit::audit;
 use crate::deployment::error::DeployError;
@@ -142,7 +142,8 @@ impl Launcher for LocalLauncher {
             restart_codes: restart_codes.unwrap_or_default().to_vec(),
         };
         let marks = NodeMarks::new(node, network.as_ref().map(|paths| paths.net.as_path()));
-        let search = FileSearch::new(&log, &spec.data, &env);
+        let node_log = NodeLog::new(&log, &system.profile().nodes.crash_marks);
+        let search = FileSearch::new(node_log, &spec.data, &env);
         let spawn = Spawn { node, program, args, env, log, network };
         let pid = self.supervisor.spawn_in(spawn, surroundings)?;
         if let Some(owner) = self.supervisor.pid() {

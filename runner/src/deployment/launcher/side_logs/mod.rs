@@ -9,11 +9,11 @@ mod tests;
 
 pub(super) use search::FileSearch;
 
-use crate::deployment::logs::{self, plain};
+use crate::deployment::logs::{self, is_panic, plain};
 use history::NodeId;
 use parking_lot::Mutex;
-use records::fatal_error::{is_abort, is_rust_panic};
-use records::logs::{is_failed_leak_check, is_sanitizer_report};
+use records::fatal_error::{excerpt, is_abort, uncaught};
+use records::logs::is_failed_leak_check;
 use records::values::secrets::masked;
 use search::SideFile;
 use std::collections::BTreeMap;
@@ -32,6 +32,39 @@ const FINISH_LIMIT: Duration = Duration::from_secs(1);
 const REPORT_LINES: usize = 60;
 /// A longer line is read in parts.
 const LINE_BYTES: u64 = 1 << 16;
+/// How much of the end of a file is searched for an uncaught exception.
+const END_BYTES: u64 = 1 << 18;
+
+/// The log of a node, during one start.
+pub(super) struct NodeLog {
+    path: PathBuf,
+    /// Where the output of this start begins.
+    start: u64,
+    crash_marks: Vec<String>,
+}
+
+impl NodeLog {
+    pub(super) fn new(path: &Path, crash_marks: &[String]) -> Self {
+        let start = path.metadata().map_or(0, |about| about.len());
+        Self { path: path.to_owned(), start, crash_marks: crash_marks.to_vec() }
+    }
+
+    fn tail(&self) -> io::Result<String> {
+        logs::tail(&self.path, self.start)
+    }
+
+    fn is_heading(&self, line: &str) -> bool {
+        is_panic(line, &self.crash_marks) || is_failed_leak_check(line) || is_abort(line.trim_end())
+    }
+
+    /// Appends with one write, so that the node's own lines do not come in between.
+    fn append(&self, report: &str) -> io::Result<()> {
+        if report.is_empty() {
+            return Ok(());
+        }
+        File::options().append(true).open(&self.path)?.write_all(masked(report).as_bytes())
+    }
+}
 
 /// How far each file has been read.
 type Offsets = BTreeMap<PathBuf, u64>;
@@ -65,7 +98,7 @@ impl SideLogs {
                     break;
                 }
             }
-            copy_all(&mut search, &[]);
+            copy_rest(&mut search);
             // This fails only if the exit has stopped waiting.
             let _ = finish.send(search.into_offsets());
         });
@@ -90,11 +123,22 @@ fn copy_all(search: &mut FileSearch, processes: &[i32]) {
     }
 }
 
+/// Takes the last look. Only now does it show whether the node has survived an exception.
+fn copy_rest(search: &mut FileSearch) {
+    copy_all(search, &[]);
+    for file in search.files.values() {
+        if let Err(error) = copy_exception(file, &search.log) {
+            tracing::debug!(path = ?file.path, %error, "cannot copy the end of a node's file");
+        }
+    }
+}
+
 /// Reads the new complete lines of a file, and appends the reports among them to the log.
-fn copy_reports(file: &mut SideFile, log: &Path) -> io::Result<()> {
+fn copy_reports(file: &mut SideFile, log: &NodeLog) -> io::Result<()> {
     let mut opened = file.open()?;
     let length = opened.metadata()?.len();
     if length < file.offset {
+        file.start = 0;
         file.offset = 0;
     }
     opened.seek(SeekFrom::Start(file.offset))?;
@@ -104,14 +148,14 @@ fn copy_reports(file: &mut SideFile, log: &Path) -> io::Result<()> {
         let mut bytes = Vec::new();
         let count = (&mut reader).take(LINE_BYTES).read_until(b'\n', &mut bytes)? as u64;
         if !bytes.ends_with(b"\n") && count < LINE_BYTES {
-            return append(log, &report);
+            return log.append(&report);
         }
         file.offset += count;
         let line = plain(&bytes);
         // With `tee`, the log has the report already.
-        if is_heading(&line) && !logs::tail(log, 0)?.contains(&masked(&line)) {
-            append(log, &report)?;
-            report = format!("harness: copied from {}\n", file.path.display());
+        if log.is_heading(&line) && !log.tail()?.contains(&masked(&line)) {
+            log.append(&report)?;
+            report = origin(file);
             file.lines_to_copy = REPORT_LINES;
         }
         if file.lines_to_copy > 0 {
@@ -121,17 +165,24 @@ fn copy_reports(file: &mut SideFile, log: &Path) -> io::Result<()> {
     }
 }
 
-fn is_heading(line: &str) -> bool {
-    is_sanitizer_report(line)
-        || is_failed_leak_check(line)
-        || is_rust_panic(line)
-        || is_abort(line.trim_end())
-}
-
-/// Appends with one write, so that the node's own lines do not come in between.
-fn append(log: &Path, report: &str) -> io::Result<()> {
-    if report.is_empty() {
+/// Appends the uncaught exception with which a file ends, unless the log has an uncaught error already.
+fn copy_exception(file: &SideFile, log: &NodeLog) -> io::Result<()> {
+    let mut opened = file.open()?;
+    opened.seek(SeekFrom::Start(file.offset.saturating_sub(END_BYTES).max(file.start)))?;
+    let mut bytes = Vec::new();
+    opened.take(END_BYTES + LINE_BYTES).read_to_end(&mut bytes)?;
+    let text = masked(&plain(&bytes));
+    let lines = filled_lines(&text);
+    if uncaught(&lines).is_none() || uncaught(&filled_lines(&log.tail()?)).is_some() {
         return Ok(());
     }
-    File::options().append(true).open(log)?.write_all(masked(report).as_bytes())
+    log.append(&format!("{}{}\n", origin(file), excerpt(&lines, REPORT_LINES).join("\n")))
+}
+
+fn filled_lines(text: &str) -> Vec<&str> {
+    text.lines().filter(|line| !line.trim().is_empty()).collect()
+}
+
+fn origin(file: &SideFile) -> String {
+    format!("harness: copied from {}\n", file.path.display())
 }

@@ -6,7 +6,7 @@
 //! Files and folders are held by `O_PATH`. They thus stay reachable when the node's mounts have ended with it, and a
 //! simulated disk does not count them as open.
 
-use super::Offsets;
+use super::{NodeLog, Offsets};
 use crate::systems::OWN_PROGRAM;
 use records::logs::sanitizer_log_path;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +27,8 @@ pub(super) struct SideFile {
     /// The path as the node sees it.
     pub(super) path: PathBuf,
     handle: File,
+    /// Where the output of this start of the node begins.
+    pub(super) start: u64,
     /// Where the next line begins.
     pub(super) offset: u64,
     /// How many further lines belong to the last report.
@@ -43,7 +45,7 @@ impl SideFile {
 
 /// The search for one start of a node.
 pub(in super::super) struct FileSearch {
-    pub(super) log: PathBuf,
+    pub(super) log: NodeLog,
     /// The files by device and inode.
     pub(super) files: BTreeMap<(u64, u64), SideFile>,
     pub(super) earlier_offsets: Offsets,
@@ -60,10 +62,10 @@ pub(in super::super) struct FileSearch {
 
 impl FileSearch {
     /// Call this before the node starts, with its data folder and the variables of its command.
-    pub(in super::super) fn new(log: &Path, data: &Path, env: &[(String, String)]) -> Self {
+    pub(in super::super) fn new(log: NodeLog, data: &Path, env: &[(String, String)]) -> Self {
         let log_paths = env.iter().filter_map(|(name, value)| sanitizer_log_path(name, value));
         Self {
-            log: log.to_owned(),
+            log,
             files: BTreeMap::new(),
             earlier_offsets: Offsets::new(),
             own_folder: data.parent().unwrap_or(data).to_owned(),
@@ -169,9 +171,9 @@ impl FileSearch {
     fn add(&mut self, path: PathBuf, handle: File, offset: u64) -> io::Result<()> {
         let id = |about: &Metadata| (about.dev(), about.ino());
         let about = handle.metadata()?;
-        let is_log = id(&about) == id(&fs::metadata(&self.log)?);
+        let is_log = id(&about) == id(&fs::metadata(&self.log.path)?);
         if about.is_file() && !is_log && self.files.len() < HELD_LIMIT {
-            let file = SideFile { path, handle, offset, lines_to_copy: 0 };
+            let file = SideFile { path, handle, start: offset, offset, lines_to_copy: 0 };
             self.files.entry(id(&about)).or_insert(file);
         }
         Ok(())

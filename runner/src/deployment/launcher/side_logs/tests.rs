@@ -16,9 +16,14 @@ fn reports(line: &str) -> usize {
     write_text(&path("old"), &format!("{REPORT}\n")).unwrap();
     let log = File::options().create(true).append(true).open(path("log")).unwrap();
     std::thread::sleep(Duration::from_millis(20));
-    let mut search = FileSearch::new(&path("log"), &path("n1/data"), &[]);
+    let node_log = NodeLog::new(&path("log"), &["BUG".to_owned()]);
+    let mut search = FileSearch::new(node_log, &path("n1/data"), &[]);
     let mut shell = Command::new("sh");
-    shell.args(["-c", line]).env("R", REPORT).current_dir(&folder);
+    shell
+        .args(["-c", line])
+        .env("R", REPORT)
+        .env("T", "Traceback (most recent call last):")
+        .current_dir(&folder);
     let mut shell = shell.stdin(Stdio::piped()).stdout(log).spawn().unwrap();
     let began = Instant::now();
     while !logs::tail(&path("out"), 0).is_ok_and(|text| text.contains("started")) {
@@ -27,7 +32,7 @@ fn reports(line: &str) -> usize {
     }
     copy_all(&mut search, &faults::clock::process_tree(shell.id().cast_signed()));
     shell.wait().unwrap();
-    copy_all(&mut search, &[]);
+    copy_rest(&mut search);
     logs::tail(&path("log"), 0).unwrap().matches(REPORT).count()
 }
 
@@ -35,6 +40,8 @@ fn reports(line: &str) -> usize {
 fn a_report_reaches_the_log_once_wherever_it_is_written() {
     for line in [
         "sh server 'echo $R >&2; rm out' 2>out",
+        "sh server 'echo BUG $R. >&2' 2>out",
+        "sh server 'echo $T; echo KeyError: $R.' >out 2>&1",
         "echo $R >>out; sh server : 2>>out",
         "sh server 'echo $R' 2>&1 | cat | tee out >/dev/null",
         "sh server 'echo $R' 2>&1 | tee out",
@@ -45,8 +52,9 @@ fn a_report_reaches_the_log_once_wherever_it_is_written() {
 }
 
 #[test]
-fn a_report_that_is_old_or_of_another_process_is_not_copied() {
+fn a_report_that_is_old_handled_or_of_another_process_is_not_copied() {
     for line in [
+        "sh server 'echo $T; echo KeyError: $R.; seq 9' >out 2>&1",
         "mv old out; sh server : 2>>out",
         "sh server 'echo $R >&3' 2>out 3>values",
         "GORACE=log_path=race sh server 'echo $R >race.1; mv old race.$$' 2>out",
