@@ -69,11 +69,17 @@ impl NodeLog {
 /// How far each file has been read.
 type Offsets = BTreeMap<PathBuf, u64>;
 
+/// The thread that follows the files of one node.
+struct FollowingThread {
+    /// Dropping this asks the thread for its last look.
+    stop: Sender<()>,
+    finished: Receiver<Offsets>,
+}
+
 /// The threads that follow the running nodes.
 #[derive(Default)]
 pub(super) struct SideLogs {
-    /// Dropping the sender asks the thread for its last look.
-    threads: Mutex<BTreeMap<NodeId, (Sender<()>, Receiver<Offsets>)>>,
+    threads: Mutex<BTreeMap<NodeId, FollowingThread>>,
     offsets: Mutex<BTreeMap<NodeId, Offsets>>,
 }
 
@@ -87,7 +93,7 @@ impl SideLogs {
     ) {
         let (stop, stopped) = mpsc::channel();
         let (finish, finished) = mpsc::channel();
-        self.threads.lock().insert(node, (stop, finished));
+        self.threads.lock().insert(node, FollowingThread { stop, finished });
         search.earlier_offsets = self.offsets.lock().remove(&node).unwrap_or_default();
         std::thread::spawn(move || {
             let began = Instant::now();
@@ -106,9 +112,9 @@ impl SideLogs {
 
     /// Completes the log of a node that has ended.
     pub(super) fn finish(&self, node: NodeId) {
-        let Some((stop, finished)) = self.threads.lock().remove(&node) else { return };
-        drop(stop);
-        if let Ok(offsets) = finished.recv_timeout(FINISH_LIMIT) {
+        let Some(thread) = self.threads.lock().remove(&node) else { return };
+        drop(thread.stop);
+        if let Ok(offsets) = thread.finished.recv_timeout(FINISH_LIMIT) {
             self.offsets.lock().insert(node, offsets);
         }
     }
