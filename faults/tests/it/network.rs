@@ -154,7 +154,7 @@ async fn clients_are_cut_off_and_peers_are_not() {
     let mut got = [0; 30 * 4];
     soon("what was held", node.read_exact(&mut got)).await.unwrap();
     let idle = during(&wires, cut(), async {}).await;
-    assert_eq!((idle.effective, &*idle.reason), (false, "no client tried"));
+    assert_eq!((idle.effective, &*idle.reason), (false, "no request or answer was held"));
     assert_eq!(idle.evidence["cause"], "other");
 }
 

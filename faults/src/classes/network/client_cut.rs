@@ -255,7 +255,7 @@ fn prove_all(deltas: &[TrafficDelta]) -> Evidence {
     } else if leaked > 0 {
         (false, "something passed between clients and a node".to_owned())
     } else if tried == 0 {
-        (false, "no client tried".to_owned())
+        (false, "no request or answer was held".to_owned())
     } else {
         (true, "nothing passed between clients and a node, although clients tried".to_owned())
     };

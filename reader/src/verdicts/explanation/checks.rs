@@ -68,7 +68,7 @@ impl Check {
             Some(CheckName::Power) => "enough answers",
             Some(CheckName::Crashes) if has_passed => "no unexpected exit",
             Some(CheckName::Replicas) if has_passed => "equal replicas",
-            Some(CheckName::Clients) if has_passed => "well-behaved clients",
+            Some(CheckName::Clients) if has_passed => "every answer understood",
             Some(CheckName::States) if has_passed => "simulated crashes",
             _ => &self.name,
         }

@@ -80,7 +80,7 @@ pub(super) fn some_of_all(
     let drawn = deal(&others, places_for_others, seed, CLASSES_STREAM);
     let count = core.len() + drawn.len();
     let time = duration::text(time);
-    let reason = format!("{time} is enough for {count} classes; {LEFT_TO_OTHER_SEEDS}");
+    let reason = format!("{time} allows at most {count} classes; {LEFT_TO_OTHER_SEEDS}");
     let not_drawn = others.iter().filter(|class| !drawn.contains(class));
     let omitted = not_drawn.map(|class| Omitted { fault: class.clone(), reason: reason.clone() });
     let omitted = omitted.collect();

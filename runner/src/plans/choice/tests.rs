@@ -39,7 +39,7 @@ fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
         for core in ["partition", "kill", "pause", "power-loss", "slow", "transfer", "snapshot"] {
             assert!(chosen.contains(&core.to_owned()), "{core}");
         }
-        assert_eq!(left[0].reason, "30s is enough for 10 classes; other seeds play these");
+        assert_eq!(left[0].reason, "30s allows at most 10 classes; other seeds play these");
         played.extend(chosen);
     }
     assert_eq!(played.len(), all().len(), "consecutive runs play every class");

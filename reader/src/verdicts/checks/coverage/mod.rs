@@ -308,7 +308,11 @@ pub(super) fn counted(count: u64, noun: &str) -> String {
 fn describe_faults(facts: &Facts<'_>, coverage: &Coverage) -> String {
     let mut texts = Vec::new();
     for (class, counts) in coverage.faults.iter().filter(|(_, counts)| counts.effective > 0) {
-        texts.push(counted(counts.effective, class) + &describe_forms(facts, class));
+        // Other names are no nouns, or would mislead, as in `3 messages`.
+        let is_noun =
+            ["crash", "kill", "partition", "pause", "power-loss"].contains(&class.as_str());
+        let noun = if is_noun { class.clone() } else { format!("{class} fault") };
+        texts.push(counted(counts.effective, &noun) + &describe_forms(facts, class));
     }
     let ineffective = facts.injections.iter().filter(|fault| fault.ineffective.is_some()).count();
     if ineffective > 0 {
