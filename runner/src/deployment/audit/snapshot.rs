@@ -194,6 +194,11 @@ fn read_holders(
             Err(_) if snapshot.node_networks.is_empty() => None,
             seen => seen?,
         };
+        // A process that only its network tied to the node may have left since, as the holder of the namespaces does.
+        let has_left = network != snapshot.node_networks.get(&node_process.node).copied();
+        if has_left && strangers.iter().any(|stranger| stranger.pid == node_process.pid) {
+            continue;
+        }
         if let Some(network) = network {
             snapshot.process_networks.push((node_process, network));
         }
