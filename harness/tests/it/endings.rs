@@ -1,7 +1,7 @@
 //! Tests that the way to start a server does not change how its end is judged, except as `restart_on` promises.
 
 use crate::command::{Place, side_by_side};
-use crate::skip::{has_disks, say};
+use crate::skip::{has_disks, say, skip_without};
 use serde_json::Value;
 use std::path::Path;
 use std::process::Command;
@@ -29,7 +29,7 @@ enum When {
 const LIST: &str = "start = ['SERVER', '{data}', 'HOW', 'WHEN']";
 const SHELL: &str = "start = 'SERVER $HARNESS_DATA HOW WHEN; echo ended'";
 const PIPE: &str = "start = 'SERVER $HARNESS_DATA HOW WHEN 2>&1 | tee /dev/null'";
-const SERVICE: &str = "start = ['SERVER', '{data}', 'HOW', 'WHEN']\nrestart_on = [0, 1, 3]";
+const RESTART_ON: &str = "\nrestart_on = [0, 1, 3]";
 
 /// Each way to end, with the words by which a run that does not pass must name it.
 const ENDINGS: [(How, &str); 6] = [
@@ -71,23 +71,31 @@ fn the_way_to_start_a_server_does_not_change_how_its_end_is_judged() {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/endings.c");
     assert!(Command::new("cc").args([source, "-o"]).arg(&server).status().unwrap().success());
     let has_disks = has_disks();
-    side_by_side(ENDINGS.into_iter().enumerate(), |(column, (how, words))| {
-        side_by_side([LIST, SHELL, PIPE, SERVICE], |start| {
-            let can_tell_status = [LIST, SERVICE].contains(&start) || keeps_exit_statuses();
+    let starts: &[&str] = if keeps_exit_statuses() { &[LIST, SHELL, PIPE] } else { &[LIST] };
+    side_by_side(0..ENDINGS.len(), |column| {
+        side_by_side(starts, |start| {
             for (when, plain, restarted) in VERDICTS {
                 if when == When::CrashState && !has_disks {
                     continue;
                 }
-                let row = if start == SERVICE { restarted } else { plain };
-                let expected = row.split(' ').nth(column).unwrap();
-                let judged = judge(&system(&server, start, how, when), when, expected);
-                let case = format!("{how:?} in {when:?} with {start}: {judged}");
-                assert_eq!(judged["verdict"], expected, "{case}");
-                let is_named = judged.to_string().contains(words);
-                assert!(is_named || expected == "valid" || !can_tell_status, "{case}");
+                expect(&server, start, when, plain, column);
+                // Only the list shows that `restart_on` changes nothing in a stop, which saves time.
+                if restarted != plain || *start == LIST {
+                    expect(&server, &format!("{start}{RESTART_ON}"), when, restarted, column);
+                }
             }
         });
     });
+}
+
+/// Tests one cell of a `row` of verdicts.
+fn expect(server: &Path, start: &str, when: When, row: &str, column: usize) {
+    let (how, words) = ENDINGS[column];
+    let expected = row.split(' ').nth(column).unwrap();
+    let judged = judge(&system(server, start, how, when), when, expected);
+    let case = format!("{how:?} in {when:?} with {start}: {judged}");
+    assert_eq!(judged["verdict"], expected, "{case}");
+    assert!(expected == "valid" || judged.to_string().contains(words), "{case}");
 }
 
 fn system(server: &Path, start: &str, how: How, when: When) -> Place {
@@ -127,8 +135,12 @@ fn check(verdict: &str, name: &str) -> Value {
     checks.find(|check| check["name"] == name).unwrap_or_else(|| panic!("{verdict}")).clone()
 }
 
-/// Returns whether the kernel tells the status of a process that its parent has reaped.
+/// Returns whether the kernel tells the status of a process that its parent has reaped. If not, says so.
 pub(crate) fn keeps_exit_statuses() -> bool {
     let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
-    release.split('.').map_while(|number| number.parse::<u32>().ok()).ge([6, 15])
+    let is_recent = release.split('.').map_while(|number| number.parse::<u32>().ok()).ge([6, 15]);
+    if !is_recent {
+        skip_without("kernel", "the status of a server behind a wrapper needs Linux 6.15");
+    }
+    is_recent
 }

@@ -166,10 +166,6 @@ fn a_step_that_fails_is_told_with_its_reason() {
             &["has started it again 5 times", "`start_after`"],
         ),
         (
-            r#"start = "echo \"thread 'a' panicked at b\"; sleep 1000""#,
-            &["panicked during the start", "panicked at b"],
-        ),
-        (
             "start = 'exec sleep 1000'\nready = 'true'\nsetup = 'echo not yet >&2; false'\nstart_limit = '2s'",
             &["`setup` did not succeed within 2 s; it last failed (exit status: 1): not yet"],
         ),
@@ -267,4 +263,11 @@ fn an_exception_is_quoted_although_a_wrapper_starts_the_server_again() {
     let keys = format!("start = '''python3 -c \"{fail}\"; seq 9; SERVE'''");
     let Some((_place, left)) = run(&keys, "--faults none --time 1s") else { return };
     assert!(left.stderr.contains("the server of n1 failed after `IndexError"), "{left:?}");
+}
+
+#[test]
+fn a_survived_panic_ends_a_start_and_is_judged() {
+    let keys = r#"start = "echo \"thread 'a' panicked at b\"; sleep 1000""#;
+    let Some((_place, left)) = run(keys, "--faults none") else { return };
+    assert!(left.code == 1 && left.stderr.contains("panicked during the start"), "{left:?}");
 }

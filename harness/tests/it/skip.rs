@@ -7,7 +7,7 @@ pub(crate) fn say(text: &str) {
     std::io::stderr().write_all(format!("{text}\n").as_bytes()).unwrap();
 }
 
-/// Reports that a test cannot run without something that CI cannot install: `root`, `docker` or `histories`.
+/// Reports that a test cannot run without something that CI cannot install: `root`, `docker`, `kernel` or `histories`.
 pub(crate) fn skip_without(need: &str, why: &str) {
     say(&format!("skipped [{need}]: {why}"));
 }

@@ -4,9 +4,9 @@ use super::fatal_error::{Uncaught, uncaught};
 use super::is_failed_leak_check;
 use crate::values::exit_status::{ExitStatus, RUST_PANIC};
 
-/// The exit codes of runtimes after an uncaught exception. With any other code, the program has handled the exception
-/// that it logged.
-const EXCEPTION_CODES: [i32; 3] = [1, 2, 255];
+/// The exit codes of runtimes after an uncaught exception, and that of a wrapper which hides them. With any other code,
+/// the program has handled the exception that it logged.
+const EXCEPTION_CODES: [i32; 4] = [1, 2, 255, 0];
 
 /// What the status and the log of a server say about its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -32,6 +32,7 @@ const SETUP_LOG_LIMIT_BYTES: u64 = 1 << 20;
 
 /// Waits until the cluster can take work, and audits its sockets. Returns the user's programs.
 pub(in crate::engine) async fn open(run: &mut RunContext<'_>) -> Result<Programs, Failure> {
+    run.deployment.check_first_start()?;
     run.enter(Phase::Elect);
     let run = &*run;
     let system = run.deployment.tested_system();

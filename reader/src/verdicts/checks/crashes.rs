@@ -20,8 +20,8 @@ use std::time::Duration;
 const BUILT_IN_RESTART_LIMIT: Duration = Duration::from_secs(10);
 
 const UNRELATED: &str = "a fault let it stop, but may not have caused this uncaught error";
-const RESTARTED: &str =
-    "`restart_on` allows the exit code, but nothing explains this uncaught error";
+const RESTARTED: &str = "`restart_on` allows the exit code, but the error may be uncaught; \
+    a server that gives up on purpose should exit with a code of its own, such as 3";
 
 /// Parts of the errors of a server that cannot reach another one, in lower case.
 const NETWORK_ERRORS: [&str; 6] =

@@ -1,8 +1,8 @@
-//! Reports the servers that have failed and were started again by their own wrapper, so that the node never ended.
+//! Reports the exits of servers that a wrapper has kept from being judged. The supervisor marks them in the log.
 
 use crate::deployment::Deployment;
 use crate::deployment::logs::plain;
-use crate::deployment::supervisor::SERVER_REPLACED;
+use crate::deployment::supervisor::{SERVER_REPLACED, STATUS_LOST};
 use history::NodeId;
 use records::fatal_error::{find, uncaught};
 use std::collections::VecDeque;
@@ -14,7 +14,7 @@ use std::path::Path;
 const SEARCHED_LINES: usize = 100;
 
 impl Deployment {
-    /// Returns a warning for each node whose wrapper has replaced a failed server.
+    /// Returns a warning for each node whose wrapper has replaced a failed server, or has hidden its status.
     #[doc(hidden)]
     pub fn wrapper_warnings(&self) -> Vec<String> {
         if self.tested_system().lifecycle().is_none() {
@@ -25,7 +25,12 @@ impl Deployment {
 }
 
 fn warning(node: NodeId, log: &Path) -> Option<String> {
-    let lines = lines_before_mark(log)?;
+    let (mark, lines) = first_mark(log)?;
+    if mark == STATUS_LOST {
+        return Some(format!(
+            "the server of {node} ended behind a wrapper, which can hide a crash before Linux 6.15; start it with `exec`"
+        ));
+    }
     // The last lines are those of the next server.
     let mut beginnings = (0..=lines.len()).rev().map(|end| &lines[..end]);
     let error = beginnings.find(|lines| uncaught(lines).is_some()).and_then(find);
@@ -35,11 +40,13 @@ fn warning(node: NodeId, log: &Path) -> Option<String> {
     ))
 }
 
-fn lines_before_mark(log: &Path) -> Option<Vec<String>> {
+/// Returns the first mark in a log, and the lines before it.
+fn first_mark(log: &Path) -> Option<(&'static str, Vec<String>)> {
     let mut recent = VecDeque::new();
     for line in BufReader::new(File::open(log).ok()?).split(b'\n').map_while(Result::ok) {
-        if line.ends_with(SERVER_REPLACED.trim_end().as_bytes()) {
-            return Some(recent.iter().map(Vec::as_slice).map(plain).collect());
+        let is_here = |mark: &&str| line.ends_with(mark.trim_end().as_bytes());
+        if let Some(mark) = [SERVER_REPLACED, STATUS_LOST].into_iter().find(is_here) {
+            return Some((mark, recent.iter().map(Vec::as_slice).map(plain).collect()));
         }
         if recent.len() == SEARCHED_LINES {
             recent.pop_front();

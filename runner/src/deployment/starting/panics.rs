@@ -10,6 +10,12 @@ use tokio::time::Instant;
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Deployment {
+    /// Fails if a panic has ended the first start. The deployment exists even then, so that the panic is judged.
+    #[doc(hidden)]
+    pub fn check_first_start(&self) -> Result<(), DeployError> {
+        self.inner.services.lock().start_error.take().map_or(Ok(()), Err)
+    }
+
     /// Fails if a running node has logged a panic. `searched` is when the wait began, or this last searched the logs.
     #[doc(hidden)]
     pub fn check_panics(&self, searched: &mut Instant) -> Result<(), DeployError> {
@@ -34,7 +40,7 @@ impl Inner {
         }
     }
 
-    fn has_panicked(&self, node: NodeId) -> bool {
+    pub(super) fn has_panicked(&self, node: NodeId) -> bool {
         let process_log = self.process_log.lock();
         // A bad disk is a valid reason to abort, and a wrapper may start the server again.
         if process_log.had_bad_disk(node) || process_log.pid(node).is_none() {

@@ -26,6 +26,8 @@ pub(super) const EARLY_RESTART_LIMIT: usize = 5;
 pub(in crate::deployment) struct Services {
     restarted: BTreeMap<NodeId, Restarts>,
     given_up: BTreeSet<NodeId>,
+    /// The error of a first start that a panic has ended.
+    pub(super) start_error: Option<DeployError>,
 }
 
 /// Restarts of one node in a row.
@@ -105,7 +107,7 @@ impl Inner {
             for node in next {
                 processes.push(self.spawn_first(node)?);
             }
-            if waiting.is_empty() {
+            if waiting.is_empty() || self.services.lock().start_error.is_some() {
                 return Ok(processes);
             }
             // Wait until the started nodes are ready, which lets further nodes start.
@@ -128,6 +130,10 @@ impl Inner {
             let DeployError::NotReady { node, ref mut advice, .. } = error else {
                 return Err(error);
             };
+            if self.settings.system.lifecycle().is_some() && self.has_panicked(node) {
+                self.services.lock().start_error = Some(error);
+                break;
+            }
             let awaits_restart = self.process_log.lock().awaits_restart(node);
             if !awaits_restart || self.has_exited_too_often(node) {
                 *advice = advice.take().or_else(|| self.service_advice(node));

@@ -7,11 +7,12 @@
 //! server's last words would be lost without them.
 
 use super::child::Child;
-use super::members::Members;
+use super::members::{Members, STATUS_LOST};
 use super::tree::NodeTree;
 use super::{ExitStatus, LEFT_PROCESSES};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
+use records::values::exit_status::RUST_PANIC;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -79,27 +80,30 @@ impl Child {
             if has_left_processes && status.is_success() {
                 self.log.append(LEFT_PROCESSES.as_bytes());
             }
+            let may_pass = self.end.asked.is_some() || status.is_among(&self.restart_codes);
+            let is_lost = self.members.as_ref().is_some_and(|members| members.is_status_lost);
+            if is_lost && may_pass && status.is_obedient() {
+                self.log.append(STATUS_LOST.as_bytes());
+            }
             self.end.status = Some(status);
         }
         self.end.drain_began.get_or_insert_with(Instant::now);
         if readers.is_empty() && self.end.first_status.is_some() { self.end.status } else { None }
     }
 
-    /// Returns the status of the server, unless the `first` process has chosen another one: a failure, or a code that
-    /// `restart_on` lists.
+    /// Returns the status of the server, unless the `first` process has chosen another one: a failure, or a 0 that
+    /// `restart_on` lists in place of the server's exit code.
     fn status_behind(&self, first: ExitStatus, has_left_processes: bool) -> ExitStatus {
         let members = self.members.as_ref();
         let server = members.and_then(|members| members.server_status(has_left_processes));
         let Some(server) = server else { return first };
         let has_obeyed = self.end.asked.is_some() && first.is_signal(libc::SIGTERM);
-        let repeats_signal =
-            matches!(server, ExitStatus::Signal(signal) if first.is_signal(signal));
-        let says_nothing = first.is_success() || repeats_signal;
-        if has_obeyed || (says_nothing && !first.is_among(&self.restart_codes)) {
-            server
-        } else {
-            first
-        }
+        let hides_server = match server {
+            ExitStatus::Signal(signal) => first.is_success() || first.is_signal(signal),
+            RUST_PANIC => first.is_success(),
+            ExitStatus::Code(_) => first.is_success() && !first.is_among(&self.restart_codes),
+        };
+        if has_obeyed || hides_server { server } else { first }
     }
 
     /// Returns the readers that are still running, unless their time is over.

@@ -17,6 +17,9 @@ use std::time::{Duration, Instant};
 /// The line that the supervisor adds to the log when a new server follows one that has failed.
 pub(in crate::deployment) const SERVER_REPLACED: &str =
     "harness: the server had ended, and its wrapper has started it again\n";
+/// The line that it adds when a wrapper may have hidden a crash.
+pub(in crate::deployment) const STATUS_LOST: &str =
+    "harness: the kernel did not tell how the server ended\n";
 
 /// The pause between two looks grows with the age of the node, between these limits.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(1);
@@ -55,6 +58,8 @@ pub(super) struct Members {
     is_ending: bool,
     /// How the last server, or else the last command, has ended.
     last_status: Option<ExitStatus>,
+    /// Whether the last server has ended with an unknown status.
+    pub(super) is_status_lost: bool,
     /// The signal by which a server has crashed.
     crash: Option<ExitStatus>,
 }
@@ -71,6 +76,7 @@ impl Members {
             has_server_failed: false,
             is_ending: false,
             last_status: None,
+            is_status_lost: false,
             crash: None,
         }
     }
@@ -84,19 +90,17 @@ impl Members {
         self.watches.values().map(AsFd::as_fd)
     }
 
-    /// Gives a job to each process below the `roots`, which are children of the supervisor. Returns whether a new
-    /// server has replaced one that has failed.
-    pub(super) fn look(&mut self, roots: Vec<Pid>) -> bool {
-        let had_failed =
-            self.has_served && self.last_status.is_some_and(|status| !status.is_obedient());
+    /// Gives a job to each process below the `roots`, which are children of the supervisor. Returns a line for the
+    /// log if a new server has replaced one that may have failed.
+    pub(super) fn look(&mut self, roots: Vec<Pid>) -> Option<&'static str> {
+        let mut mark = None;
         let processes = ProcessInfo::below(roots);
         self.jobs.retain(|pid, _| kill(*pid, None).is_ok() || self.watches.contains_key(pid));
         for process in &processes {
             let job = self.job_of(process, &processes);
             let earlier = self.jobs.insert(process.pid, job);
             if job == Job::Server && earlier != Some(job) {
-                self.has_served = true;
-                self.last_status = None;
+                mark = mark.or(self.note_server());
             }
             if !matches!(job, Job::Shell | Job::Command | Job::Server) {
                 self.watches.remove(&process.pid);
@@ -114,7 +118,17 @@ impl Members {
             SERVING_PAUSE
         };
         self.next_look = Instant::now() + pause;
-        had_failed && self.last_status.is_none()
+        mark
+    }
+
+    /// Forgets how the last server ended, because there is a new one. Returns the line for the log, if any.
+    fn note_server(&mut self) -> Option<&'static str> {
+        let had_served = std::mem::replace(&mut self.has_served, true);
+        let was_lost = std::mem::take(&mut self.is_status_lost);
+        match self.last_status.take() {
+            Some(status) if had_served && !status.is_obedient() => Some(SERVER_REPLACED),
+            _ => was_lost.then_some(STATUS_LOST),
+        }
     }
 
     /// Decides the job of a process. Its parent already has one.
@@ -185,6 +199,7 @@ impl Members {
         match self.jobs.remove(&pid) {
             Some(Job::Server) => {
                 self.last_status = status;
+                self.is_status_lost = status.is_none();
                 self.crash = self.crash.or(status.filter(|status| status.is_crash_signal()));
                 self.next_look = Instant::now();
                 self.has_server_failed = has_failed && !self.is_ending;

@@ -44,7 +44,7 @@ mod stop_schedule;
 mod tree;
 mod workplace;
 
-pub(super) use members::SERVER_REPLACED;
+pub(super) use members::{SERVER_REPLACED, STATUS_LOST};
 pub(crate) use message::Surroundings;
 pub use message::{NamespacePaths, NodeSignal, Spawn};
 pub use records::values::exit_status::ExitStatus;

@@ -7,7 +7,7 @@
 
 use super::child::{self, Child};
 use super::disks::DiskProcess;
-use super::members::{Members, SERVER_REPLACED};
+use super::members::Members;
 use super::message::{self, LineBuffer, NodeSignal, Notice, Request};
 use super::stop_schedule::StopSchedule;
 use super::tree::{self, NodeTree};
@@ -218,8 +218,10 @@ impl SupervisorProcess {
             let Some((child, tree)) = self.child_with_tree(pid) else { continue };
             if let Some(members) = &mut child.members {
                 members.collect_exits();
-                if members.next_look() <= Instant::now() && members.look(tree.roots()) {
-                    child.log.append(SERVER_REPLACED.as_bytes());
+                if members.next_look() <= Instant::now()
+                    && let Some(mark) = members.look(tree.roots())
+                {
+                    child.log.append(mark.as_bytes());
                 }
             }
             let Some(status) = child.finish(&tree) else { continue };

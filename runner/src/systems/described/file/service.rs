@@ -27,10 +27,11 @@ pub(super) fn exit_codes(entry: &Entry<'_>) -> Parsed<Vec<i32>> {
     })
 }
 
-/// Returns whether an exit code stands for a panic, or for a signal that no server answers with an orderly exit.
+/// Returns whether an exit code stands for a panic, or in a shell for a signal other than a request to stop.
 fn is_crash(code: i32) -> bool {
     let status = ExitStatus::Code(code);
-    status == RUST_PANIC || status.is_crash_signal() || status.is_signal(libc::SIGKILL)
+    let is_request = status.is_signal(libc::SIGINT) || status.is_signal(libc::SIGTERM);
+    status == RUST_PANIC || ((129..160).contains(&code) && !is_request)
 }
 
 /// Checks that `start_after` names only kinds that exist, and that no kinds wait for each other in a cycle.
