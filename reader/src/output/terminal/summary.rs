@@ -371,7 +371,7 @@ fn hints(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<St
         lines.extend(hints.map(|hint| style.labelled("hint:", &style.path(&hint))));
     }
     let leads = document.checks.iter().flat_map(Check::leads);
-    lines.extend(leads.map(|text| style.labelled("Lead", &printable(&text))));
+    lines.extend(leads.map(|text| style.unbroken_in_pipes().labelled("Lead", &printable(&text))));
     lines
 }
 

@@ -199,7 +199,7 @@ fn violation(
     reasons.extend(failure.details.iter().map(|line| format!("{prefix}{line}")));
     reasons.push("That happened twice. The server passed on another state of the same instant, which differs only in unsynced data.".to_owned());
     let check_hint = if is_wrong_answer {
-        format!(" `harness check {folder}/trial.jsonl` draws the operations.")
+        format!(" {folder}/trial.jsonl is the history of that server.")
     } else {
         String::new()
     };
