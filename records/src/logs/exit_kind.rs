@@ -44,6 +44,6 @@ pub const ORDER_ADVICE: &str =
 /// Returns the advice for a plain exit.
 pub fn restart_advice(code: i32) -> String {
     format!(
-        "if the server exits on purpose, for a service manager to start it again, write `restart_on = [{code}]` in its system file"
+        "if the server exits on purpose, for a service manager to start it again, and if a further start can succeed, list the code in its system file, as in `restart_on = [{code}]`"
     )
 }

@@ -206,6 +206,8 @@ pub struct Recovery {
     period: CalmPeriod,
     /// Whether the workload chooses the operations. After the work, the harness asks every node without a pause.
     is_working: bool,
+    /// Whether the last stop has begun. A node that crashes then has served to the end.
+    is_stopping: bool,
     down: BTreeMap<NodeId, ExitCause>,
     service: ServiceDuties,
     keys: KeyDuties,
@@ -314,6 +316,8 @@ impl Recovery {
                 self.is_working = false;
                 self.service.forget_lapsed(time, self.claim.limit);
             }
+            Observed::Phase { phase: Phase::Stop } => self.is_stopping = true,
+            Observed::Exit { cause: ExitCause::Unexplained, .. } if self.is_stopping => {}
             Observed::Ready { node } => {
                 self.down.remove(node);
             }

@@ -70,8 +70,9 @@ pub(super) fn exit_lines(output: ProcessOutput<'_>, count: usize) -> Vec<String>
     let ProcessOutput { log, start, token } = output;
     let text = tail(log, start).unwrap_or_default();
     let is_own = |line: &&str| !token.is_empty() && line.contains(token);
-    let lines: Vec<&str> =
+    let mut lines: Vec<&str> =
         text.lines().filter(|line| !line.trim().is_empty() && !is_own(line)).collect();
+    strip_traceback_prefix(&mut lines);
     let mut excerpt = fatal_error::excerpt(without_preamble(&lines), count);
     // This line explains the exit status, so it must be kept beside any error.
     if let Some(line) =
@@ -303,6 +304,18 @@ pub(super) fn protocol_report(path: &Path, marks: &ProtocolMarks) -> ProtocolRep
     report
 }
 
+/// Removes what a pipe has put before each line of the last traceback, such as a name or a time.
+fn strip_traceback_prefix(lines: &mut [&str]) {
+    const HEADING: &str = "Traceback (most recent call last):";
+    let Some(first) = lines.iter().rposition(|line| line.ends_with(HEADING)) else { return };
+    let width = lines[first].len() - HEADING.len();
+    let shape = |line: &str| Some(line.get(..width)?.replace(char::is_numeric, "0"));
+    let prefix = shape(lines[first]);
+    for line in lines[first..].iter_mut().take_while(|line| shape(line) == prefix) {
+        *line = &line[width..];
+    }
+}
+
 fn shorten(line: &str) -> String {
     line.trim_end().chars().take(LINE_LIMIT).collect()
 }
@@ -327,6 +340,8 @@ mod tests {
         assert_eq!(lines("one\ntwo\n\nthree\nfour", 2), ["three", "four"]);
         assert_eq!(lines("one\ntwo\n\nthree\nfour", 9).len(), 4);
         assert_eq!(lines(&"x".repeat(100_000), 5)[0].len(), LINE_LIMIT);
+        let prefixed = "[8] Traceback (most recent call last):\n[8]   x\n[9] KeyError: 7";
+        assert!(fatal_error::uncaught(&lines(prefixed, 5)).is_some());
         let missing = ProcessOutput { log: Path::new("/nonexistent"), start: 0, token: "" };
         assert!(exit_lines(missing, 2).is_empty());
     }

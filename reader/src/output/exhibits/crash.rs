@@ -8,7 +8,10 @@ use crate::verdicts::evidence::facts::Injection;
 use crate::verdicts::evidence::injection::last_outage;
 use crate::verdicts::fact;
 use history::{Nanos, NodeId};
-use records::{Crash, CrashKind, Observation, Observed, fatal_error};
+use records::event::Phase;
+use records::fatal_error::Uncaught;
+use records::values::exit_status::ExitStatus;
+use records::{Crash, CrashKind, Observation, Observed, RecordedStatus, fatal_error};
 
 /// How many lines are kept at each end of a long trace. Runtimes differ in which end has the error.
 const TRACE_END_LINES: usize = 7;
@@ -28,7 +31,7 @@ pub(super) fn exhibits(
     let others =
         if crashes > 1 { format!(", the first of {crashes} crashes") } else { String::new() };
     let when = format!("at {} s{others}", seconds(time));
-    if fatal_error::find(log).is_none() {
+    if fatal_error::find(log).is_none() || has_unrelated_exception(&crash) {
         let mut lines = trace(&log[log.len().saturating_sub(TRACE_END_LINES)..]);
         if lines.is_empty() {
             lines.push("(this process logged nothing about its end)".to_owned());
@@ -75,11 +78,27 @@ fn headline(
         CrashKind::Loop(status) => {
             format!("{node} did not stay up{after_upgrade}: it ended again and again ({status})")
         }
+        CrashKind::Exit(status) if was_stopping(sources.observations, time) => {
+            format!("{node} crashed when it was stopped at the end of the run ({status})")
+        }
         CrashKind::Exit(status) if was_restarting(sources.observations, node, time) => {
             format!("{node} did not start{after_outage} ({status})")
         }
         CrashKind::Exit(status) => format!("{node} ended by itself{after_upgrade} ({status})"),
     }
+}
+
+/// Returns whether the log has an exception, although a processor fault ended the node.
+fn has_unrelated_exception(crash: &Crash<'_>) -> bool {
+    let CrashKind::Exit(RecordedStatus::Signal(signal)) = crash.kind else { return false };
+    ExitStatus::Signal(*signal).is_processor_fault()
+        && fatal_error::uncaught(crash.log) == Some(Uncaught::Exception)
+        && !is_sanitizer_report(crash.log)
+}
+
+fn was_stopping(observations: &[Observation], time: Nanos) -> bool {
+    let mut earlier = observations.iter().filter(|observation| observation.time <= time);
+    earlier.any(|observation| matches!(observation.what, Observed::Phase { phase: Phase::Stop }))
 }
 
 /// Returns whether an earlier process of the node had ended by `time`, and no later one had become ready.

@@ -223,7 +223,7 @@ fn stop_hint(facts: &Facts<'_>) -> Option<String> {
         return None;
     };
     (time >= facts.phase(Phase::Stop)?)
-        .then(|| format!("{node} crashed while the nodes were stopped at the end of the run"))
+        .then(|| format!("{node} crashed when the run ended and sent SIGTERM, which may need no fault; try `--faults none`"))
 }
 
 /// Suggests `restart_on` if the first crash is a plain exit, unless the system is built in.

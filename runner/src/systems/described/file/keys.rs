@@ -178,7 +178,7 @@ pub(super) static KEYS: &[Key] = &[
         .example(r#"faults.compact = { inject = ["ctl", "compact"], evidence = ["ctl", "compacted"], loses_node = false }"#)
         .meaning("[faults of your own](../test/own-faults.md)"),
     Key::of_kind("restart_on", |entry, kind| set(&mut kind.restart_on, service::exit_codes(entry)))
-        .example(r#"restart_on = [3], a list of exit codes, or "failure" for all but 0"#)
+        .example(r#"restart_on = [3], a list of exit codes, or "failure" for all errors"#)
         .rules(&[MayNameVariable, SET_BY_COMPOSE])
         .meaning("the exit codes after which a node is started again, as by a [service manager](../test/system-file.md#a-service-manager)"),
     Key::of_kind("start_after", |entry, kind| set(&mut kind.start_after, entry.parse()))
