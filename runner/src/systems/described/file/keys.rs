@@ -50,7 +50,7 @@ pub(super) static KEYS: &[Key] = &[
     Key::of_kind("stop", |entry, kind| set(&mut kind.stop, entry.command(Process).map(Some)))
         .example(r#"stop = ["kill", "-INT", "{pid}"]"#)
         .rules(&[SET_BY_COMPOSE])
-        .meaning("a command that runs before SIGTERM, at the end of a run, in an upgrade and in an [orderly stop](faults.md#small-forms)"),
+        .meaning("a command that runs before SIGTERM, at the end of a run, in an upgrade and in an [orderly stop](faults.md#small-forms). It gets half of the time until SIGKILL; a warning says if it fails or is cut short"),
     Key::of_kind("probe", |entry, kind| set(&mut kind.probe, entry.command(Probe).map(Some)))
         .example(r#"probe = ["python3", "{here}/my_probe.py", "{probe}"]"#)
         .rules(&[NeedsOwnClient])
