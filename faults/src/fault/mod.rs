@@ -351,3 +351,10 @@ pub trait Fault: Send + Sync {
         self.sustain(context, seen)
     }
 }
+
+/// Returns whether a `later` fault must avoid the nodes of an `active` one. A disk has only one fault at a time.
+pub(crate) fn excludes(active: &dyn Fault, later: &dyn Fault) -> bool {
+    let is_reached = active.only_stops() && later.reaches_stopped();
+    let share_disk = active.power() == Capability::Disk && later.power() == Capability::Disk;
+    (active.takes_down() && !is_reached) || share_disk
+}

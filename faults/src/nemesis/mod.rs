@@ -31,7 +31,7 @@ use crate::disk::WatchCommand;
 use crate::entry::{Entry, LoadChange, Trigger};
 use crate::environment::{Cause, Environment, Receipt};
 use crate::error::{BoxFuture, EnvironmentError, TryFuture};
-use crate::fault::{ActivePlans, Budget, Capability, Context, Evidence, Fault, Load};
+use crate::fault::{ActivePlans, Budget, Capability, Context, Evidence, Fault, Load, excludes};
 use crate::join::run_all;
 use crate::network::link::NetworkPlan;
 use crate::random::Random;
@@ -189,13 +189,6 @@ impl ActiveFault {
     fn excludes(&self, fault: &dyn Fault) -> bool {
         registry::by_name(&self.receipt.fault).is_some_and(|active| excludes(active, fault))
     }
-}
-
-/// Returns whether a `later` fault must avoid the nodes of an `active` one. A disk has only one fault at a time.
-fn excludes(active: &dyn Fault, later: &dyn Fault) -> bool {
-    let is_reached = active.only_stops() && later.reaches_stopped();
-    let share_disk = active.power() == Capability::Disk && later.power() == Capability::Disk;
-    (active.takes_down() && !is_reached) || share_disk
 }
 
 /// A fault's receipt, and the error if it could not be healed.

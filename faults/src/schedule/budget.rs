@@ -5,7 +5,7 @@
 
 use crate::classes::registry;
 use crate::entry::Entry;
-use crate::fault::{Budget, Fault, Load};
+use crate::fault::{Budget, Fault, Load, excludes};
 use crate::network::shape::PartitionShape;
 use crate::target::Target;
 use history::NodeId;
@@ -55,6 +55,7 @@ pub(crate) fn restarts_nodes(fault: &dyn Fault) -> bool {
 /// An entry that is in effect.
 struct Active<'a> {
     entry: &'a Entry,
+    fault: &'a dyn Fault,
     load: Load,
     group: Group,
     end: Duration,
@@ -99,22 +100,23 @@ impl Budget {
                     entry.fault, twin.entry.id, entry.id
                 ));
             }
-            let group = match only_node(entry) {
+            let group = match only_node(entry, nodes) {
                 _ if counting == Counting::Cautious => Group::Chain(certain_root(entry, entries)),
-                _ if nodes == 1 => Group::Node(NodeId(1)),
                 // The rest of a chain chooses other nodes if this one is down.
                 Some(node) if !followed.contains(&entry.id) => Group::Node(node),
                 _ => Group::Chain(roots[&entry.id]),
             };
+            let clash = describe_clash(entry, fault, group, &active);
             active.push(Active {
                 entry,
+                fault,
                 load: fault.load(entry, nodes, self),
-                group,
+                group: if clash.is_some() { Group::Chain(roots[&entry.id]) } else { group },
                 end: counting.end(entry, fault),
             });
             let may_lose_all = counting == Counting::WithOutages && self.survives_outage(nodes);
             if !may_lose_all {
-                self.check_load(&active, nodes)?;
+                self.check_load(&active, nodes).map_err(|excess| clash.unwrap_or(excess))?;
             }
         }
         Ok(())
@@ -148,9 +150,31 @@ impl Budget {
     }
 }
 
-/// Returns the node that an entry names, if the entry can disable no other.
-fn only_node(entry: &Entry) -> Option<NodeId> {
-    let Target::Node(node) = entry.target else { return None };
+/// Says why an entry cannot share its node with an active fault, in which case the nemesis would skip it.
+fn describe_clash(
+    entry: &Entry,
+    fault: &dyn Fault,
+    group: Group,
+    active: &[Active<'_>],
+) -> Option<String> {
+    let Group::Node(node) = group else { return None };
+    if fault.can_target_down_node() {
+        return None;
+    }
+    let other = active.iter().find(|other| other.group == group && excludes(other.fault, fault))?;
+    Some(format!(
+        "the {} of entry {} cannot hit {node} before the {} of entry {} is over",
+        entry.fault, entry.id, other.entry.fault, other.entry.id
+    ))
+}
+
+/// Returns the node that an entry must hit, if the entry can disable no other.
+fn only_node(entry: &Entry, nodes: usize) -> Option<NodeId> {
+    let node = match entry.target {
+        Target::Node(node) => node,
+        _ if nodes == 1 => NodeId(1),
+        _ => return None,
+    };
     let spares_others = entry.shape.is_none_or(|shape| shape == PartitionShape::Isolate);
     (entry.same_as.is_none() && spares_others).then_some(node)
 }

@@ -101,13 +101,18 @@ mod tests {
 
     #[test]
     fn a_node_that_two_entries_must_hit_counts_once() {
-        let fits = |nodes: usize, first: &str, second: &str| {
+        let checked = |class: &str, nodes: usize, first: &str, second: &str| {
             let mut schedule =
-                written(json!({"id": 2, "fault": "pause", "trigger": {"at": {"ms": 500}},
+                written(json!({"id": 2, "fault": class, "trigger": {"at": {"ms": 500}},
                 "duration_ms": 1000, "target": second, "seed": 2}));
             schedule.entries[0].target = serde_json::from_value(json!(first)).unwrap();
-            check(&schedule, nodes, &Budget { down: 1, ..Budget::majority(nodes) }).is_ok()
+            check(&schedule, nodes, &Budget { down: 1, ..Budget::majority(nodes) })
         };
+        assert_eq!(
+            checked("pause", 1, "n1", "n1").unwrap_err(),
+            "the kill of entry 1 cannot hit n1 before the pause of entry 2 is over"
+        );
+        let fits = |nodes, first, second| checked("client-cut", nodes, first, second).is_ok();
         assert!(fits(1, "n1", "n1"));
         assert!(fits(1, "n1", "one"));
         assert!(fits(3, "n2", "n2"));

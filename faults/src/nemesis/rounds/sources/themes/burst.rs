@@ -217,7 +217,7 @@ impl<'a, 'run> Burst<'a, 'run> {
             let [(first, first_class), (second, second_class)] = both;
             let overlaps = second.trigger.earliest() < first.latest_end() + first_class.heal_time();
             let shares_node = *other_node == node || is_for_many(first) || is_for_many(second);
-            !(overlaps && shares_node && crate::nemesis::excludes(first_class, second_class))
+            !(overlaps && shares_node && crate::fault::excludes(first_class, second_class))
         })
     }
 

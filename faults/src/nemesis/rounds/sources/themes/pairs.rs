@@ -2,7 +2,7 @@
 
 use crate::environment::Receipt;
 use crate::fault::Fault;
-use crate::nemesis::excludes;
+use crate::fault::excludes;
 use std::collections::BTreeSet;
 
 /// How many names a series remembers.
