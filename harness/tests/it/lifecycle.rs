@@ -256,7 +256,7 @@ fn a_node_that_never_stays_up_does_not_pass() {
 
 #[test]
 fn an_exception_is_quoted_although_a_wrapper_starts_the_server_again() {
-    if !crate::endings::keeps_exit_statuses() {
+    if !crate::skip::keeps_exit_statuses() {
         return;
     }
     let fail = "import socket, time; port = socket.create_server(('', 7002)); time.sleep(1); [][7]";

@@ -15,7 +15,6 @@ mod crash_states;
 mod deployment;
 mod described;
 mod disk;
-mod endings;
 mod etcd;
 mod files;
 mod folder;

@@ -26,3 +26,13 @@ pub(crate) fn has_disks() -> bool {
     // Some distributions let only root open `/dev/fuse`.
     faults::disk::namespace::probe().inspect_err(|why| skip_without("root", why)).is_ok()
 }
+
+/// Returns whether the kernel tells the status of a process that its parent has reaped. If not, says so.
+pub(crate) fn keeps_exit_statuses() -> bool {
+    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
+    let is_recent = release.split('.').map_while(|number| number.parse::<u32>().ok()).ge([6, 15]);
+    if !is_recent {
+        skip_without("kernel", "the status of a server behind a wrapper needs Linux 6.15");
+    }
+    is_recent
+}

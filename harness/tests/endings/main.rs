@@ -1,14 +1,31 @@
 //! Tests that the way to start a server does not change how its end is judged, except as `restart_on` promises.
+//!
+//! The test has a program of its own, because its many runs would starve other tests.
+
+#![expect(clippy::unwrap_used, reason = "a helper of a test fails like the test itself")]
+#![allow(clippy::disallowed_methods, reason = "tests own their folders")]
+#![expect(dead_code, reason = "the helpers also serve other tests")]
+
+#[path = "../it/command.rs"]
+mod command;
+#[path = "../it/folder.rs"]
+mod folder;
+#[path = "../it/skip.rs"]
+mod skip;
+#[path = "../it/valid.rs"]
+mod valid;
+#[path = "../it/wait.rs"]
+mod wait;
 
 use crate::command::{Place, side_by_side};
-use crate::skip::{has_disks, say, skip_without};
+use crate::skip::{has_disks, keeps_exit_statuses, say};
 use serde_json::Value;
 use std::path::Path;
 use std::process::Command;
 
-/// How the server ends. `endings.c` knows these names, and those of [`When`].
+/// How the server ends. `server.c` knows these names, and those of [`When`].
 #[derive(Clone, Copy, Debug)]
-enum How {
+enum Ending {
     Cleanly,
     Error,
     Exception,
@@ -32,13 +49,13 @@ const PIPE: &str = "start = 'SERVER $HARNESS_DATA HOW WHEN 2>&1 | tee /dev/null'
 const RESTART_ON: &str = "\nrestart_on = [0, 1, 3]";
 
 /// Each way to end, with the words by which a run that does not pass must name it.
-const ENDINGS: [(How, &str); 6] = [
-    (How::Cleanly, "exit code 0"),
-    (How::Error, "exit code 3"),
-    (How::Exception, "KeyError: 7"),
-    (How::Panic, "no term"),
-    (How::Signal, "SIGSEGV"),
-    (How::Sanitizer, "LeakSanitizer"),
+const ENDINGS: [(Ending, &str); 6] = [
+    (Ending::Cleanly, "exit code 0"),
+    (Ending::Error, "exit code 3"),
+    (Ending::Exception, "KeyError: 7"),
+    (Ending::Panic, "no term"),
+    (Ending::Signal, "SIGSEGV"),
+    (Ending::Sanitizer, "LeakSanitizer"),
 ];
 
 /// The verdict for each of [`ENDINGS`]: without `restart_on`, and with it.
@@ -68,7 +85,7 @@ fn the_way_to_start_a_server_does_not_change_how_its_end_is_judged() {
     }
     let build = Place::new();
     let server = build.directory.path().join("server");
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/endings.c");
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/endings/server.c");
     assert!(Command::new("cc").args([source, "-o"]).arg(&server).status().unwrap().success());
     let has_disks = has_disks();
     let starts: &[&str] = if keeps_exit_statuses() { &[LIST, SHELL, PIPE] } else { &[LIST] };
@@ -98,7 +115,7 @@ fn expect(server: &Path, start: &str, when: When, row: &str, column: usize) {
     assert!(expected == "valid" || judged.to_string().contains(words), "{case}");
 }
 
-fn system(server: &Path, start: &str, how: How, when: When) -> Place {
+fn system(server: &Path, start: &str, how: Ending, when: When) -> Place {
     let place = Place::new();
     let start = start.replace("HOW", &format!("{how:?}")).replace("WHEN", &format!("{when:?}"));
     place
@@ -133,14 +150,4 @@ fn check(verdict: &str, name: &str) -> Value {
     let verdict: Value = serde_json::from_str(verdict).unwrap();
     let mut checks = verdict["checks"].as_array().unwrap().iter();
     checks.find(|check| check["name"] == name).unwrap_or_else(|| panic!("{verdict}")).clone()
-}
-
-/// Returns whether the kernel tells the status of a process that its parent has reaped. If not, says so.
-pub(crate) fn keeps_exit_statuses() -> bool {
-    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
-    let is_recent = release.split('.').map_while(|number| number.parse::<u32>().ok()).ge([6, 15]);
-    if !is_recent {
-        skip_without("kernel", "the status of a server behind a wrapper needs Linux 6.15");
-    }
-    is_recent
 }

@@ -1,4 +1,4 @@
-// A correct store that ends in a given way: server DATA HOW WHEN. See `endings.rs`.
+// A correct store that ends in a given way: server DATA HOW WHEN. See `main.rs`.
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <poll.h>
