@@ -167,6 +167,7 @@ impl Style {
                 '░' => plain.push('.'),
                 '→' => plain.push_str("->"),
                 '✗' => plain.push('X'),
+                '×' => plain.push('x'),
                 '»' => plain.push_str(">>"),
                 '«' => plain.push_str("<<"),
                 '…' => plain.push_str("..."),

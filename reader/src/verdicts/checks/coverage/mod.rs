@@ -311,8 +311,9 @@ fn describe_faults(facts: &Facts<'_>, coverage: &Coverage) -> String {
         // Other names are no nouns, or would mislead, as in `3 messages`.
         let is_noun =
             ["crash", "kill", "partition", "pause", "power-loss"].contains(&class.as_str());
-        let noun = if is_noun { class.clone() } else { format!("{class} fault") };
-        texts.push(counted(counts.effective, &noun) + &describe_forms(facts, class));
+        let count = counts.effective;
+        let text = if is_noun { counted(count, class) } else { format!("{count} × {class}") };
+        texts.push(text + &describe_forms(facts, class));
     }
     let ineffective = facts.injections.iter().filter(|fault| fault.ineffective.is_some()).count();
     if ineffective > 0 {
