@@ -10,6 +10,7 @@ pub mod exchanges;
 #[doc(hidden)]
 pub mod exhibits;
 pub(crate) mod export;
+mod failure_lines;
 #[doc(hidden)]
 pub mod junit;
 pub(crate) mod log_text;

@@ -1,19 +1,17 @@
 //! The commands with which every format ends a failed run.
 
 use crate::verdicts::explanation::Origin;
-use crate::verdicts::{Check, CheckName, Verdict};
+use crate::verdicts::failures::gravest_position;
+use crate::verdicts::{Check, CheckName};
 use records::values::text::shell_path;
 
-/// Returns each command after its label. Empty unless a check is invalid.
+/// Returns each command after its label. Empty if the run has no failure.
 pub(super) fn commands(checks: &[Check], run: &str) -> Vec<(&'static str, String)> {
-    let failed = Vec::from_iter(checks.iter().filter(|check| check.verdict == Verdict::Invalid));
-    if failed.is_empty() {
-        return Vec::new();
-    }
+    let Some(gravest) = gravest_position(checks) else { return Vec::new() };
     let run = shell_path(run);
     let retest = ("Retest", format!("harness retest {run}"));
     // A crash state is tried beside the run, so neither the logs nor the schedule show it.
-    if failed.iter().all(|check| check.is(CheckName::States)) {
+    if checks[gravest].is(CheckName::States) {
         return vec![("Replay", format!("harness run --replay {run}")), retest];
     }
     // Only a failure with a known time has a line about its faults.

@@ -7,6 +7,7 @@
 //! | module | question |
 //! |---|---|
 //! | `document` | what is in `verdict.json`; read it first |
+//! | `failures` | which distinct things went wrong |
 //! | `evidence` | what is known about a run |
 //! | `explanation` | how is a violation told to a reader |
 //! | `causes` | why did a run prove less than it should have |
@@ -23,6 +24,8 @@ mod document;
 pub(crate) mod evidence;
 #[doc(hidden)]
 pub mod explanation;
+#[doc(hidden)]
+pub mod failures;
 pub mod judging;
 
 // These take the released `Facts` and `Injection`. The crate uses their successors in `evidence`.

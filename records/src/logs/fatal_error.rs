@@ -209,22 +209,23 @@ fn rust_caller<'a>(lines: &[&'a str]) -> Option<&'a str> {
     if !is_rust_panic(heading) || !is_in_library(heading) {
         return None;
     }
-    let is_own = |function: &str| {
-        let path = function.split(['<', ' ', '&']).find(|part| part.contains("::"));
-        path.is_some_and(|path| !RUST_LIBRARY.iter().any(|name| path.starts_with(name)))
-    };
     let mut trace = rest.iter().copied().take_while(|line| !is_rust_panic(line));
-    trace.find(|line| rust_function(line).is_some_and(is_own))
+    trace.find(|line| rust_function(line).is_some_and(is_own_rust_function))
+}
+
+pub(super) fn is_own_rust_function(function: &str) -> bool {
+    let path = function.split(['<', ' ', '&']).find(|part| part.contains("::"));
+    path.is_some_and(|path| !RUST_LIBRARY.iter().any(|name| path.starts_with(name)))
 }
 
 /// Returns the function in a frame like `  5: db::Log::cut`. A full backtrace has an address before it.
-fn rust_function(line: &str) -> Option<&str> {
+pub(super) fn rust_function(line: &str) -> Option<&str> {
     let (number, frame) = line.trim().split_once(": ")?;
     number.parse::<u16>().ok()?;
     frame.rsplit(" - ").next()
 }
 
-fn is_in_library(frame: &str) -> bool {
+pub(super) fn is_in_library(frame: &str) -> bool {
     LIBRARY_MARKS.iter().any(|mark| frame.contains(mark))
 }
 
@@ -339,7 +340,7 @@ fn go_source_location(line: &str) -> Option<&str> {
 }
 
 /// Finds the source location in a frame of a sanitizer's report, unless the frame belongs to the runtime.
-fn sanitizer_place(line: &str) -> Option<&str> {
+pub(super) fn sanitizer_place(line: &str) -> Option<&str> {
     let is_place = |word: &&str| {
         word.rsplit_once(':')
             .is_some_and(|(file, number)| file.contains('.') && number.parse::<u32>().is_ok())

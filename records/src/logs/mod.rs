@@ -4,12 +4,15 @@
 //! nanoseconds, the log was this many bytes long. [`LogReader`] gives each line the first time at which its first byte
 //! was there.
 //!
-//! `fatal_error`, `logged_error`, `sanitizer` and `cross_device` find in such lines why a program has ended.
+//! `fatal_error`, `logged_error`, `sanitizer` and `cross_device` find in such lines why a program has ended, and
+//! `frames` where.
 
 pub mod cross_device;
 #[doc(hidden)]
 pub mod exit_kind;
 pub mod fatal_error;
+#[doc(hidden)]
+pub mod frames;
 mod logged_error;
 mod prefix;
 mod reader;

@@ -55,8 +55,9 @@ impl Seed {
     }
 }
 
-/// Returns the 64-bit FNV-1a hash. It must never change, because it selects the streams.
-fn fnv1a(bytes: &[u8]) -> u64 {
+/// Returns the 64-bit FNV-1a hash. It must never change, because it selects the streams and names failures.
+#[doc(hidden)]
+pub fn fnv1a(bytes: &[u8]) -> u64 {
     const OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
     const PRIME: u64 = 0x0100_0000_01b3;
     bytes.iter().fold(OFFSET_BASIS, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(PRIME))

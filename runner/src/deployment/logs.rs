@@ -15,6 +15,8 @@ use std::path::Path;
 
 /// How many bytes at the end of a log to search for a fatal error. Stack traces can be long.
 const TAIL_BYTES: u64 = 1 << 20;
+/// How many lines are kept of a crash. Its signature is made from them, so they are the same wherever it is seen.
+pub(super) const CRASH_LINES: usize = 20;
 /// The maximum length of a line in a report, in characters.
 const LINE_LIMIT: usize = 500;
 /// The maximum number of panics to report per node.
@@ -250,7 +252,7 @@ fn rust_panic(
     let all = Vec::from_iter(lines.iter().map(String::as_str));
     Panic {
         node,
-        lines: fatal_error::excerpt(&all, super::LOG_LINES).into_iter().map(shorten).collect(),
+        lines: fatal_error::excerpt(&all, CRASH_LINES).into_iter().map(shorten).collect(),
     }
 }
 

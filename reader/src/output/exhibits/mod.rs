@@ -14,8 +14,9 @@ mod tests;
 use crate::verdicts::evidence::injection::injections;
 use crate::verdicts::explanation::{effects, scene};
 use crate::verdicts::fact::FactKey;
+use crate::verdicts::failures::gravest_position;
 use crate::verdicts::judging::CheckInput;
-use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
+use crate::verdicts::{Check, CheckName, VerdictDocument};
 use faults::Receipt;
 use history::History;
 use records::plan::PlanRecord;
@@ -76,11 +77,15 @@ impl<'a> Sources<'a> {
     }
 }
 
-/// Adds exhibits to the first failed check, if that is a crash, a stall or a divergence and has none yet.
+/// Adds exhibits to the gravest failure, if that is a crash, a stall or a divergence and has none yet. Every stall gets
+/// its repeated line.
 pub fn attach(document: &mut VerdictDocument, sources: &Sources<'_>) {
+    for check in document.checks.iter_mut().filter(|check| check.is(CheckName::Recovery)) {
+        stall::add_repeated_lines(check, sources);
+    }
     let injections = injections(sources.receipts, &sources.history.nemesis);
     let Some(scene) = scene(document, &injections, sources.observations) else { return };
-    let failed = document.checks.iter_mut().find(|check| check.verdict == Verdict::Invalid);
+    let failed = gravest_position(&document.checks).map(|position| &mut document.checks[position]);
     let Some(check) = failed.filter(|check| !check.has(EXHIBITS)) else { return };
     let mut exhibits = match check.known_name() {
         Some(CheckName::Crashes) => {
@@ -97,7 +102,7 @@ pub fn attach(document: &mut VerdictDocument, sources: &Sources<'_>) {
 }
 
 pub(super) fn stored(checks: &[Check]) -> Vec<Exhibit> {
-    checks.iter().find_map(|check| check.get(EXHIBITS)).unwrap_or_default()
+    gravest_position(checks).and_then(|position| checks[position].get(EXHIBITS)).unwrap_or_default()
 }
 
 /// Returns the stored exhibits as printable lines, the most important exhibit first.

@@ -79,6 +79,12 @@ impl LogDigest {
         digest
     }
 
+    /// Leaves out the errors of clients, which only echo the faults.
+    pub(super) fn without_clients(mut self) -> Self {
+        self.groups.retain(|group| group.source != "clients");
+        self
+    }
+
     /// Returns the last line of each group that repeats, starting with the groups that are most frequent in the period
     /// compared with the time before it. Of equal shapes in several logs, only the first is quoted.
     pub(super) fn repeated(mut self, suspects: &[NodeId]) -> Vec<String> {
@@ -97,8 +103,7 @@ impl LogDigest {
 
     /// Returns the last line of the `count` groups that are rarest in the run, in the order of time.
     pub(super) fn rarest(mut self, suspects: &[NodeId], count: usize) -> Vec<String> {
-        // The rare errors of clients only echo the faults.
-        self.groups.retain(|group| group.source != "clients");
+        self = self.without_clients();
         self.groups.sort_by_key(|group| {
             // The lines of other nodes count as more frequent, so the suspects' lines are preferred.
             let weight = if group.is_from(suspects) { 1 } else { SUSPECT_WEIGHT };

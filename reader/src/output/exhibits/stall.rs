@@ -3,7 +3,7 @@
 use super::quotes::{self, LogDigest};
 use super::{Exhibit, Sources};
 use crate::verdicts::explanation::Scene;
-use crate::verdicts::{Check, Reason};
+use crate::verdicts::{Check, Reason, fact};
 use history::{Nanos, NodeId, Outcome};
 use records::{Observation, Observed, Role};
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,6 +36,21 @@ pub(super) fn exhibits(check: &Check, sources: &Sources<'_>, scene: &Scene) -> V
     let title = format!("The rarest lines since {}", time_label(&scene.from));
     exhibits.push(Exhibit::of_lines(title, rare));
     exhibits
+}
+
+/// Adds to each stall the line that was repeated most unusually until its limit had passed.
+pub(super) fn add_repeated_lines(check: &mut Check, sources: &Sources<'_>) {
+    let stuck = check.failed_nodes();
+    let limit_nanos = (check.get(fact::LIMIT_SECONDS).unwrap_or(0.0) * 1e9) as u64;
+    check.annotate_failures(|failure| {
+        if failure.repeated_line.is_none()
+            && let Some(start) = failure.time
+        {
+            let stall = start..=Nanos(start.0.saturating_add(limit_nanos));
+            let digest = LogDigest::read(sources.folder, &stall).without_clients();
+            failure.repeated_line = digest.repeated(&stuck).into_iter().next();
+        }
+    });
 }
 
 fn time_label(time: &Nanos) -> String {

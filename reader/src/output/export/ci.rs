@@ -1,5 +1,6 @@
 //! The checks of a run for CI services: JUnit XML and GitHub's annotations. An unknown verdict is never a pass.
 
+use crate::output::failure_lines;
 use crate::output::junit::{self, TestCase};
 use crate::output::report::page::Page;
 use crate::verdicts::explanation::{Origin, ShownChecks};
@@ -21,7 +22,11 @@ fn cases(page: &Page) -> Vec<TestCase> {
 /// Returns the test for the check at index `number`, with its explanation and the warnings of all checks.
 fn case(page: &Page, number: usize, check: &Check) -> TestCase {
     // Only the workload's check, which comes first, has counterexamples.
-    let violation = if number == 0 { page.violations.first() } else { None };
+    let violation = if number == 0 && check.verdict == Verdict::Invalid {
+        page.violations.first()
+    } else {
+        None
+    };
     let (message, mut lines) = match violation {
         Some(violation) => {
             let explanation = &violation.explanation;
@@ -44,6 +49,9 @@ fn case(page: &Page, number: usize, check: &Check) -> TestCase {
             (&check.message, lines)
         }
     };
+    for failure in check.failures().iter().take(failure_lines::LISTED) {
+        lines.push(format!("Failure: {}", failure_lines::one_line(failure)));
+    }
     // A warning of any check may cast doubt on a violation.
     lines.extend(ShownChecks::new(&page.checks).all_warnings().cloned());
     TestCase { lines, ..TestCase::new(&check.name, check.verdict, message) }

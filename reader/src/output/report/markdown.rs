@@ -5,11 +5,11 @@ use super::page::{Page, ViolationPanel};
 use crate::output::exhibits;
 use crate::output::terminal::style::Style;
 use crate::output::terminal::timeline;
-use crate::verdicts::explanation::{Origin, ShownChecks};
+use crate::verdicts::explanation::ShownChecks;
 use records::values::text::printable;
 
 pub(crate) fn markdown(inputs: &Inputs, page: &Page) -> String {
-    let mut blocks = first_screen(page);
+    let mut blocks = first_screen(inputs, page);
     let checks = ShownChecks::new(&page.checks);
     let rows = checks
         .rows
@@ -30,12 +30,12 @@ pub(crate) fn markdown(inputs: &Inputs, page: &Page) -> String {
 }
 
 /// Returns the title and the evidence for the verdict, as blocks of Markdown.
-fn first_screen(page: &Page) -> Vec<String> {
+fn first_screen(inputs: &Inputs, page: &Page) -> Vec<String> {
     let mut blocks = vec![format!("### {}", escape(&page.title))];
     if let Some(promise) = &page.promise {
         blocks.push(format!("**Broken promise:** {}", escape(promise)));
     }
-    let origin = Origin::lines(&page.checks);
+    let origin = inputs.failure_lines();
     blocks.extend(origin.iter().map(|(name, text)| format!("**{name}:** {}", escape(text))));
     for exhibit in exhibits::stored(&page.checks) {
         blocks.push(format!("**{}**", escape(&exhibit.title)));

@@ -4,8 +4,9 @@ use super::status::{count, thousands};
 use super::style::Style;
 use super::{log, timeline};
 use crate::output::drawing::{Drawing, Unit};
-use crate::output::{exchanges, exhibits};
+use crate::output::{exchanges, exhibits, failure_lines};
 use crate::verdicts::explanation::{self, Origin};
+use crate::verdicts::failures::failures;
 use crate::verdicts::{Check, CheckName, Explanation, Verdict, VerdictDocument, fact};
 use records::values::text::{label, printable};
 use std::collections::BTreeSet;
@@ -13,16 +14,13 @@ use std::collections::BTreeSet;
 /// For how many operations the exchanges are shown without `--verbose`.
 const SHOWN_EXCHANGES: usize = 2;
 
-/// Renders the failure that the headline names, and a row for each other failed check. Without a failure, there
+/// Renders the gravest failure with its proof, and a row for each other failure. Without a failure, there
 /// are at most exchanges. `is_in_view` says that the reader sees the drawing together with the last lines.
 pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style) -> Vec<String> {
-    let failed = || document.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
+    let Some(check) = document.gravest_check() else { return exchange_lines(document, style) };
     let first = explanation::first(document);
-    let (check, headline) = match (&first, failed().next()) {
-        (Some((check, explanation)), _) => (*check, explanation.headline.as_str()),
-        (None, Some(check)) => (check, check.headline()),
-        (None, None) => return exchange_lines(document, style),
-    };
+    let headline =
+        first.as_ref().map_or(check.headline(), |(_, explanation)| &explanation.headline);
     let paragraph = |text: &str| style.hanging("  ", text);
     let mut lines = vec![String::new(), row(check, headline, style), String::new()];
     lines.extend(exhibit_lines(document, style));
@@ -32,15 +30,39 @@ pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style)
         promise.clone_from(&explanation.promise);
     }
     lines.extend(exchange_lines(document, style));
-    lines.push(paragraph(&format!("Broken promise: {promise}")));
+    if check.verdict == Verdict::Invalid {
+        lines.push(paragraph(&format!("Broken promise: {promise}")));
+    }
     for (name, text) in Origin::lines_beside(&document.checks, is_in_view) {
         lines.push(paragraph(&format!("{name}: {}", printable(&text))));
     }
-    lines.push(String::new());
-    let others = failed().filter(|other| !std::ptr::eq(*other, check));
-    lines.extend(others.map(|other| row(other, other.headline(), style)));
+    lines.extend(list(document, style));
     lines.push(String::new());
     lines.dedup_by(|a, b| a.is_empty() && b.is_empty());
+    lines
+}
+
+/// Names the gravest failure, and gives a row to each other one. An invalid check that adds no failure also gets a row.
+fn list(document: &VerdictDocument, style: &Style) -> Vec<String> {
+    let failures = failures(document);
+    let mut lines = Vec::new();
+    // A history from a file has one check, and no command takes its id.
+    if document.checks.len() > 1 || failures.len() > 1 {
+        let gravest = failure_lines::gravest(&failures);
+        lines.extend(
+            gravest.map(|text| style.hanging("  ", &format!("Failure: {}", printable(&text)))),
+        );
+    }
+    lines.push(String::new());
+    for failure in failures.iter().take(failure_lines::LISTED).skip(1) {
+        let text = failure_lines::one_line(failure);
+        lines.extend(failure.check_in(document).map(|check| row(check, &text, style)));
+    }
+    for check in document.checks.iter().filter(|check| check.verdict == Verdict::Invalid) {
+        if failures.iter().all(|failure| failure.check != check.name) {
+            lines.push(row(check, check.headline(), style));
+        }
+    }
     lines
 }
 

@@ -119,7 +119,7 @@ fn needs_row(check: &Check, shown: &ShownChecks, document: &VerdictDocument) -> 
         Verdict::Valid => shown.rows.len() == 1 || (!is_invalid && has_news(check)),
         // The story of the failure shows these.
         Verdict::Invalid => false,
-        Verdict::Unknown | Verdict::Error => true,
+        Verdict::Unknown | Verdict::Error => check.failures().is_empty(),
     }
 }
 
@@ -182,12 +182,13 @@ pub fn conclusion(
     has_scrolled: bool,
 ) -> Vec<String> {
     let mut lines = vec![String::new(), verdict_line(document, context, style)];
-    if has_scrolled && document.verdict == Verdict::Invalid {
+    let has_failure = document.gravest_check().is_some();
+    if has_scrolled && has_failure {
         lines.push(style.hanging(INDENT, &explanation::headline(document)));
     }
     let has_ended_early =
         document.checks.iter().any(|check| check.reason() == Some(Reason::EndedEarly));
-    if has_ended_early && document.verdict == Verdict::Unknown {
+    if has_ended_early && document.verdict == Verdict::Unknown && !has_failure {
         lines.push(
             style
                 .hanging(INDENT, "No violation was found, but the run ended too early for a pass."),
@@ -231,7 +232,7 @@ pub fn one_line(
 ) -> String {
     let word = style.verdict(document.verdict);
     let operations = count(document.totals().total(), "operation");
-    let reason = match document.checks.iter().find(|check| check.verdict == document.verdict) {
+    let reason = match document.deciding_check() {
         Some(check) if document.verdict != Verdict::Valid => {
             format!(" · {}: {}", check.title(), printable(check.headline()))
         }
@@ -358,6 +359,8 @@ fn hints(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<St
     let is_wanted = |check: &&Check| match document.verdict {
         // If there is a counterexample, hints on how to find more are only noise.
         Verdict::Invalid => check.verdict == Verdict::Invalid && check.unknown.is_empty(),
+        // After a stall, the other checks only lack answers.
+        Verdict::Unknown if document.gravest_check().is_some() => !check.failures().is_empty(),
         Verdict::Unknown => check.verdict != Verdict::Valid,
         Verdict::Valid | Verdict::Error => false,
     };

@@ -8,8 +8,8 @@ mod leads;
 use super::causes::advice;
 use super::checks::coverage::{self, unreached};
 use super::evidence::Evidence;
-use super::explanation::{ORIGIN, Origin, add_fault_bars, add_shards, effects, scene};
-use super::{Check, CheckName, Verdict, VerdictDocument};
+use super::explanation::{Origin, add_fault_bars, add_shards, effects, first_observed, scene};
+use super::{Check, Verdict, VerdictDocument};
 use crate::verdicts::fact;
 use history::Nanos;
 use records::plan::built_in::{self, KnownBug};
@@ -23,21 +23,25 @@ pub(super) fn add(document: &mut VerdictDocument, evidence: &Evidence<'_>) {
     if let Some(shards) = evidence.further.shards.as_deref() {
         add_shards(&mut document.checks, shards);
     }
-    prefer_live_failure(&mut document.checks);
     name_known_bugs(&mut document.checks, evidence);
+    add_faults_before(&mut document.checks, evidence);
     complete_origin(document, evidence);
     add_fault_bars(&mut document.checks, &evidence.facts);
     leads::add(document, evidence);
 }
 
-/// Gives the headline to a failure of the live run rather than a crash state, because the report can show more of it.
-fn prefer_live_failure(checks: &mut [Check]) {
-    if checks.iter().filter(|check| check.verdict == Verdict::Invalid).count() < 2 {
-        return;
-    }
-    for check in checks.iter_mut().filter(|check| check.is(CheckName::States)) {
-        check.violations.clear();
-        check.remove(ORIGIN);
+/// Adds to each failure the classes of the faults that had begun before its first sign.
+fn add_faults_before(checks: &mut [Check], evidence: &Evidence<'_>) {
+    let facts = &evidence.facts;
+    let effects = effects(facts.injections, facts.observations);
+    for check in checks {
+        let observed = first_observed(check, facts.observations);
+        check.annotate_failures(|failure| {
+            failure.time = failure.time.or(observed);
+            let end = failure.time.unwrap_or(Nanos(u64::MAX));
+            let earlier = effects.iter().filter(|fault| fault.began <= end);
+            failure.faults_before.extend(earlier.map(|fault| fault.fault.clone()));
+        });
     }
 }
 

@@ -1,15 +1,21 @@
 //! The check `states`: a server must recover from every crash state that the run has tried.
 
 use crate::verdicts::evidence::Evidence;
+use crate::verdicts::failures::DistinctFailure;
 use crate::verdicts::{
     Check, CheckName, Explanation, Reason, Verdict, Violation, explanation, fact,
 };
-use faults::Moment;
+use faults::{Fault, Moment, PowerLoss};
 use records::crash_states::{
     CrashState, StateFailure, StateFailureKind, StateFolder, StateRecord, TrialResult,
 };
+use records::fatal_error::excerpt;
+use records::values::exit_status::ExitStatus;
 use records::values::text::{and_more, label, printable};
 use std::collections::BTreeSet;
+
+/// How many lines of the server's log a violation quotes.
+const QUOTED_LINES: usize = 5;
 
 /// Returns the check, if some crash state was judged.
 pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
@@ -48,6 +54,30 @@ struct FailedTrial<'a> {
     folder: String,
     state: &'a CrashState,
     failure: &'a StateFailure,
+}
+
+impl FailedTrial<'_> {
+    /// Returns the failure, with the signature that the same crash has in a live run.
+    fn distinct(&self, violation: Option<usize>) -> DistinctFailure {
+        let StateFailure { kind, what, details } = self.failure;
+        let failure = match kind {
+            StateFailureKind::WrongAnswer => DistinctFailure::of_reason(Reason::WrongData),
+            StateFailureKind::NotServed => DistinctFailure::not_ready(),
+            StateFailureKind::Exit => {
+                // The record has the exit status only in words.
+                let is_named =
+                    |signal: &i32| what.contains(&format!("({})", ExitStatus::Signal(*signal)));
+                DistinctFailure::of_crash(details, (1..32).find(is_named))
+            }
+        };
+        DistinctFailure {
+            headline: format!("on the files in {}/, {what}", self.folder),
+            time: Some(self.state.time),
+            violation,
+            faults_before: BTreeSet::from([PowerLoss.name().to_owned()]),
+            ..failure
+        }
+    }
 }
 
 impl<'a> TrialTally<'a> {
@@ -131,14 +161,13 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
         .with(fact::STARTED, started)
         .with(fact::READ, read)
         .with(fact::UNDECIDED, unknown.len() as u64);
-    // Wrong answers come last if the model that judged them is not available here.
-    failed
-        .sort_by_key(|trial| trial.failure.kind == StateFailureKind::WrongAnswer && !has_own_model);
+    // Wrong answers are the gravest, but come last if the model that judged them is not available here.
+    failed.sort_by_key(|trial| {
+        (trial.failure.kind == StateFailureKind::WrongAnswer) != has_own_model
+    });
     if let [first, further @ ..] = &failed[..] {
-        check.warnings.extend(further.iter().map(|FailedTrial { folder, failure, .. }| {
-            format!("a further crash state failed: on the files in {folder}/, {}", failure.what)
-        }));
         check = with_failure(check, first, has_own_model);
+        further.iter().for_each(|trial| add_further(&mut check, trial, has_own_model));
     } else if let Some(why) = unconfirmed {
         check.verdict = Verdict::Unknown;
         check.message = format!("on a crash state, {why}");
@@ -166,7 +195,18 @@ fn with_failure(mut check: Check, trial: &FailedTrial<'_>, has_own_model: bool) 
     let symptom = if is_wrong_answer { "a crash state has wrong data" } else { &failure.what };
     check = check.at_nodes(&[state.node]).with_symptom(Some(symptom.to_owned()));
     explain(&mut check, folder, state, failure);
+    check.add_failure(trial.distinct(Some(0)));
     check
+}
+
+/// Lists a further failure, or warns of it if another consistency model found its answer wrong.
+fn add_further(check: &mut Check, trial: &FailedTrial<'_>, has_own_model: bool) {
+    let failure = trial.distinct(None);
+    if trial.failure.kind == StateFailureKind::WrongAnswer && !has_own_model {
+        check.warnings.push(format!("a further crash state failed: {}", failure.headline));
+    } else {
+        check.add_failure(failure);
+    }
 }
 
 /// Adds the violation of a failed crash state to the check, with the simulated power loss as its fault.
@@ -195,8 +235,12 @@ fn violation(
         time.as_seconds(),
     )];
     let is_wrong_answer = failure.kind == StateFailureKind::WrongAnswer;
-    let prefix = if is_wrong_answer { "" } else { "Its log: " };
-    reasons.extend(failure.details.iter().map(|line| format!("{prefix}{line}")));
+    if is_wrong_answer {
+        reasons.extend_from_slice(&failure.details);
+    } else {
+        let log = Vec::from_iter(failure.details.iter().map(String::as_str));
+        reasons.extend(excerpt(&log, QUOTED_LINES).iter().map(|line| format!("Its log: {line}")));
+    }
     reasons.push("That happened twice. The server passed on another state of the same instant, which differs only in unsynced data.".to_owned());
     let check_hint = if is_wrong_answer {
         format!(" {folder}/trial.jsonl is the history of that server.")

@@ -2,6 +2,7 @@
 
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::explanation::SANITIZER;
+use crate::verdicts::failures::DistinctFailure;
 use crate::verdicts::{Check, CheckName, Verdict, fact};
 use faults::{DiskError, Fault, Membership, registry};
 use history::{Nanos, NodeId};
@@ -52,7 +53,7 @@ const STORAGE_ERRORS: [&str; 14] = [
 #[must_use]
 pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     let Exits {
-        unexplained,
+        failures,
         first_crashed,
         mut doubtful,
         permitted,
@@ -60,6 +61,7 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
         by_fault,
         restarts,
     } = Exits::new(facts);
+    let unexplained = Vec::from_iter(failures.iter().map(|failure| failure.headline.clone()));
     doubtful.extend(left_down(facts));
     let was_any_ready =
         facts.observations.iter().any(|seen| matches!(seen.what, Observed::Ready { .. }));
@@ -72,7 +74,7 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     } else {
         (Verdict::Valid, explained_exits(by_fault, permitted.len(), restarts))
     };
-    let check = Check {
+    let mut check = Check {
         hints: Vec::from_iter(stop_hint(facts).or_else(|| restart_hint(facts))),
         warnings: Vec::from_iter(first_of(&permitted_errors)),
         ..Check::of(CheckName::Crashes, verdict, message)
@@ -82,13 +84,15 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     .fact("by_fault", by_fault)
     .fact("permitted", permitted)
     .with(fact::UNEXPLAINED, unexplained);
+    failures.into_iter().for_each(|failure| check.add_failure(failure));
     if restarts > 0 { check.fact("restarts", restarts) } else { check }
 }
 
 /// The exits of a run, grouped by what explains them. Each text describes an exit.
 #[derive(Default)]
 struct Exits {
-    unexplained: Vec<String>,
+    /// A failure for each exit that nothing explains.
+    failures: Vec<DistinctFailure>,
     /// The node of the first unexplained exit.
     first_crashed: Option<NodeId>,
     /// The exits that a fault or a busy machine may or may not explain.
@@ -154,7 +158,18 @@ impl Exits {
             self.doubtful.push(format!("{text}; but a machine of the run was starved"));
         } else {
             self.first_crashed.get_or_insert(crash.node);
-            self.unexplained.push(text);
+            let failure = match crash.kind {
+                CrashKind::NotReady => DistinctFailure::not_ready(),
+                CrashKind::Exit(RecordedStatus::Signal(signal)) => {
+                    DistinctFailure::of_crash(crash.log, Some(*signal))
+                }
+                _ => DistinctFailure::of_crash(crash.log, None),
+            };
+            self.failures.push(DistinctFailure {
+                headline: text,
+                time: Some(crash.time),
+                ..failure
+            });
         }
     }
 }

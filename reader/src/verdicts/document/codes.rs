@@ -61,14 +61,14 @@ pub enum Reason {
 }
 
 impl Reason {
-    pub(super) fn code(self) -> String {
+    pub(crate) fn code(self) -> String {
         match self {
             Self::Broken(rule) => rule.code().to_owned(),
             _ => json!(self).as_str().unwrap_or_default().to_owned(),
         }
     }
 
-    pub(super) fn from_code(code: &str) -> Option<Self> {
+    pub(crate) fn from_code(code: &str) -> Option<Self> {
         let broken = Rule::from_code(code).map(Self::Broken);
         broken.or_else(|| Self::deserialize(json!(code)).ok())
     }

@@ -97,6 +97,8 @@ pub(crate) struct Remark {
 
 /// A shorter text than the message, if exhibits show the details.
 pub(crate) const HEADLINE: FactKey<String> = FactKey::new("headline");
+/// The codes or symptoms of the failures that differ from the first.
+pub(crate) const OTHER_FAILURES: FactKey<Vec<String>> = FactKey::new("other_failures");
 /// The moment at which the last fault before the failure struck.
 pub(crate) const LAST_STRIKE: FactKey<Option<Strike>> = FactKey::new("last_strike");
 

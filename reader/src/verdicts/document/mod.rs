@@ -5,7 +5,7 @@ pub(crate) mod fact;
 
 pub use codes::{CheckName, Reason};
 
-use fact::FactKey;
+use fact::{FactKey, OTHER_FAILURES};
 use history::{Nanos, NodeId};
 use records::values::verdict::Verdict;
 use serde::{Deserialize, Serialize};
@@ -22,18 +22,16 @@ const TIME_WARNINGS: FactKey<Vec<usize>> = FactKey::new("time_warnings");
 const NODES: FactKey<Vec<NodeId>> = FactKey::new("nodes");
 /// The fact of a check that tells its first failure from others, if no [`Reason`] does.
 const SYMPTOM: FactKey<String> = FactKey::new("symptom");
-/// The fact of a check that has the codes or symptoms of the failures that differ from its first.
-const OTHER_FAILURES: FactKey<Vec<String>> = FactKey::new("other_failures");
 
 /// The result of judging a run or history.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct VerdictDocument {
     /// The format version of this document, 1.
     pub format: u32,
     /// The worst of the checks.
     pub verdict: Verdict,
     /// Whether the run is still in progress, or its harness was killed before the verdict.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default)]
     pub provisional: bool,
     /// All checks, starting with the workload's.
     pub checks: Vec<Check>,
@@ -213,17 +211,17 @@ impl Check {
 
     /// Records each different symptom, starting with that of the first failure.
     pub(crate) fn with_symptoms(mut self, symptoms: Vec<String>) -> Self {
-        symptoms.into_iter().for_each(|symptom| self.add_failure(SYMPTOM, symptom));
+        symptoms.into_iter().for_each(|symptom| self.add_distinct(SYMPTOM, symptom));
         self
     }
 
     /// Sets the reason, or records it as that of another failure if the check has one already.
     pub(crate) fn add_reason(&mut self, reason: Reason) {
-        self.add_failure(REASON, reason.code());
+        self.add_distinct(REASON, reason.code());
     }
 
     /// Stores the first failure under `key`, and each different one under [`OTHER_FAILURES`].
-    fn add_failure(&mut self, key: FactKey<String>, failure: String) {
+    fn add_distinct(&mut self, key: FactKey<String>, failure: String) {
         let Some(first) = self.get_str(key) else { return self.set(key, failure) };
         if first != failure && !self.get(OTHER_FAILURES).unwrap_or_default().contains(&failure) {
             self.push(OTHER_FAILURES, failure);

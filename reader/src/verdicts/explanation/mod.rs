@@ -39,6 +39,7 @@ pub(crate) use levels::LevelTable;
 pub(crate) use origin::{ORIGIN, Origin};
 pub(super) use promise::SANITIZER;
 pub use promise::promise;
+pub(super) use scene::first_observed;
 pub use scene::{Scene, scene};
 pub(super) use shards::add_shards;
 
@@ -146,9 +147,9 @@ pub(crate) fn needed_rows(check: &Check, number: usize) -> Vec<&OperationRow> {
     rows.filter(|row| !unneeded.contains(&(number, row.operation))).collect()
 }
 
-/// Returns the first check that has violations, with the explanation of the first one.
+/// Returns the check of the gravest failure with the explanation of its first violation, if it has one.
 pub(crate) fn first(document: &VerdictDocument) -> Option<(&Check, Explanation)> {
-    let check = document.checks.iter().find(|check| !check.violations.is_empty())?;
+    let check = document.gravest_check().filter(|check| !check.violations.is_empty())?;
     let (explained, _) = explanation(check, 0, &Recording::default());
     Some((check, explained))
 }
@@ -158,7 +159,7 @@ pub fn headline(document: &VerdictDocument) -> String {
     if let Some((_, explanation)) = first(document) {
         return explanation.headline;
     }
-    match document.checks.iter().find(|check| check.verdict == document.verdict) {
+    match document.deciding_check() {
         Some(check) if check.verdict == Verdict::Valid => "No violation was found".to_owned(),
         Some(check) => capitalized(&label(check.headline(), HEADLINE_LIMIT)),
         None => "The run has not been judged".to_owned(),

@@ -3,7 +3,7 @@
 use super::circumstances::leaders_between;
 use super::divergence::last_agreement;
 use crate::verdicts::evidence::facts::Injection;
-use crate::verdicts::{Check, CheckName, Reason, Verdict, VerdictDocument, fact};
+use crate::verdicts::{Check, CheckName, Reason, VerdictDocument, fact};
 use history::{Nanos, NodeId};
 use records::{Observation, Observed};
 use std::collections::BTreeSet;
@@ -52,9 +52,7 @@ pub fn scene(
     injections: &[Injection],
     observations: &[Observation],
 ) -> Option<Scene> {
-    let mut failed = document.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
-    let with_counterexample = failed.clone().find(|check| !check.violations.is_empty());
-    let check = with_counterexample.or(failed.next())?;
+    let check = document.gravest_check()?;
     let Scene { from, to, mut nodes, key, .. } =
         of_operations(check).or_else(|| of_moment(check, observations))?;
     let is_divergence = check.reason() == Some(Reason::DifferentStates);
@@ -106,12 +104,19 @@ fn of_operations(check: &Check) -> Option<Scene> {
 
 /// Returns the moment of a failure that has no operations, with its nodes.
 fn of_moment(check: &Check, observations: &[Observation]) -> Option<Scene> {
+    let time = check.moment(0).or_else(|| first_observed(check, observations))?;
+    Some(Scene { from: time, to: time, nodes: check.failed_nodes(), ..Scene::default() })
+}
+
+/// Returns the time of the first observation that shows the failure of a check.
+pub(in crate::verdicts) fn first_observed(
+    check: &Check,
+    observations: &[Observation],
+) -> Option<Nanos> {
     let shows_failure = |observation: &&Observation| match &observation.what {
         Observed::Unsafe { .. } | Observed::Replica { .. } => check.is(CheckName::Replicas),
         Observed::Finding { .. } => check.is(CheckName::Clients),
         _ => observation.crash().is_some() && check.is(CheckName::Crashes),
     };
-    let observed = observations.iter().find(shows_failure);
-    let time = check.moment(0).or(observed.map(|observation| observation.time))?;
-    Some(Scene { from: time, to: time, nodes: check.failed_nodes(), ..Scene::default() })
+    observations.iter().find(shows_failure).map(|observation| observation.time)
 }

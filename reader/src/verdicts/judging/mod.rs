@@ -37,6 +37,7 @@ use super::checks::power::note_unseen_answers;
 use super::evidence::Evidence;
 use super::evidence::facts::Facts;
 use super::evidence::injection::injections;
+use super::failures::{DistinctFailure, FAILURES, failures};
 use super::{annotations, checks};
 use crate::verdicts::{
     self, Check, CheckName, OutcomeCounts, Seconds, Verdict, VerdictDocument, Violation,
@@ -521,6 +522,22 @@ pub fn is_finished(folder: &RunFolder) -> bool {
 pub fn read_verdict(folder: &RunFolder) -> Option<VerdictDocument> {
     let bytes = std::fs::read(folder.verdict()).ok()?;
     serde_json::from_slice(&bytes).ok().map(VerdictDocument::upgraded)
+}
+
+/// Returns the failures of a finished run. The verdict of an earlier release tells them apart only roughly, so such a run
+/// is judged again.
+#[doc(hidden)]
+pub fn read_failures(folder: &RunFolder) -> Vec<DistinctFailure> {
+    let Some(stored) = read_verdict(folder) else { return Vec::new() };
+    let is_current = stored.checks.iter().any(|check| check.has(FAILURES));
+    if !is_current
+        && stored.verdict != Verdict::Valid
+        && let Ok(judged) = judge_folder(folder, &CheckOptions::default())
+        && judged.document.verdict == stored.verdict
+    {
+        return failures(&judged.document);
+    }
+    failures(&stored)
 }
 
 /// Returns the number of threads that can run in parallel. The value is cached, because determining it reads system

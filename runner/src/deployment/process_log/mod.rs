@@ -3,7 +3,7 @@
 
 use super::Clock;
 use super::launcher::{ExitStatus, ProcessExit};
-use super::logs::{ProcessOutput, exit_lines, has_lasting_error, has_left_processes};
+use super::logs::{CRASH_LINES, ProcessOutput, exit_lines, has_lasting_error, has_left_processes};
 use super::node_process::NodeProcess;
 use crate::systems::NodeAddresses;
 use history::{Nanos, NodeId};
@@ -19,8 +19,6 @@ use std::time::Duration;
 /// The exit codes with which a node may react to its removal from the cluster: EX_CONFIG, or this
 /// program's own error code.
 const REMOVED_EXIT_CODES: [i32; 2] = [78, 255];
-/// How many log lines to keep for an exit that the harness did not cause.
-const LOG_LINES: usize = 20;
 
 /// A command that waits for its server in the background ends at most this long after the node is ready. A later end is
 /// that of the server itself.
@@ -192,7 +190,7 @@ impl ProcessLog {
 
     /// Like [`Self::exit_lines`], but without an error of the start that the process has survived.
     fn final_lines(&self, node: NodeId, state: &NodeState) -> Vec<String> {
-        let lines = self.exit_lines(node, LOG_LINES);
+        let lines = self.exit_lines(node, CRASH_LINES);
         let has_survived =
             state.ready_at.is_some_and(|ready| ready.0 + SURVIVAL_NANOS <= (self.clock)().0);
         if has_survived
@@ -202,7 +200,7 @@ impl ProcessLog {
             && length(log) >= state.ready_length
         {
             let output = ProcessOutput { log, start: state.ready_length, token: &self.token };
-            return exit_lines(output, LOG_LINES);
+            return exit_lines(output, CRASH_LINES);
         }
         lines
     }

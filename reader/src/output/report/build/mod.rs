@@ -33,7 +33,7 @@ pub(crate) fn page(inputs: &Inputs) -> Page {
     let missing = VerdictDocument::provisional(&inputs.run);
     let verdict = inputs.verdict.as_ref().unwrap_or(&missing);
     let headline = explanation::headline(verdict);
-    let broken = verdict.checks.iter().find(|check| check.verdict == Verdict::Invalid);
+    let broken = verdict.gravest_check().filter(|check| check.verdict == Verdict::Invalid);
     let violations = violation::panels(verdict, all, clock);
     let proofs = proof_indexes(&violations);
     let is_judged_run = verdict.checks.iter().any(|check| check.is(CheckName::Coverage));
@@ -96,7 +96,7 @@ fn notes(inputs: &Inputs, page: &Page, violations: usize) -> Vec<String> {
             "The history has fewer operations than were judged; its end is missing.".to_owned(),
         );
     }
-    if violations > page.violations.len() {
+    if !page.violations.is_empty() && violations > page.violations.len() {
         notes.push(format!("The page shows {} of {violations} violations.", page.violations.len()));
     }
     if inputs.counterexample.is_some() && page.counterexample.is_none() {

@@ -11,7 +11,8 @@ use records::values::text::label;
 /// How much of the run is shown on each side of a violation that has no operations.
 const MOMENT_MARGIN_MICROS: u64 = 250_000;
 
-/// Returns the violations that have an explanation. `all` holds the operations of the history.
+/// Returns the violations that have an explanation. The first one proves the gravest failure, so there are none if that
+/// has only exhibits. `all` holds the operations of the history.
 pub(super) fn panels(
     verdict: &VerdictDocument,
     all: &[Operation],
@@ -23,9 +24,12 @@ pub(super) fn panels(
         Ok(place) => clock.span(&all[place]),
         Err(_) => (micros(row.invoked), row.completed.map(micros)),
     };
-    let numbered = verdict
-        .checks
-        .iter()
+    let Some(gravest) = verdict.gravest_check().filter(|check| !check.violations.is_empty()) else {
+        return Vec::new();
+    };
+    let others = verdict.checks.iter().filter(|check| check.name != gravest.name);
+    let numbered = std::iter::once(gravest)
+        .chain(others)
         .flat_map(|check| (0..check.violations.len()).map(move |number| (check, number)));
     numbered.filter_map(|(check, number)| panel(check, number, span)).collect()
 }

@@ -4,10 +4,11 @@
 use crate::output::drawing::Unit;
 use crate::output::exchanges;
 use crate::output::exhibits::{self, Exhibit};
+use crate::output::report::load::Inputs;
 use crate::output::report::markup::{badge, paragraphs, position, prose, table};
 use crate::output::report::page::{Page, ProofOperation, ViolationPanel};
 use crate::output::terminal::status::{count, thousands};
-use crate::verdicts::explanation::{LevelTable, Origin, ShownChecks};
+use crate::verdicts::explanation::{LevelTable, ShownChecks};
 use crate::verdicts::{Check, Explanation};
 use maud::{Markup, html};
 use records::values::text::{label, printable};
@@ -16,9 +17,9 @@ use std::collections::BTreeSet;
 /// How many undecided keys of a check are listed.
 const UNDECIDED_LIMIT: usize = 20;
 
-/// Renders the headline with the first violation, or with the summary if there is none. `commands` are the next steps,
-/// each after its label.
-pub(super) fn first_screen(page: &Page, commands: &[(&str, String)]) -> Markup {
+/// Renders the headline with the first violation, or with the summary if there is none.
+pub(super) fn first_screen(page: &Page, inputs: &Inputs) -> Markup {
+    let commands = &inputs.commands();
     let (id, content) = match page.violations.first() {
         Some(violation) => ("violation", proof(0, violation, page.unit)),
         None => ("verdict", paragraphs("summary", &page.paragraph)),
@@ -32,7 +33,7 @@ pub(super) fn first_screen(page: &Page, commands: &[(&str, String)]) -> Markup {
             @if let Some(promise) = &page.promise {
                 p class="promise" { b { "Broken promise:" } " " (prose(promise)) }
             }
-            @for (name, text) in Origin::lines(&page.checks) {
+            @for (name, text) in inputs.failure_lines() {
                 p class="origin" { b { (name) ":" } " " (prose(&text)) }
             }
             @if !exhibits.is_empty() { div class="exhibits" { @for shown in &exhibits { (exhibit(shown)) } } }

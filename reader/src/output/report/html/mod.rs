@@ -49,7 +49,7 @@ pub(super) fn body(page: &Page, logs: &Excerpt, inputs: &Inputs) -> Markup {
     let folder = inputs.folder.as_ref();
     html! {
         main {
-            (failure::first_screen(page, &inputs.commands()))
+            (failure::first_screen(page, inputs))
             (failure::exchange_table(page))
             (logs.section())
             (messages::section(folder))

@@ -6,6 +6,7 @@ use super::coverage::outages::never_synced;
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::fact::{self, Durability};
+use crate::verdicts::failures::FAILURES;
 use crate::verdicts::{Check, CheckName, Reason, Verdict};
 use faults::disk::Limitation;
 use faults::{Capability, Clock, Fault, PowerLoss, Upgrade, registry};
@@ -201,6 +202,7 @@ impl Rule {
     /// Makes the check unknown if this rule's limit bears on it. A check that is unknown already gets a warning.
     fn apply(&self, mut check: Check, evidence: &Evidence<'_>) -> Check {
         let Some(message) = self.doubt(&check, evidence) else { return check };
+        check.remove(FAILURES);
         // If the limit may have hidden a loss, the power losses have tested no more than kills.
         if matches!(self.effect, Effect::HidesLoss(_))
             && check.get(fact::DURABILITY) == Some(Durability::PowerLoss)
@@ -219,8 +221,9 @@ impl Rule {
     /// Says how this rule's limit may have caused the check's failure, or hidden a failure. `None` if it cannot have.
     fn doubt(&self, check: &Check, evidence: &Evidence<'_>) -> Option<String> {
         let contacts = || self.sign.contacts(evidence, check).into_iter();
+        let has_failed = check.verdict == Verdict::Invalid || !check.failures().is_empty();
         match self.effect {
-            Effect::Causes(can_fail) if check.verdict == Verdict::Invalid && can_fail(check) => {
+            Effect::Causes(can_fail) if has_failed && can_fail(check) => {
                 let cause =
                     contacts().find(|contact| precedes_failure(contact, check, &evidence.facts));
                 cause.map(|cause| format!("{}; but {}", check.message, cause.text))

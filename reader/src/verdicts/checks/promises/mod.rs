@@ -10,6 +10,7 @@ mod tests;
 
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::explanation::{EXPLAINED, fault_sentence, promise, role_sentence};
+use crate::verdicts::failures::DistinctFailure;
 use crate::verdicts::{Check, CheckName, Explanation, Overlap, Verdict, Violation, fact};
 use history::Nanos;
 use records::values::text::{label, printable};
@@ -48,6 +49,7 @@ pub(super) fn quiet_until(statements: &[Statement]) -> Option<f64> {
 /// Something that went wrong at one moment.
 struct Breach<'a> {
     statement: &'a Statement,
+    failure: DistinctFailure,
     headline: String,
     reasons: Vec<String>,
 }
@@ -61,7 +63,11 @@ fn invalid(
 ) -> Check {
     let node = breaches.first().and_then(|first| first.statement.node);
     let mut check = Check::of(name, Verdict::Invalid, message).at_nodes(node.as_slice());
-    for Breach { statement, headline, reasons } in breaches.into_iter().take(EXPLAINED) {
+    check.add_failures(breaches.iter().enumerate().map(|(position, breach)| DistinctFailure {
+        violation: (position < EXPLAINED).then_some(position),
+        ..breach.failure.clone()
+    }));
+    for Breach { statement, headline, reasons, .. } in breaches.into_iter().take(EXPLAINED) {
         let time = statement.time;
         let role = statement.node.and_then(|node| role_sentence(node, time, facts.observations));
         let explanation = Explanation {

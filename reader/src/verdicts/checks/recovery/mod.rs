@@ -1,11 +1,12 @@
 //! The check `recovery`: whenever no fault is in effect, the system must serve again within its limit.
 //!
 //! The state machine in `records::recovery` finds the delays. `replay` feeds it, and `proof` puts a delay into words.
-//! This file adds what only the last calm period must show: that every node was seen to serve.
+//! `stalls` tells one failure from another. This file adds what only the last calm period must show: that every node was seen to serve.
 
 mod proof;
 mod rejoin;
 mod replay;
+mod stalls;
 #[cfg(test)]
 mod tests;
 
@@ -19,6 +20,7 @@ use records::plan::KindProfile;
 use records::recovery::{Access, Claim, Delay, Duty, Recovery, Service, Streak, time_between};
 use records::shards::ShardRecord;
 use records::values::duration::short;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use workloads::Properties;
 
@@ -40,15 +42,23 @@ pub(super) fn recovery_of(
     let required = required(facts, properties, &machine);
     let last = (machine.period(), final_delays(facts, &machine));
     let periods = machine.earlier_delays().iter().chain([&last]);
-    let late = periods
-        .clone()
-        .filter_map(|(period, delays)| proof::judge(facts, *period, delays, &required));
-    // The earliest of the periods with the worst verdict is reported.
-    let mut check = late
-        .reduce(|first, next| if next.verdict > first.verdict { next } else { first })
-        .unwrap_or_else(|| last_period(facts, &machine, &required));
-    for (period, delays) in periods {
-        proof::add_reasons(&mut check, facts, *period, delays);
+    let mut late = Vec::new();
+    for (period, delays) in periods.clone() {
+        if let Some(check) = proof::judge(facts, *period, delays, &required) {
+            late.push((check, proof::failures(facts, *period, delays, properties.reads)));
+        }
+    }
+    // Of the periods with the worst verdict, the earliest with a failure of its own is reported.
+    late.sort_by_key(|(check, failures)| (Reverse(check.verdict), failures.is_empty()));
+    let mut check = match late.first() {
+        Some((check, _)) => check.clone(),
+        None => last_period(facts, &machine, &required),
+    };
+    for (_, failures) in late {
+        proof::add_failures(&mut check, failures);
+    }
+    for (_, delays) in periods {
+        proof::add_reasons(&mut check, facts, delays);
     }
     check.with(fact::LIMIT_SECONDS, facts.recovery_limit.as_secs_f64())
 }

@@ -1,8 +1,9 @@
 //! Puts the delays of a calm period into words.
 
-use super::rejoin;
+use super::{rejoin, stalls};
 use crate::verdicts::causes::errors::ErrorCounts;
 use crate::verdicts::evidence::facts::Facts;
+use crate::verdicts::failures::{DistinctFailure, FAILURES};
 use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation, fact};
 use history::NodeId;
 use records::recovery::{Access, CalmPeriod, Delay, Duty, Service, ShardDuty, Wait};
@@ -12,6 +13,7 @@ use std::collections::BTreeSet;
 
 /// The maximum length of the keys in a sentence, in characters.
 const KEYS_LIMIT: usize = 60;
+const CLAIM_HINT: &str = "if the system must recover by itself, state a `recovery_limit` in its file; such a run is then invalid";
 
 /// Judges a calm period by its most convincing delay. Returns `None` if there are no delays.
 ///
@@ -54,6 +56,10 @@ pub(super) fn judge(
     check.set_reason(Some(reason));
     if verdict != Verdict::Invalid {
         check.warnings = evidence;
+        if !facts.recovery_claimed && is_convincing(facts, delay) {
+            check.hints.push(CLAIM_HINT.to_owned());
+            check.set_moment(delay.wait.from);
+        }
         return Some(check);
     }
     let violation = violation(facts, period, evidence);
@@ -90,22 +96,67 @@ fn delayed_nodes(delays: &[Delay]) -> Vec<NodeId> {
     nodes
 }
 
-/// Records the reason of each delay that is a violation, so that a known failure hides no other.
-pub(super) fn add_reasons(
-    check: &mut Check,
+/// Returns whether neither a busy machine nor the behaviour of a correct system explains a delay.
+fn is_convincing(facts: &Facts<'_>, delay: &Delay) -> bool {
+    !delay.is_doubtful()
+        && rejoin::doubt(facts, delay).is_none()
+        && !facts.lost_time().explains(delay.wait, facts.recovery_limit)
+}
+
+/// Groups the convincing delays by their reason.
+fn by_reason(facts: &Facts<'_>, delays: &[Delay]) -> Vec<(Reason, Vec<Delay>)> {
+    let mut groups: Vec<(Reason, Vec<Delay>)> = Vec::new();
+    for delay in delays.iter().filter(|delay| is_convincing(facts, delay)) {
+        let (reason, ..) = describe(facts, delay, &[], &[], "");
+        match groups.iter_mut().find(|(known, _)| *known == reason) {
+            Some((_, group)) => group.push(delay.clone()),
+            None => groups.push((reason, vec![delay.clone()])),
+        }
+    }
+    // If the system did not serve at all, a stuck key is only a consequence.
+    if groups.iter().any(|(reason, _)| *reason == Reason::NotServed) {
+        groups.retain(|(reason, _)| *reason != Reason::StuckKey);
+    }
+    groups
+}
+
+/// Records the reason of each delay that is a violation.
+pub(super) fn add_reasons(check: &mut Check, facts: &Facts<'_>, delays: &[Delay]) {
+    if facts.recovery_claimed {
+        by_reason(facts, delays).into_iter().for_each(|(reason, _)| check.add_reason(reason));
+    }
+}
+
+/// Returns the failures of a period. Without a claimed limit, only a delay that lasted until the run ended is one.
+pub(super) fn failures(
     facts: &Facts<'_>,
     period: CalmPeriod,
     delays: &[Delay],
-) {
-    // Each delay is judged alone.
-    let judged = delays.chunks(1).filter_map(|delay| judge(facts, period, delay, &[]));
-    let proven = judged.filter(|late| late.verdict == Verdict::Invalid);
-    let mut reasons = Vec::from_iter(proven.filter_map(|late| late.reason()));
-    // If the system did not serve at all, a stuck key is only a consequence.
-    if reasons.contains(&Reason::NotServed) {
-        reasons.retain(|reason| *reason != Reason::StuckKey);
+    reads: &[&str],
+) -> Vec<DistinctFailure> {
+    let mut failures = Vec::new();
+    for (reason, mut delays) in by_reason(facts, delays) {
+        delays.retain(|delay| {
+            let is_final = period.to.is_none() && !delay.wait.has_ended;
+            (facts.recovery_claimed || is_final) && !stalls::follows_crash(facts, delay)
+        });
+        if let Some(Check { verdict, message, .. }) = judge(facts, period, &delays, &[]) {
+            let failure = stalls::failure(facts, reason, &delays, reads);
+            failures.push(DistinctFailure { verdict, headline: message, ..failure });
+        }
     }
-    reasons.into_iter().for_each(|reason| check.add_reason(reason));
+    failures
+}
+
+/// Records the failures of a period. The first one that the check gets is the one that it describes.
+pub(super) fn add_failures(check: &mut Check, mut failures: Vec<DistinctFailure>) {
+    if !check.has(FAILURES)
+        && let Some(first) = failures.first_mut()
+    {
+        first.headline.clone_from(&check.message);
+        first.violation = (!check.violations.is_empty()).then_some(0);
+    }
+    check.add_failures(failures);
 }
 
 /// Describes the times of a period, and the fault before it unless the period is the last.

@@ -438,3 +438,39 @@ fn changes_before_the_work_do_not_make_up_for_refusals_in_it() {
     let check = run.seen(2, Observed::Phase { phase: Phase::Work }).judge(|facts| power(facts, 0));
     assert_eq!(check.message, "no operation changed the state while clients worked");
 }
+
+/// Returns the verdict and the title of each failure.
+fn stalls(run: &Run) -> Vec<String> {
+    let failures = run.check().failures();
+    failures.iter().map(|failure| format!("{}: {}", failure.verdict, failure.title)).collect()
+}
+
+/// Returns a run in which no write succeeds for 20 s after the fault.
+fn without_writes() -> Run {
+    Run { operations: Vec::new(), ..Run::new() }.with(9..30, "write a info timeout")
+}
+
+#[test]
+fn a_stall_is_told_by_what_still_works() {
+    assert_eq!(stalls(&without_writes()), ["invalid: the cluster stopped serving"]);
+    let readable = without_writes().with(9..30, "read a ok");
+    assert_eq!(stalls(&readable), ["invalid: writes stopped working, but reads did not"]);
+}
+
+#[test]
+fn without_a_claim_only_a_stall_that_never_ends_is_a_failure() {
+    let run = Run { is_claimed: false, ..without_writes() };
+    assert_eq!(stalls(&run), ["unknown: the cluster stopped serving"]);
+    assert!(run.check().hints[0].contains("`recovery_limit`"));
+    assert!(stalls(&run.with(30..31, "write a ok")).is_empty());
+}
+
+#[test]
+fn a_stall_while_a_crashed_node_is_down_is_no_further_failure() {
+    let node = NodeId(2);
+    let crashed_at =
+        |second| without_writes().seen(second, Observed::SurvivedPanic { node, log: Vec::new() });
+    assert!(stalls(&crashed_at(3)).is_empty());
+    assert_eq!(stalls(&crashed_at(3).seen(8, Observed::Ready { node })).len(), 1);
+    assert_eq!(stalls(&crashed_at(25)).len(), 1);
+}

@@ -1,0 +1,228 @@
+//! The distinct failures of a run, which the terminal, the report, series, nights, `shrink` and `retest` all use.
+//!
+//! A check records each failure with [`Check::add_failure`], and [`failures`] lists those of all checks. Two failures
+//! are the same if their signatures are equal. Nothing here says what caused a failure: only `shrink` measures that.
+//!
+//! `crash` makes the signature of a crash, `reasons` that of any check with a reason, and `json` adds the list to
+//! `verdict.json`. `reach` says whether a run without a failure could have shown it.
+
+mod crash;
+mod json;
+mod reach;
+mod reasons;
+#[cfg(test)]
+mod tests;
+
+pub use reach::Reach;
+
+use super::fact::FactKey;
+use super::{Check, OutcomeKind, Verdict, VerdictDocument, Violation};
+use history::Nanos;
+use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+/// The failures that a check has recorded.
+pub(super) const FAILURES: FactKey<Vec<DistinctFailure>> = FactKey::new("distinct_failures");
+
+/// What tells a failure from others. It holds only what was seen, and never a fault, a node, a key or a time.
+///
+/// Plans list the ids of signatures, so the signature of a failure must never change.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Signature {
+    /// The code of the kind, such as `stale-read`, `crash` or `not-served`.
+    pub kind: String,
+    /// What tells failures of one kind apart, such as the name of an assertion. Empty if the kind says all.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub detail: String,
+}
+
+impl Signature {
+    pub fn new(kind: impl Into<String>, detail: impl Into<String>) -> Self {
+        Self { kind: kind.into(), detail: detail.into() }
+    }
+
+    /// Returns the kind and a hash, such as `crash-3fa2c1`. The ids of earlier releases begin with their hash.
+    pub fn id(&self) -> String {
+        let text = format!("{}\n{}", self.kind, self.detail);
+        let hash = records::values::seed::fnv1a(text.as_bytes());
+        format!("{}-{:06x}", self.kind, (hash ^ (hash >> 32)) & 0xff_ffff)
+    }
+}
+
+/// How much harm a failure does. A greater value is graver.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Gravity {
+    Stall,
+    Crash,
+    /// A wrong answer, a wrong state or a broken assertion that does not prove a loss.
+    WrongAnswer,
+    DataLoss,
+}
+
+/// One distinct thing that went wrong in a run, however often it did.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DistinctFailure {
+    pub signature: Signature,
+    /// What went wrong, in words that fit every run with this signature.
+    pub title: String,
+    pub gravity: Gravity,
+    /// The name of the check that found the failure.
+    pub check: String,
+    /// Invalid, or unknown for a stall of a system that claims no limit.
+    pub verdict: Verdict,
+    /// What went wrong in this run, with its nodes, keys and values.
+    pub headline: String,
+    /// The time of the first sign. `None` if the failure has no time, as when a final check finds it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time: Option<Nanos>,
+    /// The position of the proof among the violations of the check.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub violation: Option<usize>,
+    /// The classes of the faults that began before the first sign, or of all faults if it has no time.
+    #[serde(default)]
+    pub faults_before: BTreeSet<String>,
+    /// The line that the nodes kept logging during a stall, after its count and its node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repeated_line: Option<String>,
+}
+
+impl DistinctFailure {
+    /// Creates a failure without a time or a proof. [`failures`] fills in the check and an empty headline.
+    pub fn new(signature: Signature, gravity: Gravity, title: impl Into<String>) -> Self {
+        Self {
+            signature,
+            title: title.into(),
+            gravity,
+            check: String::new(),
+            verdict: Verdict::Invalid,
+            headline: String::new(),
+            time: None,
+            violation: None,
+            faults_before: BTreeSet::new(),
+            repeated_line: None,
+        }
+    }
+
+    pub fn id(&self) -> String {
+        self.signature.id()
+    }
+
+    /// Returns the check that found this failure.
+    pub fn check_in<'a>(&self, document: &'a VerdictDocument) -> Option<&'a Check> {
+        document.checks.iter().find(|check| check.name == self.check)
+    }
+
+    /// Returns the violation that proves this failure.
+    pub fn violation_in<'a>(&self, document: &'a VerdictDocument) -> Option<&'a Violation> {
+        self.check_in(document)?.violations.get(self.violation?)
+    }
+
+    /// Takes in a further occurrence of this failure. The earliest time and the first proof are kept.
+    fn merge(&mut self, other: Self) {
+        self.time = self.time.into_iter().chain(other.time).min();
+        if self.violation.is_none() && other.violation.is_some() {
+            self.violation = other.violation;
+            self.headline = other.headline;
+        }
+    }
+
+    /// Takes a missing headline and time from the proof.
+    fn complete(&mut self, check: &Check) {
+        self.check.clone_from(&check.name);
+        let violation = self.violation.and_then(|position| check.violations.get(position));
+        if self.headline.is_empty() {
+            let explanation = violation.and_then(|violation| violation.explanation.as_ref());
+            self.headline = explanation.map_or(&self.title, |text| &text.headline).clone();
+        }
+        let rows = violation.iter().flat_map(|violation| &violation.operations);
+        let answered = rows.filter(|row| row.outcome != OutcomeKind::Info);
+        self.time = self.time.or(answered.filter_map(|row| row.completed).max());
+    }
+}
+
+impl Check {
+    /// Records an occurrence of a failure.
+    #[doc(hidden)]
+    pub fn add_failure(&mut self, failure: DistinctFailure) {
+        self.add_failures([failure]);
+    }
+
+    /// Records occurrences of failures. An empty list says that the check failed only as a consequence of another.
+    pub(crate) fn add_failures(&mut self, occurrences: impl IntoIterator<Item = DistinctFailure>) {
+        let mut recorded = self.get(FAILURES).unwrap_or_default();
+        for failure in occurrences {
+            match recorded.iter_mut().find(|known| known.signature == failure.signature) {
+                Some(known) => known.merge(failure),
+                None => recorded.push(failure),
+            }
+        }
+        self.set(FAILURES, recorded);
+    }
+
+    /// Returns the failures of this check. The one that its first violation proves comes first, then the earliest.
+    pub(crate) fn failures(&self) -> Vec<DistinctFailure> {
+        let mut failures = match self.get(FAILURES) {
+            Some(recorded) => recorded,
+            None if self.verdict == Verdict::Invalid => reasons::implied_failures(self),
+            None => return Vec::new(),
+        };
+        // A check whose verdict was withdrawn accuses nobody.
+        failures.retain(|failure| failure.verdict == self.verdict);
+        failures.iter_mut().for_each(|failure| failure.complete(self));
+        failures.sort_by_key(|failure| {
+            (failure.violation != Some(0), failure.time.is_none(), failure.time)
+        });
+        failures
+    }
+
+    /// Adds to each failure what the check itself did not know.
+    pub(crate) fn annotate_failures(&mut self, annotate: impl FnMut(&mut DistinctFailure)) {
+        let mut failures = self.failures();
+        if !failures.is_empty() {
+            failures.iter_mut().for_each(annotate);
+            self.set(FAILURES, failures);
+        }
+    }
+}
+
+impl VerdictDocument {
+    /// Returns the check of the gravest failure, whose proof is shown.
+    pub(crate) fn gravest_check(&self) -> Option<&Check> {
+        Some(&self.checks[gravest_position(&self.checks)?])
+    }
+
+    /// Returns the check that best explains the verdict.
+    pub(crate) fn deciding_check(&self) -> Option<&Check> {
+        let mut checks = self.gravest_check().into_iter().chain(&self.checks);
+        checks.find(|check| check.verdict == self.verdict)
+    }
+}
+
+/// Returns the position of the check that found the gravest failure.
+pub(crate) fn gravest_position(checks: &[Check]) -> Option<usize> {
+    let gravest = failures_of(checks).into_iter().next()?;
+    checks.iter().position(|check| check.name == gravest.check)
+}
+
+/// Returns the distinct failures of a run, the gravest first. An invalid run has at least one.
+pub fn failures(document: &VerdictDocument) -> Vec<DistinctFailure> {
+    failures_of(&document.checks)
+}
+
+pub(crate) fn failures_of(checks: &[Check]) -> Vec<DistinctFailure> {
+    let mut failures = Vec::from_iter(checks.iter().flat_map(Check::failures));
+    // A stall after a crash stands for itself if the crash was excused.
+    if failures.is_empty()
+        && let Some(check) = checks.iter().find(|check| check.verdict == Verdict::Invalid)
+    {
+        failures = reasons::implied_failures(check);
+        failures.iter_mut().for_each(|failure| failure.complete(check));
+    }
+    // The sort is stable, so a crash of the live run is kept rather than the same crash on a crash state.
+    failures.sort_by_key(|failure| Reverse(failure.gravity));
+    let mut seen = BTreeSet::new();
+    failures.retain(|failure| seen.insert(failure.signature.clone()));
+    failures
+}

@@ -1,0 +1,102 @@
+//! Tests the signatures of crashes, and the order of the list.
+
+use super::*;
+use crate::verdicts::{CheckName, Reason};
+use workloads::Rule;
+
+fn crash(log: &str) -> DistinctFailure {
+    DistinctFailure::of_crash(&Vec::from_iter(log.lines().map(str::to_owned)), None)
+}
+
+/// Each `%` stands for a number that differs between runs or builds.
+#[test]
+fn a_crash_is_its_error_and_its_own_functions() {
+    for (log, expected) in [
+        (
+            "thread 'a' (%) panicked at /rustc/%/index.rs:%:5:\nindex % out of range\nstack backtrace:\n   \
+             0: core::panicking::panic_fmt\n   1: bytes::cut\n      at /c/registry/src/a.rs:%\n   \
+             2: db::Log::cut::h0123456789abcdef\n      at ./src/log.rs:%\n   3: db::run\n   4: db::main",
+            "panicked at index.rs: index … out of range · in db::Log::cut, called by db::run",
+        ),
+        (
+            "panic: no entry [-%]\ngoroutine % [running]:\npanic({0x%})\n\t/go/src/runtime/panic.go:%\n\
+             a.org/db.(*Log).cut.func%(0x%)\n\t/b%/log.go:% +0x1\ngoroutine 2 [sleep]:\nmain.idle()\n\t/b/main.go:1",
+            "panic: no entry […] (log.go) · in db.(*Log).cut.func",
+        ),
+        (
+            "Traceback (most recent call last):\n  File \"/b%/db.py\", line %, in main\n  File \"/b%/db.py\", line %, in load\n  \
+             File \"/usr/lib/python3/a.py\", line %, in parse\nValueError: b'x %' in '/run-%/n%/log'",
+            "ValueError: … in 'log' (a.py, called by db.py) · in load, called by main",
+        ),
+        (
+            "Exception in thread \"t%\" db.Gap: %, %\n\tat db.Log.cut(Log.java:%)\n\tat java.base/a.B.run(B.java:1)",
+            "db.Gap: … (Log.java) · in db.Log.cut",
+        ),
+        (
+            "==%==ERROR: AddressSanitizer: SEGV on 0x%\n    #0 0x% in memcpy libsanitizer/a.c:1\n    #1 0x% in cut /b/log.c:%",
+            "==…==ERROR: AddressSanitizer: SEGV on … (log.c) · in cut",
+        ),
+        (
+            "db: src/log.c:%: cut: Assertion `a > b' failed.",
+            "db: log.c: cut: Assertion `a > b' failed.",
+        ),
+        ("ready\n%:M % Jan % %:%:% # bad byte '%' of n%", "# bad byte … of …"),
+    ] {
+        for number in ["7", "3"] {
+            assert_eq!(crash(&log.replace('%', number)).signature.detail, expected);
+        }
+    }
+}
+
+#[test]
+fn the_last_line_before_a_segmentation_fault_is_no_part_of_the_signature() {
+    let after = |line: &str| DistinctFailure::of_crash(&[line.to_owned()], Some(libc::SIGSEGV));
+    assert_eq!(after("elected"), after("compacted"));
+}
+
+#[test]
+fn a_panic_without_a_backtrace_may_be_one_with_any() {
+    let [bare, cut, load] = ["", "  1: db::cut", "  1: db::load"].map(|frame| {
+        crash(&format!("thread 'a' panicked at /rustc/a.rs:1:2:\nboom\n{frame}")).signature
+    });
+    assert!(bare.may_equal(&cut) && load.may_equal(&bare) && !cut.may_equal(&load));
+}
+
+#[test]
+fn ids_never_change() {
+    assert_eq!(crash("panic: entry 7").id(), "crash-64fefd");
+}
+
+#[test]
+fn each_failure_is_listed_once_and_the_gravest_first() {
+    let failed = |name| Check::of(name, Verdict::Invalid, "failed");
+    let at = |time, log| DistinctFailure { time: Some(Nanos(time)), ..crash(log) };
+    let mut crashes = failed(CheckName::Crashes);
+    crashes.add_failures([at(5, "gap 1"), at(3, "torn"), at(2, "gap 22")]);
+    let mut states = failed(CheckName::States);
+    states.add_failure(at(1, "torn"));
+    let mut answers = failed(CheckName::Linearizable);
+    answers.add_reason(Reason::Broken(Rule::Diverged));
+    answers.add_reason(Reason::Broken(Rule::LostWrite));
+    // A limit of the harness has excused this check.
+    let mut excused = Check::of(CheckName::Programs, Verdict::Unknown, "");
+    excused.add_failure(at(1, "no space"));
+    let checks = vec![failed(CheckName::Recovery), excused, crashes, states, answers];
+    let document = VerdictDocument::of("run", checks);
+
+    let listed = failures(&document);
+    let text = |DistinctFailure { check, signature, time, .. }: &DistinctFailure| {
+        format!("{check} {} {} {:?}", signature.kind, signature.detail, time.map(|time| time.0))
+    };
+    let expected = [
+        "linearizable lost-write  None",
+        "linearizable diverged  None",
+        "crashes crash gap … Some(2)",
+        "crashes crash torn Some(3)",
+        "recovery not-served  None",
+    ];
+    assert_eq!(Vec::from_iter(listed.iter().map(text)), expected);
+    let json = serde_json::json!(document);
+    assert_eq!(json["failures"][2]["id"], listed[2].id());
+    assert_eq!(VerdictDocument::deserialize(json).unwrap(), document);
+}
