@@ -60,5 +60,7 @@ pub const ASSERTIONS_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 pub const UNKNOWN_ERROR: &str = "unknown-error";
 /// How the reason ends for a class that a plan omits only for lack of time. This text never changes.
 pub const LEFT_TO_OTHER_SEEDS: &str = "other seeds play these";
+/// The reason for a class that a plan omits because of a value such as `all,-kill`. This text never changes.
+pub const EXCLUDED_BY_FLAG: &str = "excluded by `--faults`";
 /// How the reason begins for a class that a plan omits only because a machine cannot inject it. This text never changes.
 pub const UNAVAILABLE_HERE: &str = "unavailable here, because ";

@@ -6,10 +6,10 @@ use super::schedule::kinds;
 use super::{Omitted, Request, choice, scaling};
 use crate::systems::System;
 use faults::{Fault, NodeKind};
-use records::UNAVAILABLE_HERE;
 use records::plan::workload::why_not_compared;
 use records::values::exit::Failure;
 use records::values::seed::Seed;
+use records::{EXCLUDED_BY_FLAG, UNAVAILABLE_HERE};
 use std::collections::{BTreeMap, BTreeSet};
 use workloads::Workload;
 
@@ -24,6 +24,25 @@ pub(super) struct SelectedFaults {
     pub(super) swarm: Vec<String>,
     /// Classes that are left out, with the reason.
     pub(super) omitted: Vec<Omitted>,
+}
+
+impl SelectedFaults {
+    /// Leaves out the class that a word such as `-kill` names. The class need not be available.
+    fn exclude(&mut self, word: &str) -> Result<(), Failure> {
+        let Some(name) = word.strip_prefix('-') else {
+            let message = "`all` and `swarm` in `--faults` cannot be combined with other names";
+            return Err(Failure::usage(message).hint("`all,-kill` leaves out a class"));
+        };
+        find_fault(name, "--faults")?;
+        if self.classes == [name] {
+            let message = "`--faults` leaves out every class that fits this system";
+            return Err(Failure::usage(message).hint("`--faults none` runs without faults"));
+        }
+        let excluded = self.classes.extract_if(.., |class| class == name);
+        let omitted = excluded.map(|fault| Omitted { fault, reason: EXCLUDED_BY_FLAG.to_owned() });
+        self.omitted.extend(omitted);
+        Ok(())
+    }
 }
 
 /// Why a class cannot be used in a run.
@@ -42,7 +61,7 @@ pub(super) enum UnusableClass {
 
 /// Returns whether `--faults` is `all` or `swarm`, so that the seed chooses the classes.
 pub(super) fn is_drawn(request: &Request) -> bool {
-    matches!(request.faults.as_deref(), Some("all" | "swarm"))
+    request.drawn_faults().is_some()
 }
 
 /// Selects the named classes, or for `all` and `swarm` some of those that are available.
@@ -70,8 +89,11 @@ pub(super) fn find_faults(
         return named_faults(text, applicable);
     }
     let mut selected = all_usable_faults(system, has_fast_rounds, &applicable);
+    for word in text.split(',').skip(1) {
+        selected.exclude(word.trim())?;
+    }
     let plays_every_class = has_fast_rounds || request.min_time.is_some();
-    if text == "swarm" {
+    if request.drawn_faults() == Some("swarm") {
         let usable = selected.classes;
         (selected.classes, selected.intensities) = choice::swarm(&usable, request.time, seed);
         selected.swarm = usable;

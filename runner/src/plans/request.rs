@@ -55,7 +55,7 @@ pub struct Request {
     /// Faults to inject, separated by commas, or `none`, `all` or `swarm` (a random part of all);
     /// `harness list faults` [default: partition]
     ///
-    /// A system that is a single server is killed and paused by default.
+    /// `all,-kill` leaves out a class. A system that is a single server is killed and paused by default.
     #[arg(long, value_name = "NAMES")]
     pub faults: Option<String>,
     /// Draw faults only for these comma-separated kinds of node; `harness help system-file`
@@ -161,6 +161,13 @@ impl Request {
     pub(super) fn min_time(&self) -> Option<Duration> {
         let has_default_time = self.time == Duration::from_secs(30);
         if has_default_time { self.min_time } else { None }
+    }
+
+    /// Returns `all` or `swarm` if `--faults` begins with that word, so that the seed chooses the classes.
+    #[doc(hidden)]
+    pub fn drawn_faults(&self) -> Option<&str> {
+        let first = self.faults.as_deref()?.split(',').next()?;
+        matches!(first, "all" | "swarm").then_some(first)
     }
 
     /// Returns the system with its program and arguments.

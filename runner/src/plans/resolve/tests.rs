@@ -395,6 +395,19 @@ fn a_schedule_is_played_up_to_its_limits() {
 }
 
 #[test]
+fn a_class_can_be_left_out_of_all_and_swarm() {
+    for (seed, drawn) in (0..8).zip(["all", "swarm"].into_iter().cycle()) {
+        let plan = resolve(&format!("--faults {drawn},-kill,-partition --seed {seed}")).unwrap();
+        for class in ["kill", "partition"] {
+            assert!(plan.schedules().all(|schedule| !schedule.classes().contains(&class)));
+            assert!(plan.omitted.iter().any(|omitted| omitted.fault == class));
+        }
+    }
+    assert!(resolve("--faults all,-kill").unwrap().has_brief_rounds());
+    assert!(resolve("--faults all,-kil").unwrap_err().contains("`kil`"));
+}
+
+#[test]
 fn a_swarm_is_some_of_all_by_the_seed() {
     let all = resolve("--faults all --time 60s --election 300ms").unwrap();
     let mut sizes = std::collections::BTreeSet::new();

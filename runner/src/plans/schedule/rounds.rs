@@ -36,7 +36,7 @@ pub(in crate::plans) fn timing(
         Some(fastest) if !has_user_timing => machines.timing(fastest),
         _ => given,
     };
-    let allows_fast_rounds = request.faults.as_deref() == Some("all")
+    let allows_fast_rounds = request.drawn_faults() == Some("all")
         && nodes >= 3
         && system.profile().nodes.takes_settings
         && system.fault_budget(nodes).survives_outage(usize::from(nodes))
