@@ -304,6 +304,18 @@ impl RunFolder {
         self.root.join("shrunk.toml")
     }
 
+    /// Like [`Self::shrunk_schedule`], for a failure that is not the gravest.
+    #[doc(hidden)]
+    pub fn shrunk_schedule_of(&self, id: &str) -> PathBuf {
+        self.root.join(format!("shrunk-{}.toml", id.replace('/', "-")))
+    }
+
+    /// Returns the path of the causes that `harness shrink` has measured.
+    #[doc(hidden)]
+    pub fn causes(&self) -> PathBuf {
+        self.root.join("causes.json")
+    }
+
     /// Returns the path of the prose description of the shrunk schedule.
     #[doc(hidden)]
     pub fn shrunk_steps(&self) -> PathBuf {
@@ -322,7 +334,7 @@ impl RunFolder {
         self.root.join("retest")
     }
 
-    /// Returns the path of the file that says how often the run's failure occurs.
+    /// Returns the path of the file that says how often the run's failures occur.
     #[doc(hidden)]
     pub fn rate_json(&self) -> PathBuf {
         self.root.join("rate.json")
