@@ -392,6 +392,20 @@ impl Recovery {
         earlier.chain(&self.delays_so_far()).any(|delay| self.is_proven(delay))
     }
 
+    /// Returns whether a duty has taken the limit, stated or not, and is still open.
+    #[doc(hidden)]
+    pub fn has_open_delay(&self) -> bool {
+        self.delays_so_far().iter().any(|delay| !delay.wait.has_ended && !delay.is_doubtful())
+    }
+
+    /// Returns whether a node is down because it has crashed or did not start again.
+    #[doc(hidden)]
+    pub fn has_lost_node(&self) -> bool {
+        self.down
+            .values()
+            .any(|cause| matches!(cause, ExitCause::Unexplained | ExitCause::NotReady))
+    }
+
     /// Returns whether no further measurement of lost time can excuse the delay.
     fn is_proven(&self, delay: &Delay) -> bool {
         let wait = delay.wait;

@@ -56,6 +56,14 @@ impl LiveRecovery {
         self.machine.lock().has_missed_limit()
     }
 
+    pub fn has_open_delay(&self) -> bool {
+        self.machine.lock().has_open_delay()
+    }
+
+    pub fn has_lost_node(&self) -> bool {
+        self.machine.lock().has_lost_node()
+    }
+
     pub fn suspect_functions(&self) -> Vec<Function> {
         self.machine.lock().suspect_functions()
     }

@@ -10,6 +10,7 @@ mod retries;
 pub(super) mod settle;
 
 use super::context::RunContext;
+use super::monitors::dead_cluster;
 use super::promises::{self, Program};
 use super::replicas::Breaks;
 use super::worker::{Pace, Worker, WorkerContext, makes_single_attempts, roles, suspects};
@@ -26,6 +27,8 @@ use workloads::{Generator, Settings};
 
 /// How long the final reads may take.
 const FINAL_READS_LIMIT: Duration = Duration::from_secs(30);
+/// The same if no node has served after the last heal. A cluster that only refuses writes may still show a loss.
+const SILENT_READS_LIMIT: Duration = Duration::from_secs(5);
 /// How long a run of transactions waits before final reads that must all agree.
 pub(super) const CONVERGENCE_TIME: Duration = Duration::from_secs(10);
 /// The least time for the system to recover before a check, if no client can see that it has.
@@ -109,6 +112,8 @@ struct ClientLoad {
     generator: OnceLock<SharedGenerator>,
     /// Whether some nodes did not serve in time. That explains final reads without an answer.
     has_late_nodes: Cell<bool>,
+    /// Whether no node served at all after the last heal.
+    is_silent: Cell<bool>,
 }
 
 impl Load for ClientLoad {
@@ -168,7 +173,7 @@ impl Load for ClientLoad {
     fn settle<'a>(&'a self, run: &'a RunContext<'_>) -> Step<'a, Duration> {
         Box::pin(async move {
             let live = run.deployment.serving(run.deployment.live());
-            let limit = run.plan.recovery_limit;
+            let limit = settle_limit(run);
             tracing::debug!(?limit, nodes = live.len(), "waiting until every node serves");
             let settled = settle::settle(&run.worker_context, run.workload, &live, limit).await?;
             if !run.nemesis_hooks.has_unhealed() {
@@ -176,7 +181,8 @@ impl Load for ClientLoad {
             }
             if !settled.late.is_empty() {
                 self.has_late_nodes.set(true);
-                warn_of_late_nodes(run, &settled.late);
+                self.is_silent.set(settled.first_ok.is_none());
+                warn_of_late_nodes(run, &settled.late, limit);
             }
             // Weak registers get no retries, because their final reads assume that the recovery's writes were the last.
             let weak_model =
@@ -200,7 +206,7 @@ impl Load for ClientLoad {
                     generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads();
                 // Remove the mark "final", because these reads may still see old values.
                 reads.iter_mut().for_each(|read| read.value = serde_json::Value::Null);
-                let left = limit.saturating_sub(time);
+                let left = run.plan.recovery_limit.saturating_sub(time);
                 final_reads::await_agreement(&run.worker_context, &live, reads, left).await?;
             }
             // The clients have waited for the recovery, so the user's checks need no further wait.
@@ -234,8 +240,9 @@ impl Load for ClientLoad {
             };
             // Without a claimed limit, a key that has a leader of its own still gets the time to elect one.
             let wait = patience.or(run.plan.pacing.failover.map(|failover| failover * 2));
+            let limit = if self.is_silent.get() { SILENT_READS_LIMIT } else { FINAL_READS_LIMIT };
             let final_reads::ReadCounts { ok, asked } =
-                final_reads::final_reads(context, &live, reads, FINAL_READS_LIMIT, wait).await?;
+                final_reads::final_reads(context, &live, reads, limit, wait).await?;
             run.emit(Event::FinalReads { ok, asked });
             if ok < asked && !self.has_late_nodes.get() {
                 run.warn(format!("{} of {asked} final reads got no answer", asked - ok));
@@ -252,6 +259,18 @@ impl Load for ClientLoad {
 
     fn has_history(&self) -> bool {
         true
+    }
+}
+
+/// Returns how long the live nodes get to serve again. They may need a node that is lost, so then only a limit that the
+/// system claims is waited for.
+fn settle_limit(run: &RunContext<'_>) -> Duration {
+    let limit = run.plan.recovery_limit;
+    let has_lost_node = run.worker_context.recorder.recovery().has_lost_node();
+    if has_lost_node && run.plan.recovery_unclaimed {
+        limit.min(dead_cluster::grace(run.plan))
+    } else {
+        limit
     }
 }
 
@@ -281,10 +300,9 @@ fn generator(run: &RunContext<'_>) -> Result<SharedGenerator, Failure> {
     Ok(Arc::new(Mutex::new(generator)))
 }
 
-/// Warns that `nodes` did not serve the recovery operations within the recovery limit.
-fn warn_of_late_nodes(run: &RunContext<'_>, nodes: &[history::NodeId]) {
+/// Warns that `nodes` did not serve the recovery operations within `limit`.
+fn warn_of_late_nodes(run: &RunContext<'_>, nodes: &[history::NodeId], limit: Duration) {
     let Some(node) = nodes.first() else { return };
-    let limit = run.plan.recovery_limit;
     let asked = run.workload.recovery(*node, 1);
     let mut asked = Vec::from_iter(asked.iter().map(|step| step.f));
     asked.dedup();

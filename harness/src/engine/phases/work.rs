@@ -4,6 +4,7 @@ use super::extension;
 use crate::engine::EndReason;
 use crate::engine::context::{PROGRESS_INTERVAL, RunContext};
 use crate::engine::crash_states;
+use crate::engine::monitors::dead_cluster::DeadClusterWatch;
 use crate::engine::monitors::fail_fast::{self, WatchResult};
 use crate::engine::nemesis::Activity;
 use crate::engine::nemesis::moments::RunMoments;
@@ -206,6 +207,7 @@ async fn await_end(
     let mut checks = tokio::time::interval(CHECK_INTERVAL);
     // Without this, the first tick would come at once.
     checks.reset();
+    let mut dead_cluster = DeadClusterWatch::default();
     loop {
         tokio::select! {
             biased;
@@ -227,8 +229,8 @@ async fn await_end(
             _ = progress.tick() => run.emit(run.load.progress(run, start.elapsed())),
             _ = checks.tick() => {
                 // No further fault is injected into a stuck cluster. The next phase decides whether it is a violation.
-                if fail_fast && run.nemesis_hooks.is_late(run.plan.recovery_limit) {
-                    run.warn("the work ended early, because the cluster was not seen to recover".to_owned());
+                if let Some(why) = dead_cluster.check(run) {
+                    run.warn(format!("the work ended early, because {why}"));
                     return Ok(EndReason::Complete);
                 }
                 run.check_files()?;

@@ -100,6 +100,31 @@ fn a_run_does_not_go_on_beyond_its_bound() {
 }
 
 #[test]
+fn a_stalled_cluster_ends_its_run_after_twice_its_limit() {
+    for (keys, limit, exit) in
+        [("", 30, Exit::Unknown), ("recovery_limit = '10s'", 10, Exit::Invalid)]
+    {
+        let stuck = Simulation::of_file(keys)
+            .replying(|call| if call.heals > 0 { Reply::Refuse("stuck") } else { Reply::Serve });
+        let run = stuck.run("--faults pause --time 10m --rate 10").expect(exit);
+        assert_eq!(run.check("recovery").code(), Some("not-served"));
+        assert!((2 * limit..2 * limit + 20).contains(&run.took.as_secs()), "{:?}", run.took);
+    }
+}
+
+#[test]
+fn a_lost_node_ends_the_run_unless_the_others_are_still_tested() {
+    for (flags, ends_early) in [("pause", true), ("none --nodes 1", true), ("none", false)] {
+        let system =
+            Simulation::default().at(SECOND * 3, |cluster| cluster.crash(NodeId(1), "bug"));
+        let run =
+            system.run(&format!("--time 40s --rate 10 --faults {flags}")).expect(Exit::Invalid);
+        assert_eq!(run.took < SECOND * 25, ends_early, "{flags}: {:?}", run.took);
+        assert_ne!(run.check("recovery").verdict, Verdict::Invalid);
+    }
+}
+
+#[test]
 fn a_written_schedule_is_played_to_its_end() {
     let run = Simulation::default().schedule(TWO_FAULTS).run("--min-time 1s --rate 10");
     assert_eq!(run.expect(Exit::Valid).verdict().seconds.work as u64, 26);
