@@ -209,8 +209,8 @@ const OWN_WRITERS: &[&str] = &[
     "runner/src/deployment/containers/setup.rs",
     "runner/src/plans/replay/secrets.rs",
     "harness/src/exact/record.rs",
-    "harness/src/shrinking/mod.rs",
-    "harness/src/shrinking/trials.rs",
+    "harness/src/shrinking/execution.rs",
+    "harness/src/shrinking/publish.rs",
     // It writes the nodes' own files or packets, which are not masked and not uploaded.
     "runner/src/deployment/assertions/mod.rs",
     "runner/src/deployment/containers/instrumented.rs",

@@ -126,43 +126,59 @@ pub struct HuntArgs {
 /// `harness shrink`.
 #[derive(Clone, Debug, Args)]
 #[command(
-    before_help = "Examples:\n  harness shrink results/latest --jobs 2",
-    after_help = "Writes shrunk.toml and shrunk.md into the run folder.\n\
+    before_help = "Examples:\n  harness shrink results/latest --failure crash",
+    after_help = "Writes shrunk.toml, shrunk.md and causes.json into the run folder.\n\
         Exit codes: 0 the schedule failed in at least 9 of 10 runs, 2 it did not, 254 the run cannot be shrunk.",
     help_template = text::TEMPLATE,
 )]
 pub struct ShrinkArgs {
-    /// The folder of an invalid run
+    /// The folder of a failed run
     #[arg(value_name = "RUN")]
     pub run: PathBuf,
     /// Time for the search and for the ten runs that confirm its result
     #[arg(long, value_name = "DURATION", default_value = "20m", value_parser = budget)]
     pub budget: Duration,
-    /// Runs at a time; each needs half a core to one core
-    #[arg(long, short, value_name = "N", default_value = "1", value_parser = value_parser!(u16).range(1..=256))]
+    /// Runs at a time; 0 uses the idle cores
+    #[arg(long, short, value_name = "N", default_value = "0", value_parser = value_parser!(u16).range(0..=256))]
     pub jobs: u16,
     /// The flags that control the output.
     #[command(flatten)]
     pub output: OutputArgs,
 }
 
+/// `harness shrink`, with the flag that the released [`ShrinkArgs`] cannot get.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct ShrinkFailureArgs {
+    #[command(flatten)]
+    pub(crate) base: ShrinkArgs,
+    /// The id of the failure to follow, or its beginning [default: the gravest]
+    #[arg(long, value_name = "ID")]
+    pub(crate) failure: Option<String>,
+}
+
 /// `harness retest`.
 #[derive(Clone, Debug, Args)]
 #[command(
     before_help = "Examples:\n  harness retest results/latest\n  git bisect run harness retest results/latest",
-    after_help = "Exit codes: 0 fixed, 1 not fixed, 125 unknown, 130 interrupted, 254 RUN is not an invalid run.",
+    after_help = "Exit codes: 0 fixed, 1 not fixed, 125 unknown, 130 interrupted, 254 RUN has no such failure.",
     help_template = text::TEMPLATE,
 )]
 pub(crate) struct RetestArgs {
-    /// The folder of an invalid run
+    /// The folder of a failed run
     #[arg(value_name = "RUN")]
     pub(crate) run: PathBuf,
     /// Look for the failure in this many runs [default: what its rate demands]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=100_000))]
     pub(crate) count: Option<u32>,
-    /// Runs at a time; each needs half a core to one core
-    #[arg(long, short, value_name = "N", default_value = "1", value_parser = value_parser!(u16).range(1..=256))]
+    /// Runs at a time; 0 uses the idle cores
+    #[arg(long, short, value_name = "N", default_value = "0", value_parser = value_parser!(u16).range(0..=256))]
     pub(crate) jobs: u16,
+    /// The id of the failure to follow, or its beginning [default: the gravest]
+    #[arg(long, value_name = "ID")]
+    pub(crate) failure: Option<String>,
+    /// Print the answers as JSON on stdout
+    #[arg(long)]
+    pub(crate) json: bool,
 }
 
 #[cfg(test)]

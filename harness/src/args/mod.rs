@@ -15,8 +15,8 @@ mod manual;
 mod reference;
 mod text;
 
-pub(crate) use batch::RetestArgs;
 pub use batch::{HuntArgs, MergeArgs, NightArgs, NightlyArgs, Shard, ShrinkArgs};
+pub(crate) use batch::{RetestArgs, ShrinkFailureArgs};
 pub(crate) use groups::command;
 pub(crate) use reader::commands::cli::WithModel;
 pub use reader::commands::cli::{
@@ -70,7 +70,7 @@ pub(crate) enum Command {
     /// List workloads, faults, systems, bugs or runs
     List(ListArgs),
     /// Reduce a failed run to a few faults that fail again and again
-    Shrink(ShrinkArgs),
+    Shrink(ShrinkFailureArgs),
     /// Repeat a failed run until it is clear whether it is fixed
     Retest(RetestArgs),
     /// Execute a plan of many runs, and group their failures on one page

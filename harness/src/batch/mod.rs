@@ -3,14 +3,19 @@
 //! `command` is the command line of one run, `pool` executes such commands in child processes, and `symptom` describes
 //! a failure without the details that differ between two runs. `throttle` finds out how many runs the machine bears,
 //! and `rate` how many passes show that a failure has stopped.
+//! For `shrink` and `retest`, `choice` finds the failure to follow, and `jobs` the number of runs at a time.
 
+mod choice;
 mod command;
+mod jobs;
 mod pool;
 mod rate;
 mod symptom;
 mod throttle;
 
+pub(crate) use choice::choose_failure;
 pub(crate) use command::RunCommand;
+pub(crate) use jobs::Jobs;
 pub(crate) use pool::{RunEnd, RunPool};
 pub(crate) use rate::FailureRate;
 pub(crate) use symptom::{Symptom, failure_of, failure_time, failures, symptoms};

@@ -76,7 +76,7 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Init(args) => scaffold::execute(&args),
         Command::Check(args) => check::execute_with(&args.base, load(args.model)?),
         Command::List(args) => list::execute(&args),
-        Command::Shrink(args) => shrink::execute(&args),
+        Command::Shrink(args) => shrink::execute_for(&args.base, args.failure.as_deref()),
         Command::Retest(args) => retest::execute(&args),
         Command::Nightly(args) => nightly::execute(&args),
         Command::Merge(args) => merge::execute(&args),

@@ -1,7 +1,7 @@
-//! `harness retest`: says whether the failure of a run is fixed in the current checkout.
+//! `harness retest`: says whether a failure of a run is fixed in the current checkout.
 
 use crate::args::RetestArgs;
-use crate::batch::failure_of;
+use crate::batch::choose_failure;
 use crate::runs;
 use reader::verdicts::judging;
 use records::RunFolder;
@@ -14,9 +14,8 @@ pub(super) const SKIP_COMMIT: u8 = 125;
 pub(super) fn execute(args: &RetestArgs) -> Result<Exit, Failure> {
     let path = judging::locate(&args.run)?;
     let folder = RunFolder::open(&path).map_err(|e| Failure::usage(e.to_string()))?;
-    let wanted = failure_of(&folder).ok_or_else(|| {
-        Failure::usage(format!("{} has no violation to look for", args.run.display()))
-            .hint("name an invalid run; `harness list runs` shows the verdicts")
-    })?;
-    runs::retest(&folder, &path, &wanted, args)
+    let failures = judging::read_failures(&folder);
+    let wanted = choose_failure(&failures, args.failure.as_deref())
+        .map_err(|failure| failure.within(&format!("cannot retest {}", args.run.display())))?;
+    runs::retest(&folder, &path, &failures, wanted, args)
 }

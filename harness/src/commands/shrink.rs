@@ -1,4 +1,4 @@
-//! `harness shrink`: reduces an invalid run to a small schedule that fails reliably.
+//! `harness shrink`: reduces a failed run to a small schedule that fails reliably.
 
 use crate::args::ShrinkArgs;
 use crate::shrinking;
@@ -6,12 +6,17 @@ use reader::verdicts::judging;
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
 
-/// Shrinks a run, and writes the schedule and its steps into the run's folder.
+/// Shrinks the gravest failure of a run, and writes the schedule and its steps into the run's folder.
 ///
 /// # Errors
-/// When the run is not invalid or cannot be repeated on this machine, or when its failure cannot be reproduced.
+/// When the run has no failure or cannot be repeated on this machine, or when its failure cannot be reproduced.
 pub fn execute(args: &ShrinkArgs) -> Result<Exit, Failure> {
+    execute_for(args, None)
+}
+
+/// Like [`execute`], for the failure whose id begins with `failure`.
+pub(super) fn execute_for(args: &ShrinkArgs, failure: Option<&str>) -> Result<Exit, Failure> {
     let folder =
         RunFolder::open(&judging::locate(&args.run)?).map_err(|e| Failure::usage(e.to_string()))?;
-    shrinking::shrink(&folder, args)
+    shrinking::shrink(&folder, failure, args)
 }

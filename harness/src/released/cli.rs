@@ -124,6 +124,12 @@ impl From<args::LayeredSimulateArgs> for SimulateArgs {
     }
 }
 
+impl From<args::ShrinkFailureArgs> for ShrinkArgs {
+    fn from(new: args::ShrinkFailureArgs) -> Self {
+        new.base
+    }
+}
+
 verb! {
     Check(CheckArgs),
     List(ListArgs),

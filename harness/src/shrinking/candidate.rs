@@ -5,17 +5,17 @@ use faults::{Entry, LoadChange, LoadMix, PartitionShape, Target, Trigger};
 use reader::output::terminal::status::count;
 use records::values::duration;
 use runner::plans::Plan;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use workloads::Emphasis;
 
-/// The minimum work phase of an initial trial.
+/// The minimum work phase of a trial.
 const LEAST_TIME: Duration = Duration::from_secs(6);
-/// How often an initial trial repeats its faults, if that fits in [`USUAL_TIME`].
-const USUAL_REPEATS: u32 = 6;
-const USUAL_TIME: Duration = Duration::from_secs(30);
-/// How often an initial trial repeats its faults, however long that takes.
-const LEAST_REPEATS: u32 = 2;
+/// The most time that even the shortest trial has for repeating its faults.
+const REPEAT_TIME: Duration = Duration::from_secs(4);
+/// The fewest clients that shrinking tries.
+const LEAST_CLIENTS: usize = 2;
 /// The lowest rate that shrinking tries, in operations per second.
 const LEAST_RATE: u32 = 100;
 /// The allowance for the fault-free periods at the start and end of a run.
@@ -34,6 +34,19 @@ pub(super) struct Candidate {
     pub(super) election: Duration,
     /// The flags that are not shrunk.
     pub(super) fixed: RunCommand,
+}
+
+/// A candidate that is derived from another.
+pub(super) struct Variant {
+    /// What is different, such as `without pause`. The search tries no change twice.
+    pub(super) change: String,
+    pub(super) candidate: Candidate,
+}
+
+impl From<Candidate> for Variant {
+    fn from(candidate: Candidate) -> Self {
+        Self { change: String::new(), candidate }
+    }
 }
 
 /// Returns how long clients work before the first fault, so that the nodes have something to lose.
@@ -65,14 +78,6 @@ fn isolating_leader(entry: &Entry) -> Option<Entry> {
     }
     plain.set_load_change(entry.load_change());
     Some(plain)
-}
-
-/// Returns a work phase, in whole seconds, in which `faults` can be injected several times.
-fn time_to_repeat(faults: &[Entry]) -> Duration {
-    let round_time = faults.iter().map(Entry::latest_end).max().unwrap_or_default();
-    let usual_time = (round_time * USUAL_REPEATS).min(USUAL_TIME);
-    let time_for_faults = usual_time.max(round_time * LEAST_REPEATS);
-    Duration::from_secs((time_for_faults + QUIET_TIME).as_secs())
 }
 
 /// Returns a command with the settings of `plan` that are not shrunk.
@@ -131,7 +136,7 @@ impl Candidate {
     }
 
     /// Returns a copy with these faults. Renumbers them, shifts them to the start of the round, and extends the run so
-    /// that they can repeat.
+    /// that they fit.
     pub(super) fn with_faults(&self, mut faults: Vec<Entry>) -> Self {
         let old_ids: Vec<u64> = faults.iter().map(|entry| entry.id).collect();
         if let Some(first) = faults.first_mut() {
@@ -146,8 +151,18 @@ impl Candidate {
             entry.same_as = referenced.map(|position| position as u64 + 1);
             entry.trigger = delayed(entry.trigger, |time| time - start + lead_in(self.election));
         }
-        let time = self.time.max(time_to_repeat(&faults));
-        Self { faults, time, ..self.clone() }
+        Self { faults, ..self.clone() }.lasting(self.time)
+    }
+
+    /// Returns a copy whose work phase lasts for `time`, in whole seconds, but at least as long as its faults need.
+    pub(super) fn lasting(&self, time: Duration) -> Self {
+        let round = self.faults.iter().map(Entry::latest_end).max().unwrap_or_default();
+        let least = LEAST_TIME.max(round + round.min(REPEAT_TIME) + QUIET_TIME);
+        Self { time: Duration::from_secs(time.max(least).as_secs()), ..self.clone() }
+    }
+
+    pub(super) fn classes(&self) -> BTreeSet<String> {
+        self.faults.iter().map(|entry| entry.fault.clone()).collect()
     }
 
     /// Returns a run like the plan's stretches without faults, if it has any.
@@ -183,33 +198,72 @@ impl Candidate {
         parts.map(|(number, noun)| count(number as u64, noun)).join(", ")
     }
 
-    /// Returns variants with half of the faults removed, then a quarter, and so on down to single faults.
-    pub(super) fn fewer_faults(&self) -> Vec<Self> {
+    fn described(self, change: impl Into<String>) -> Variant {
+        Variant { change: change.into(), candidate: self }
+    }
+
+    pub(super) fn without_class(&self, class: &str) -> Variant {
+        let kept = self.faults.iter().filter(|entry| entry.fault != class);
+        self.with_faults(kept.cloned().collect()).described(format!("without {class}"))
+    }
+
+    /// Returns variants without one class, and variants with all faults removed, half of them, a quarter, and so on. The
+    /// smallest come first.
+    pub(super) fn fewer_faults(&self) -> Vec<Variant> {
         let total = self.faults.len();
-        let mut variants = Vec::new();
+        if total == 0 {
+            return Vec::new();
+        }
+        let mut variants = vec![self.with_faults(Vec::new()).described("without faults")];
+        variants.extend(self.classes().iter().map(|class| self.without_class(class)));
         let mut removed = total / 2;
         while removed > 0 {
             for start in (0..total).step_by(removed) {
                 let end = total.min(start + removed);
                 let kept = [&self.faults[..start], &self.faults[end..]].concat();
-                variants.push(self.with_faults(kept));
+                let change = match end - start {
+                    1 => format!("without fault {end} of {total}"),
+                    _ => format!("without faults {} to {end} of {total}", start + 1),
+                };
+                variants.push(self.with_faults(kept).described(change));
             }
             removed /= 2;
         }
-        variants
+        variants.sort_by_key(|variant| variant.candidate.faults.len());
+        self.distinct(variants)
+    }
+
+    /// Returns the variants that keep the number of faults.
+    pub(super) fn plainer(&self) -> Vec<Variant> {
+        let parts =
+            [self.plainer_loads(), self.lighter(), self.plainer_faults(), self.fewer_nodes()];
+        self.distinct(parts.into_iter().flatten())
+    }
+
+    /// Drops the variants that equal this candidate or an earlier variant.
+    fn distinct(&self, variants: impl IntoIterator<Item = Variant>) -> Vec<Variant> {
+        let mut kept: Vec<Variant> = Vec::new();
+        for variant in variants {
+            let is_repeated = kept.iter().any(|earlier| earlier.candidate == variant.candidate);
+            if variant.candidate != *self && !is_repeated {
+                kept.push(variant);
+            }
+        }
+        kept
     }
 
     /// Returns a variant without changes of the load, and then variants in which all loads lack one part.
-    fn plainer_loads(&self) -> Vec<Self> {
-        let removals: [fn(&mut LoadChange); 5] = [
-            |load| *load = LoadChange::default(),
-            |load| load.value_bytes = None,
-            |load| load.cold_keys = None,
-            |load| load.weights = None,
-            |load| load.rest_ms = None,
+    fn plainer_loads(&self) -> Vec<Variant> {
+        type Removal = fn(&mut LoadChange);
+        let removals: [(&str, Removal); 5] = [
+            ("with a steady load", |load| *load = LoadChange::default()),
+            ("without large values", |load| load.value_bytes = None),
+            ("without cold keys", |load| load.cold_keys = None),
+            ("with the usual mix of operations", |load| load.weights = None),
+            ("without rests", |load| load.rest_ms = None),
         ];
         let mut variants = Vec::new();
-        for remove in removals {
+        for (change, remove) in removals {
             let mut variant = self.clone();
             for entry in &mut variant.faults {
                 let Some(original) = entry.load_change() else { continue };
@@ -220,23 +274,25 @@ impl Candidate {
                     entry.set_load_change(has_effect.then_some(load));
                 }
             }
-            if variant != *self && !variants.contains(&variant) {
-                variants.push(variant);
-            }
+            variants.push(variant.described(change));
         }
         variants
     }
 
     /// Returns variants with one fault simplified: either it is triggered by the election that the previous fault
-    /// causes, or a partition just isolates the leader. The [plainer loads](Self::plainer_loads) come first.
-    pub(super) fn plainer_faults(&self) -> Vec<Self> {
-        let mut variants = self.plainer_loads();
+    /// causes, or a partition just isolates the leader.
+    fn plainer_faults(&self) -> Vec<Variant> {
+        let mut variants = Vec::new();
         for (position, entry) in self.faults.iter().enumerate() {
-            let simpler_entries = [self.triggered_by_election(position), isolating_leader(entry)];
-            for simpler in simpler_entries.into_iter().flatten() {
+            for (how, simpler) in [
+                ("at the election", self.triggered_by_election(position)),
+                ("isolating the leader", isolating_leader(entry)),
+            ] {
+                let Some(simpler) = simpler else { continue };
                 let mut faults = self.faults.clone();
                 faults[position] = simpler;
-                variants.push(self.with_faults(faults));
+                let change = format!("with fault {} {how}", entry.id);
+                variants.push(self.with_faults(faults).described(change));
             }
         }
         variants
@@ -257,30 +313,33 @@ impl Candidate {
         Some(Entry { trigger, ..entry.clone() })
     }
 
-    pub(super) fn fewer_clients(&self) -> Vec<Self> {
-        Vec::from_iter(
-            (self.clients > 2).then(|| Self { clients: self.clients.div_ceil(2), ..self.clone() }),
-        )
-    }
-
-    /// Returns variants with fewer keys or a lower rate.
-    pub(super) fn fewer_operations(&self) -> Vec<Self> {
+    /// Returns variants with fewer clients, fewer keys or a lower rate. The first has all three.
+    fn lighter(&self) -> Vec<Variant> {
+        let fewest = self.clients.min(LEAST_CLIENTS);
+        let rate = self.rate.min(LEAST_RATE.max(self.rate / 5));
+        let lightest = Self { clients: fewest, keys: 1, rate, ..self.clone() };
         let mut variants = Vec::new();
-        for keys in [1, 2] {
-            if keys < self.keys {
-                variants.push(Self { keys, ..self.clone() });
-            }
+        for clients in [self.clients.div_ceil(4), self.clients.div_ceil(2)] {
+            let clients = clients.max(fewest);
+            let change = format!("with {clients} clients");
+            variants.push(Self { clients, ..self.clone() }.described(change));
         }
-        if self.rate > LEAST_RATE {
-            variants.push(Self { rate: LEAST_RATE.max(self.rate / 5), ..self.clone() });
+        for keys in [1, self.keys.min(2)] {
+            let change = format!("with {}", count(keys as u64, "key"));
+            variants.push(Self { keys, ..self.clone() }.described(change));
+        }
+        variants.push(Self { rate, ..self.clone() }.described(format!("with rate {rate}")));
+        if variants.iter().all(|variant| variant.candidate != lightest) {
+            variants.insert(0, lightest.described("with the lightest load"));
         }
         variants
     }
 
-    pub(super) fn fewer_nodes(&self) -> Vec<Self> {
+    fn fewer_nodes(&self) -> Vec<Variant> {
         let relays = self.fixed.value("relays").and_then(|relays| relays.parse::<u16>().ok());
         let least = relays.map_or(1, |relays| relays + 2);
         let sizes = [1, 3, 5].into_iter().filter(|nodes| (least..self.nodes).contains(nodes));
-        sizes.map(|nodes| Self { nodes, ..self.clone() }).collect()
+        let change = |nodes: u16| format!("with {}", count(nodes.into(), "node"));
+        sizes.map(|nodes| Self { nodes, ..self.clone() }.described(change(nodes))).collect()
     }
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 /// How many of the last episodes to try individually.
 const SINGLE_EPISODES: usize = 8;
 
-/// Returns the initial schedules of the search, cheapest and most likely first: no faults, single episodes, and growing
+/// Returns the initial schedules of the search, cheapest and most likely first: single episodes, and growing
 /// suffixes of the episodes. Finally, the first and last of these fault ranges are retried on the exact nodes that the
 /// run hit.
 pub(super) fn schedules(
@@ -25,8 +25,7 @@ pub(super) fn schedules(
     let has_rounds = !plan.rounds.is_empty();
     let ranges = ranges(&starts(&receipts, has_rounds), receipts.len());
     let replay = |range: &Range<usize>| entries(plan, &receipts[range.clone()], observations);
-    let mut schedules = vec![Vec::new()];
-    schedules.extend(ranges.iter().map(replay));
+    let mut schedules = Vec::from_iter(ranges.iter().map(replay));
     for range in ranges.first().into_iter().chain(ranges.last()) {
         let pinned = pinned_entries(plan, &receipts[range.clone()], observations);
         if !schedules.contains(&pinned) {

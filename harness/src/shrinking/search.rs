@@ -1,23 +1,20 @@
 //! Searches for a small candidate that fails reliably, even though individual runs are nondeterministic.
 //!
-//! A variant is accepted if it fails in three of four short runs. Luck lets some weak variants through, so the result
-//! is confirmed by ten new and longer runs. If too few of them fail, the search backtracks. The
-//! search leaves a part of the budget to these runs, and nothing runs once the budget is spent.
+//! The variants of a candidate race each other in runs that are just long enough, and the first to fail twice wins. Luck
+//! lets some weak variants through, so the result is confirmed by ten new and longer runs. If too few of them fail, the
+//! search backtracks. Finally, control runs leave out each class of faults, to measure whether the failure needs it.
 
-use super::candidate::Candidate;
+use super::candidate::{Candidate, Variant};
+use super::trial::{CONTROL_RUNS, Goal, Trial, Trials};
 use records::values::exit::Failure;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// How many runs confirm the result, and how many of them must fail.
-pub(super) const CONFIRMATIONS: usize = 10;
-const RELIABLE: usize = 9;
-/// How many runs try a variant, and how many of them must fail.
-const TRIAL_RUNS: usize = 4;
-const TRIAL_FAILURES: usize = 3;
-/// How many runs an initial candidate gets to fail once.
-const FIRST_RUNS: usize = 2;
-/// How many times longer the confirmation runs are. A failure rate of 50 % in short runs becomes 98 %.
-const CONFIRMATION_FACTOR: u32 = 6;
+/// How many times longer a run is than the failure has lately taken to show.
+const TRIAL_MARGIN: u32 = 2;
+const CONFIRMATION_MARGIN: u32 = 4;
+/// How many times longer than a trial the runs are after a confirmation has failed. A rate of 50 % becomes 98 %.
+const RETRY_FACTOR: u32 = 6;
 /// The cap when lengthening a run.
 const LONGEST_RUN: Duration = Duration::from_secs(240);
 /// The maximum number of faults that fit in a twenty-line schedule file.
@@ -26,57 +23,20 @@ const MOST_FAULTS: usize = 16;
 const TIME_FACTORS: [u32; 4] = [1, 3, 9, 27];
 
 /// The kinds of variants, in the order in which they are tried.
-const STAGES: [fn(&Candidate) -> Vec<Candidate>; 5] = [
-    Candidate::fewer_faults,
-    Candidate::plainer_faults,
-    Candidate::fewer_clients,
-    Candidate::fewer_operations,
-    Candidate::fewer_nodes,
-];
-
-/// Runs candidates.
-pub(super) trait Trials {
-    /// Runs the candidate up to `runs` times and returns how many runs reproduce the failure. With `needed`, stops as
-    /// soon as that count is reached or out of reach. May change the candidate's flags to expose the failure.
-    fn failures(
-        &mut self,
-        candidate: &mut Candidate,
-        runs: usize,
-        needed: Option<usize>,
-    ) -> Result<usize, Failure>;
-
-    /// Returns whether the time budget allows another trial, and the confirmation after it.
-    fn has_time(&self) -> bool;
-
-    /// Returns the longest work phase with which the confirmation fits into the budget.
-    fn longest_confirmation(&self) -> Duration {
-        Duration::MAX
-    }
-
-    /// Returns how many runs of the last call of [`Self::failures`] have ended.
-    fn ended(&self) -> usize {
-        CONFIRMATIONS
-    }
-}
+const STAGES: [fn(&Candidate) -> Vec<Variant>; 2] = [Candidate::fewer_faults, Candidate::plainer];
 
 /// The result of a search.
 #[derive(Debug)]
 pub(super) struct Shrunk {
-    pub(super) candidate: Candidate,
-    /// How many of the [`CONFIRMATIONS`] failed.
-    pub(super) failures: usize,
-    /// How many of them ended within the budget.
-    pub(super) runs: usize,
+    pub(super) confirmation: Trial,
+    /// The classes without which the candidate stopped failing.
+    pub(super) needs: Vec<String>,
 }
 
 impl Shrunk {
-    pub(super) fn is_reliable(&self) -> bool {
-        self.failures >= RELIABLE
-    }
-
     /// Returns whether the result is reliable, and small enough to read.
     pub(super) fn is_complete(&self) -> bool {
-        self.is_reliable() && self.candidate.faults.len() <= MOST_FAULTS
+        self.confirmation.is_reliable() && self.confirmation.candidate.faults.len() <= MOST_FAULTS
     }
 }
 
@@ -85,78 +45,147 @@ pub(super) fn shrink(
     starts: &[Candidate],
     trials: &mut dyn Trials,
 ) -> Result<Option<Shrunk>, Failure> {
-    let Some(mut best) = reproduce(starts, trials)? else { return Ok(None) };
-    let mut accepted = vec![best.clone()];
-    let mut tried = Vec::new();
-    // Each stage is a function that returns smaller variants of a candidate.
-    for stage in STAGES {
-        while let Some(mut variant) =
-            stage(&best).into_iter().find(|variant| trials.has_time() && !tried.contains(variant))
-        {
-            tried.push(variant.clone());
-            if fails_often(&mut variant, trials)? {
-                accepted.push(variant.clone());
-                best = variant;
-            }
-        }
-    }
-    confirm(best, accepted, trials)
+    let mut search = Search { trials, sufficient: BTreeSet::new() };
+    let Some(start) = search.reproduce(starts)? else { return Ok(None) };
+    let accepted = search.reduce(start)?;
+    let confirmation = search.confirm(&accepted)?;
+    search.measure_needs(confirmation).map(Some)
 }
 
-/// Measures how often `best` fails in longer runs. While it fails too rarely and time is left, backtracks through
-/// `accepted`, the candidates that led to it. Returns the one that failed most often, and the smallest in a tie.
-fn confirm(
-    mut best: Candidate,
-    mut accepted: Vec<Candidate>,
-    trials: &mut dyn Trials,
-) -> Result<Option<Shrunk>, Failure> {
-    let mut confirmed = Vec::new();
-    loop {
-        let mut candidate = longer(&best, CONFIRMATION_FACTOR);
-        candidate.time = candidate.time.min(trials.longest_confirmation()).max(best.time);
-        let failures = trials.failures(&mut candidate, CONFIRMATIONS, None)?;
-        confirmed.push(Shrunk { candidate, failures, runs: trials.ended() });
-        // Backtrack by undoing the last third of the accepted steps.
-        accepted.truncate(accepted.len() * 2 / 3);
-        match accepted.last() {
-            Some(larger) if failures < RELIABLE && trials.has_time() => best = larger.clone(),
-            _ => return Ok(confirmed.into_iter().rev().max_by_key(|shrunk| shrunk.failures)),
+struct Search<'a> {
+    trials: &'a mut dyn Trials,
+    /// The classes of each candidate that has failed at least once.
+    sufficient: BTreeSet<BTreeSet<String>>,
+}
+
+impl Search<'_> {
+    fn race(
+        &mut self,
+        goal: Goal,
+        variants: impl IntoIterator<Item = Variant>,
+    ) -> Result<Vec<Trial>, Failure> {
+        let mut trials = Vec::from_iter(variants.into_iter().map(|one| Trial::new(goal, one)));
+        self.trials.race(&mut trials)?;
+        let failed = trials.iter().filter(|trial| trial.hits > 0);
+        self.sufficient.extend(failed.map(|trial| trial.candidate.classes()));
+        Ok(trials)
+    }
+
+    /// Returns the trial of a candidate that fails often, or else of one that has failed at least once.
+    fn reproduce(&mut self, starts: &[Candidate]) -> Result<Option<Trial>, Failure> {
+        let mut open = Vec::new();
+        for factor in TIME_FACTORS {
+            open.extend(starts.iter().map(|start| Variant::from(longer(start, factor))));
+        }
+        let mut rare = None;
+        loop {
+            let trials = self.race(Goal::Reproduce, open)?;
+            let undecided = trials.iter().filter(|trial| trial.missing_runs() > 0);
+            open = undecided.map(|trial| trial.candidate.clone().into()).collect();
+            let Some(once) = winner(trials) else { return Ok(rare) };
+            // The candidate can fail. Lengthen its runs until it fails often.
+            for factor in [2, 6] {
+                let extended = longer(&once.candidate, factor);
+                if let Some(often) = winner(self.race(Goal::Reduce, [extended.into()])?) {
+                    return Ok(Some(often));
+                }
+            }
+            rare.get_or_insert(once);
         }
     }
+
+    /// Returns `start` and the trials of ever smaller variants that fail often.
+    fn reduce(&mut self, start: Trial) -> Result<Vec<Trial>, Failure> {
+        let longest = start.candidate.time;
+        let mut best = start.candidate.clone();
+        let mut accepted = vec![start];
+        let mut rejected = BTreeSet::new();
+        for stage in STAGES {
+            while self.trials.has_time() {
+                let time = longest.min(recent_delay(&accepted) * TRIAL_MARGIN);
+                let mut variants = stage(&best);
+                variants.retain(|variant| !rejected.contains(&variant.change));
+                for variant in &mut variants {
+                    variant.candidate = variant.candidate.lasting(time);
+                }
+                let trials = self.race(Goal::Reduce, variants)?;
+                let decided = trials.iter().filter(|trial| trial.missing_runs() == 0);
+                rejected.extend(decided.map(|trial| trial.change.clone()));
+                let Some(smaller) = winner(trials) else { break };
+                best = smaller.candidate.clone();
+                accepted.push(smaller);
+            }
+        }
+        Ok(accepted)
+    }
+
+    /// Measures how often the last of the `accepted` candidates fails. While that is too rare and time is left,
+    /// lengthens the runs, and then backtracks. Returns the trial that failed most often, and the first in a tie.
+    fn confirm(&mut self, mut accepted: &[Trial]) -> Result<Trial, Failure> {
+        let smallest = &accepted[accepted.len() - 1].candidate;
+        let time = (recent_delay(accepted) * CONFIRMATION_MARGIN).min(longer(smallest, 2).time);
+        let mut best = self.count_failures(smallest, time)?;
+        while let Some(Trial { candidate, .. }) = accepted.last()
+            && !best.is_reliable()
+            && self.trials.has_time()
+        {
+            let next = self.count_failures(candidate, longer(candidate, RETRY_FACTOR).time)?;
+            if next.hits > best.hits {
+                best = next;
+            }
+            // Backtrack by undoing the last third of the accepted steps.
+            accepted = &accepted[..accepted.len() * 2 / 3];
+        }
+        Ok(best)
+    }
+
+    /// Makes the ten runs of a confirmation. They last for `time`, or as long as the budget allows.
+    fn count_failures(&mut self, candidate: &Candidate, time: Duration) -> Result<Trial, Failure> {
+        let affordable = self.trials.longest_confirmation().max(candidate.time);
+        let candidate = candidate.lasting(time.min(affordable));
+        Ok(self.race(Goal::Confirm, [candidate.into()])?.remove(0))
+    }
+
+    /// Runs a reliable candidate without each of its classes. A variant that still fails reliably replaces it.
+    fn measure_needs(&mut self, confirmation: Trial) -> Result<Shrunk, Failure> {
+        if !confirmation.is_reliable() {
+            return Ok(Shrunk { confirmation, needs: Vec::new() });
+        }
+        let candidate = &confirmation.candidate;
+        let shortened = candidate.lasting(candidate.time.min(confirmation.slowest * TRIAL_MARGIN));
+        let mut classes = candidate.classes();
+        // A change of the load would go with its fault, and the failure may need only that load.
+        for entry in candidate.faults.iter().filter(|entry| entry.load_change().is_some()) {
+            classes.remove(&entry.fault);
+        }
+        let variants = classes.iter().map(|class| shortened.without_class(class));
+        let controls = self.race(Goal::Control, variants)?;
+        let mut needs = Vec::new();
+        for (class, control) in classes.into_iter().zip(&controls) {
+            let is_in_every_hit = self.sufficient.iter().all(|classes| classes.contains(&class));
+            if control.passes >= CONTROL_RUNS && is_in_every_hit {
+                needs.push(class);
+            }
+        }
+        if let Some(smaller) = winner(controls) {
+            let smaller = self.confirm(&[smaller])?;
+            if smaller.is_reliable() {
+                return self.measure_needs(smaller);
+            }
+        }
+        Ok(Shrunk { confirmation, needs })
+    }
+}
+
+fn winner(trials: Vec<Trial>) -> Option<Trial> {
+    trials.into_iter().find(Trial::is_accepted)
+}
+
+/// Returns how long the failure took to show in the last two trials. One trial has too few runs to tell.
+fn recent_delay(accepted: &[Trial]) -> Duration {
+    accepted.iter().rev().take(2).map(|trial| trial.slowest).max().unwrap_or_default()
 }
 
 fn longer(candidate: &Candidate, factor: u32) -> Candidate {
-    Candidate {
-        time: (candidate.time * factor).min(LONGEST_RUN).max(candidate.time),
-        ..candidate.clone()
-    }
-}
-
-fn fails_often(candidate: &mut Candidate, trials: &mut dyn Trials) -> Result<bool, Failure> {
-    Ok(trials.failures(candidate, TRIAL_RUNS, Some(TRIAL_FAILURES))? >= TRIAL_FAILURES)
-}
-
-/// Returns a candidate that fails often, or else one that has failed at least once.
-fn reproduce(starts: &[Candidate], trials: &mut dyn Trials) -> Result<Option<Candidate>, Failure> {
-    let mut rare = None;
-    let candidates = TIME_FACTORS
-        .into_iter()
-        .flat_map(|factor| starts.iter().map(move |start| longer(start, factor)));
-    for mut candidate in candidates {
-        if !trials.has_time() {
-            break;
-        }
-        let needed_failures = Some(1);
-        if trials.failures(&mut candidate, FIRST_RUNS, needed_failures)? == 0 {
-            continue;
-        }
-        // The candidate can fail. Lengthen its runs until it fails often.
-        for mut extended in [1, 2, 4].map(|factor| longer(&candidate, factor)) {
-            if trials.has_time() && fails_often(&mut extended, trials)? {
-                return Ok(Some(extended));
-            }
-        }
-        rare.get_or_insert(candidate);
-    }
-    Ok(rare)
+    candidate.lasting((candidate.time * factor).min(LONGEST_RUN).max(candidate.time))
 }

@@ -4,15 +4,21 @@
 use super::candidate::Candidate;
 use faults::{Entry, Heal, Partition, PartitionShape, PeerScope, Target, Trigger};
 use reader::output::terminal::status::count;
-use reader::verdicts::{Verdict, VerdictDocument, explanation};
+use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::{VerdictDocument, explanation};
 use records::values::duration::text;
 use runner::plans::{ClientCounts, Plan};
 
 /// The number of the step that waits for a healthy cluster. The faults follow it.
 const WAIT_STEP: u64 = 3;
 
-/// Returns the steps in order. `example` is the verdict of a run that followed them.
-pub(super) fn steps(candidate: &Candidate, plan: &Plan, example: &VerdictDocument) -> Vec<String> {
+/// Returns the steps in order. `example` is the verdict of a run that followed them, and had `failure`.
+pub(super) fn steps(
+    candidate: &Candidate,
+    plan: &Plan,
+    example: &VerdictDocument,
+    failure: &DistinctFailure,
+) -> Vec<String> {
     let mut cluster_step = cluster(candidate, plan);
     let mut clients_step = clients(candidate, plan);
     let mut steps = Vec::new();
@@ -42,16 +48,16 @@ pub(super) fn steps(candidate: &Candidate, plan: &Plan, example: &VerdictDocumen
             "When all faults have ended, repeat from step {WAIT_STEP}, for up to {time}."
         ));
     }
-    steps.push(expectation(plan, example));
+    steps.push(expectation(plan, example, failure));
     steps
 }
 
 /// Returns the last step: what the system promises, and how `example` broke the promise.
-fn expectation(plan: &Plan, example: &VerdictDocument) -> String {
-    let broken = example.checks.iter().find(|check| check.verdict == Verdict::Invalid);
+fn expectation(plan: &Plan, example: &VerdictDocument, failure: &DistinctFailure) -> String {
+    let broken = failure.check_in(example);
     let promise =
         broken.map(|check| explanation::promise(check, plan.workload())).unwrap_or_default();
-    format!("Expected: {promise} Observed, for example: {}.", explanation::headline(example))
+    format!("Expected: {promise} Observed, for example: {}.", failure.headline)
 }
 
 /// Returns the step that starts the nodes, with their settings.
@@ -183,13 +189,16 @@ fn load(load: faults::LoadChange) -> String {
         "meanwhile, let the clients send {operations} at {} × the rate",
         load.speedup
     )];
-    if let Some(faults::LoadWeights { read, write, cas, delete, .. }) = load.weights {
+    if let Some(faults::LoadWeights { read, write, cas, delete, .. }) = load.weights
+        && [write, cas, delete] != [read; 3]
+    {
         parts.push(format!(
             "weighted read × {read}, write × {write}, cas × {cas}, delete × {delete}"
         ));
     }
     parts.extend(load.rest_ms.map(|time| format!("resting and working for {time} ms in turn")));
-    parts.extend(load.value_bytes.map(|bytes| format!("with further values of {bytes} bytes")));
+    let value_bytes = load.value_bytes.filter(|bytes| *bytes > 0);
+    parts.extend(value_bytes.map(|bytes| format!("with further values of {bytes} bytes")));
     parts.extend(load.cold_keys.map(|keys| format!("beside {keys} cold keys")));
     parts.join(", ")
 }

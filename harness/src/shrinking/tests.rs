@@ -1,11 +1,13 @@
 //! Tests the search against a simulated probabilistic bug, and the descriptions of faults.
 
-use super::candidate::Candidate;
-use super::search::{Shrunk, Trials, shrink};
+use super::candidate::{Candidate, Variant};
+use super::execution::MeasuredRun;
+use super::search::{Shrunk, shrink};
 use super::steps::{fault, steps};
-use super::trials::MeasuredRun;
+use super::trial::{Goal, Trial, Trials};
 use crate::batch::RunCommand;
 use faults::{Entry, Random, Target, Trigger};
+use reader::verdicts::failures::{DistinctFailure, Gravity, Signature};
 use records::values::exit::Failure;
 use std::time::Duration;
 
@@ -32,30 +34,53 @@ fn start(classes: &[&str]) -> Candidate {
 struct SimulatedBug {
     random: Random,
     percent: u64,
+    /// Whether a run without the failure could have shown it.
+    is_tested: bool,
+    longest_confirmation: Duration,
+}
+
+impl SimulatedBug {
+    fn new(seed: u64, percent: u64) -> Self {
+        let random = Random::new(seed, 0);
+        Self { random, percent, is_tested: true, longest_confirmation: Duration::MAX }
+    }
+
+    fn shrunk(mut self) -> Shrunk {
+        shrink(&starts(), &mut self).unwrap().unwrap()
+    }
+
+    fn run(&mut self, trial: &mut Trial) {
+        let candidate = &trial.candidate;
+        let has = |class: &str| candidate.classes().contains(class);
+        let can_fail =
+            has("kill") && has("pause") && candidate.clients >= 5 && candidate.nodes >= 3;
+        let mut seconds = 4..=candidate.time.as_secs();
+        if can_fail && let Some(second) = seconds.find(|_| self.random.chance(self.percent)) {
+            trial.hits += 1;
+            trial.slowest = trial.slowest.max(Duration::from_secs(second));
+        } else {
+            trial.misses += 1;
+            trial.passes += usize::from(self.is_tested);
+        }
+    }
 }
 
 impl Trials for SimulatedBug {
-    fn failures(
-        &mut self,
-        candidate: &mut Candidate,
-        runs: usize,
-        _: Option<usize>,
-    ) -> Result<usize, Failure> {
-        let has = |class: &str| candidate.faults.iter().any(|entry| entry.fault == class);
-        let can_fail =
-            has("kill") && has("pause") && candidate.clients >= 5 && candidate.nodes >= 3;
-        let mut fails = || (0..candidate.time.as_secs()).any(|_| self.random.chance(self.percent));
-        let mut failures = 0;
-        for _ in 0..runs {
-            if can_fail && fails() {
-                failures += 1;
-            }
+    fn race(&mut self, trials: &mut [Trial]) -> Result<(), Failure> {
+        while !trials.iter().any(Trial::is_accepted)
+            && let Some(trial) = trials.iter_mut().find(|trial| trial.missing_runs() > 0)
+        {
+            self.run(trial);
         }
-        Ok(failures)
+        Ok(())
     }
 
     fn has_time(&self) -> bool {
         true
+    }
+
+    fn longest_confirmation(&self) -> Duration {
+        self.longest_confirmation
     }
 }
 
@@ -69,40 +94,44 @@ fn starts() -> [Candidate; 3] {
 
 #[test]
 fn exactly_what_a_certain_bug_needs_remains() {
-    let mut bug = SimulatedBug { random: Random::new(0, 0), percent: 100 };
-    let shrunk = shrink(&starts(), &mut bug).unwrap().unwrap();
-    assert_eq!(
-        (shrunk.candidate.size().as_str(), shrunk.failures),
-        ("2 faults, 5 clients, 1 key, 3 nodes", 10)
-    );
-    assert!(shrink(&starts()[..2], &mut bug).unwrap().is_none());
+    let Shrunk { confirmation, needs } = SimulatedBug::new(0, 100).shrunk();
+    assert_eq!(confirmation.candidate.size(), "2 faults, 5 clients, 1 key, 3 nodes");
+    assert_eq!(confirmation.hits, 10);
+    assert_eq!(needs, ["kill", "pause"]);
+    assert!(shrink(&starts()[..2], &mut SimulatedBug::new(0, 100)).unwrap().is_none());
+}
+
+#[test]
+fn control_runs_that_tested_nothing_show_no_need() {
+    let shrunk = SimulatedBug { is_tested: false, ..SimulatedBug::new(0, 100) }.shrunk();
+    assert!(shrunk.is_complete() && shrunk.needs.is_empty());
 }
 
 #[test]
 fn each_part_of_a_load_is_dropped_by_itself() {
     let mut candidate = start(&["kill"]);
     candidate.faults[0].how = serde_json::json!({"load": {"rest_ms": 5, "cold_keys": 9}});
-    let parts = |variant: &Candidate| {
-        variant.faults[0].load_change().map(|load| (load.rest_ms, load.cold_keys))
+    let parts = |variant: &Variant| {
+        variant.candidate.faults[0].load_change().map(|load| (load.rest_ms, load.cold_keys))
     };
-    let left = Vec::from_iter(candidate.plainer_faults().iter().map(parts));
+    let left = Vec::from_iter(candidate.plainer().iter().take(3).map(parts));
     assert_eq!(left, [None, Some((Some(5), None)), Some((None, Some(9)))]);
 }
 
 #[test]
-fn a_rare_bug_gets_runs_that_are_long_enough() {
+fn a_rare_bug_gets_runs_that_are_long_enough_and_no_false_cause() {
     let is_shrunk = |seed: &u64| {
-        let mut bug = SimulatedBug { random: Random::new(*seed, 0), percent: 10 };
-        let shrunk = shrink(&starts(), &mut bug).unwrap().unwrap();
-        shrunk.is_reliable() && shrunk.candidate.faults.len() <= 3
+        let Shrunk { confirmation, needs } = SimulatedBug::new(*seed, 10).shrunk();
+        assert!(needs.iter().all(|class| class == "kill" || class == "pause"), "{seed}: {needs:?}");
+        confirmation.is_reliable() && confirmation.candidate.faults.len() == 2
     };
     let shrunk = (0..100).filter(is_shrunk).count();
-    assert!(shrunk >= 70, "{shrunk} of 100");
+    assert!(shrunk >= 90, "{shrunk} of 100");
 }
 
 #[test]
 fn steps_refer_to_each_other_after_a_fault_is_removed() {
-    let smaller = start(&["slow", "pause", "kill"]).fewer_faults().remove(0);
+    let smaller = start(&["slow", "pause", "kill"]).without_class("slow").candidate;
     let steps: Vec<String> = smaller.faults.iter().map(|entry| fault(entry, 5)).collect();
     assert_eq!(
         steps,
@@ -123,7 +152,8 @@ fn steps_name_the_shards_and_the_peers_of_a_partial_partition() {
     let mut faults = start(&["partition"]).faults;
     faults[0].how = serde_json::json!({"from": "map"});
     let example = reader::verdicts::VerdictDocument::provisional("run");
-    let steps = steps(&Candidate::from_plan(&plan).with_faults(faults), &plan, &example);
+    let failure = DistinctFailure::new(Signature::new("crash", ""), Gravity::Crash, "");
+    let steps = steps(&Candidate::from_plan(&plan).with_faults(faults), &plan, &example, &failure);
     assert!(steps[0].contains(", with 4 shards, "), "{steps:?}");
     assert!(steps[3].ends_with("and the leader of the shard map for 50ms."), "{steps:?}");
 }
@@ -149,33 +179,20 @@ fn the_confirmation_gets_the_time_that_its_runs_need() {
 
 #[test]
 fn confirming_runs_are_shortened_to_fit_but_not_below_the_trials() {
-    struct Hurried(Duration);
-    impl Trials for Hurried {
-        fn failures(
-            &mut self,
-            _: &mut Candidate,
-            runs: usize,
-            _: Option<usize>,
-        ) -> Result<usize, Failure> {
-            Ok(runs)
-        }
-        fn has_time(&self) -> bool {
-            true
-        }
-        fn longest_confirmation(&self) -> Duration {
-            self.0
-        }
-    }
-    let time = |limit| shrink(&[start(&[])], &mut Hurried(limit)).unwrap().unwrap().candidate.time;
-    let trial = time(Duration::MAX) / 6;
-    assert_eq!((time(trial * 2), time(Duration::ZERO)), (trial * 2, trial));
+    let seconds = |limit| {
+        let longest_confirmation = Duration::from_secs(limit);
+        let shrunk = SimulatedBug { longest_confirmation, ..SimulatedBug::new(0, 100) }.shrunk();
+        shrunk.confirmation.candidate.time.as_secs()
+    };
+    assert_eq!([100, 11, 0].map(seconds), [16, 11, 8]);
 }
 
 #[test]
 fn an_unconfirmed_result_says_so_and_replaces_no_schedule() {
     let earlier = tempfile::NamedTempFile::new().unwrap();
     let result = |runs, path: &std::path::Path| {
-        super::result(&Shrunk { candidate: start(&[]), failures: runs, runs }, path)
+        let trial = Trial { hits: runs, ..Trial::new(Goal::Confirm, start(&[]).into()) };
+        super::publish::result(&trial, path)
     };
     let absent = earlier.path().with_extension("toml");
     assert!(result(0, &absent).unwrap().starts_with("Not confirmed"));

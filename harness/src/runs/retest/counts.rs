@@ -14,6 +14,15 @@ const FAILURES_FOR_RATE: usize = 5;
 /// By how many the runs that say nothing may outnumber the others.
 const MAX_WASTED: usize = 3;
 
+/// What one run says about one failure.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Failed,
+    /// The run could have shown the failure, and did not. It may have other failures.
+    Passed,
+    Undecided,
+}
+
 #[derive(Default)]
 pub(super) struct RunCounts {
     pub(super) before: FailureRate,
@@ -21,12 +30,18 @@ pub(super) struct RunCounts {
     pub(super) count: Option<usize>,
     pub(super) failures: usize,
     pub(super) passes: usize,
-    pub(super) other_failures: usize,
-    /// The runs that were unknown or did not start.
     pub(super) undecided: usize,
 }
 
 impl RunCounts {
+    pub(super) fn add(&mut self, outcome: Outcome) {
+        match outcome {
+            Outcome::Failed => self.failures += 1,
+            Outcome::Passed => self.passes += 1,
+            Outcome::Undecided => self.undecided += 1,
+        }
+    }
+
     pub(super) fn now(&self) -> FailureRate {
         FailureRate { failures: self.failures, runs: self.failures + self.passes }
     }
@@ -42,7 +57,7 @@ impl RunCounts {
     /// Returns whether to start a run beside those that are `running`.
     pub(super) fn wants_run(&self, running: usize) -> bool {
         let runs = self.now().runs;
-        if self.other_failures + self.undecided >= runs + MAX_WASTED {
+        if self.undecided >= runs + MAX_WASTED {
             return false;
         }
         if self.failures > 0 {
@@ -55,9 +70,9 @@ impl RunCounts {
 
     pub(super) fn exit(&self) -> Exit {
         let has_enough = self.needed_passes().is_some_and(|needed| self.passes >= needed);
-        match (self.failures, self.other_failures) {
-            (1.., _) => Exit::Invalid,
-            (0, 0) if has_enough => Exit::Valid,
+        match self.failures {
+            1.. => Exit::Invalid,
+            0 if has_enough => Exit::Valid,
             _ => Exit::Unknown,
         }
     }
@@ -73,12 +88,11 @@ mod tests {
             (5, 5, "pass", (Exit::Valid, 8)),
             (5, 10, "pass", (Exit::Valid, 12)),
             (5, 10, "unknown pass", (Exit::Valid, 24)),
-            (5, 10, "pass other same", (Exit::Invalid, 3)),
+            (5, 10, "pass unknown same", (Exit::Invalid, 3)),
             (0, 0, "pass same", (Exit::Invalid, 10)),
             (1, 1, "pass", (Exit::Unknown, 8)),
             (2, 50, "pass", (Exit::Unknown, 8)),
             (5, 5, "unknown", (Exit::Unknown, 3)),
-            (5, 5, "other pass", (Exit::Unknown, 16)),
         ] {
             let mut counts =
                 RunCounts { before: FailureRate { failures, runs }, ..RunCounts::default() };
@@ -86,12 +100,11 @@ mod tests {
             let mut started = 0;
             while counts.wants_run(0) {
                 started += 1;
-                match next.next().unwrap() {
-                    "pass" => counts.passes += 1,
-                    "same" => counts.failures += 1,
-                    "other" => counts.other_failures += 1,
-                    _ => counts.undecided += 1,
-                }
+                counts.add(match next.next().unwrap() {
+                    "pass" => Outcome::Passed,
+                    "same" => Outcome::Failed,
+                    _ => Outcome::Undecided,
+                });
             }
             assert_eq!((counts.exit(), started), expected, "{failures} of {runs}, {outcomes}");
         }

@@ -1,109 +1,155 @@
-//! Replays a failed run in the current checkout, until it can say whether the failure is fixed.
+//! Replays a failed run in the current checkout, until it can say whether one of its failures is fixed.
 //!
-//! `counts` decides. The new runs go into the folder of the failed one, so `results/latest` stays put during a bisection.
+//! `baseline` chooses the run to replay, `counts` decides, and `summary` answers for every failure. The new runs go into
+//! the folder of the failed one, so `results/latest` stays put during a bisection.
 
+mod baseline;
 mod counts;
+mod summary;
 
 use super::planning::replay_plan;
 use crate::args::RetestArgs;
-use crate::batch::{FailureRate, RunCommand, RunPool, Symptom, failures};
+use crate::batch::{Jobs, RunCommand, RunPool, Throttle};
 use crate::engine::Signals;
-use crate::nights::journal::NightJournal;
-use counts::RunCounts;
+use baseline::Baseline;
+use counts::{Outcome, RunCounts};
 use reader::output::terminal::style::Style;
-use reader::output::terminal::{self, announce, status};
-use reader::verdicts::{Verdict, explanation};
+use reader::output::terminal::{self, announce};
+use reader::verdicts::failures::{DistinctFailure, failures};
+use reader::verdicts::{VerdictDocument, explanation};
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
 use std::path::Path;
+use std::time::Duration;
+use summary::Answer;
 
-/// Replays the run in `folder` until the counts suffice, and prints whether the `wanted` failure is fixed. `path` is the
-/// folder as it is shown.
+/// Replays the run in `folder` until the counts suffice for the `wanted` failure, and prints which of the run's failures
+/// are fixed. `path` is the folder as it is shown.
 pub(crate) fn retest(
     folder: &RunFolder,
     path: &Path,
-    wanted: &Symptom,
+    all: &[DistinctFailure],
+    wanted: &DistinctFailure,
     args: &RetestArgs,
 ) -> Result<Exit, Failure> {
-    let command = RunCommand::default().with("replay", folder.root().display());
-    let is_exact = folder.exact_json().exists();
+    let baseline = Baseline::choose(folder, wanted);
+    let replayed = baseline.folder.root();
+    let is_exact = baseline.folder.exact_json().exists();
+    let command = RunCommand::default().with("replay", replayed.display());
     let command = command.with_switch("exact", is_exact).with_switch("new-timing", is_exact);
     // A checkout without the system's files says nothing about the fix, so the result is unknown.
     let needs_checkout = true;
-    let plan = replay_plan(&command.parse()?.completed()?, folder.root(), needs_checkout)
+    let plan = replay_plan(&command.parse()?.completed()?, replayed, needs_checkout)
         .map_err(|failure| Failure { exit: Exit::Unknown, ..failure })?;
     let is_quiet = false;
-    announce(is_quiet, "Looking for", &wanted.kind);
-    // The earlier failure rate comes from the run's night or from its folder, whichever saw more failures.
-    let in_night = rate_in_night(folder, wanted).unwrap_or_default();
-    let before = std::cmp::max_by_key(in_night, FailureRate::read(folder), |rate| rate.failures);
-    let count = args.count.map(|count| count as usize);
-    let mut counts = RunCounts { before, count, ..RunCounts::default() };
+    let schedule = if baseline.is_shrunk() { ", with the shrunk schedule" } else { "" };
+    announce(is_quiet, "Looking for", &format!("{}{schedule}", wanted.id()));
+
     let signals = Signals::listen()?;
     let stamp = jiff::Timestamp::now().strftime("%Y%m%d-%H%M%S").to_string();
-    let mut pool = RunPool::new(&folder.retests().join(&stamp), args.jobs, &signals)?;
-    // Every run that has started is awaited, because failing runs may be slower or faster than the others.
-    for number in 1_u64.. {
-        while pool.has_room() && counts.wants_run(pool.running()) {
-            // Another failure must not keep ending the runs before the wanted one appears.
-            let command = command.clone().with_switch("fail-fast", counts.other_failures == 0);
-            pool.add((), command, plan.time);
-        }
-        let Some(((), document)) = pool.wait() else { break };
-        let found = failures(&document, &plan.workload);
-        let is_same = found.iter().any(|(seen, _)| seen.is_same(wanted));
-        let (counter, outcome) = match document.verdict {
-            Verdict::Valid => (&mut counts.passes, "passed"),
-            Verdict::Invalid if is_same => (&mut counts.failures, "failed"),
-            Verdict::Invalid => (&mut counts.other_failures, "failed in another way"),
-            Verdict::Unknown | Verdict::Error => (&mut counts.undecided, "undecided"),
-        };
-        *counter += 1;
-        let line = format!("{outcome}: {}", explanation::headline(&document));
-        announce(is_quiet, &format!("Run {number}"), &line);
+    let pool = RunPool::new(&folder.retests().join(&stamp), u16::MAX, &signals)?;
+    let mut retest = Retest::new(&baseline, all, wanted, args.count);
+    retest.replay(pool, Jobs::new(args.jobs, &plan), &command, plan.time, &signals);
+
+    let answers = retest.answers;
+    for answer in answers.iter().filter(|answer| !answer.is_new) {
+        answer.counts.now().record(&baseline.folder, &answer.failure.id());
     }
-    counts.now().record(folder);
-    let exit = if signals.any() { Exit::Interrupted } else { counts.exit() };
     let runs = RunFolder::at(path).retests().join(stamp);
-    Ok(terminal::print(&summary(&counts, &runs, &Style::stdout()), exit))
+    let text = match args.json {
+        true => summary::json(&answers, &runs, baseline.is_shrunk()),
+        false => summary::text(&answers, &runs, &Style::stdout()),
+    };
+    let exit = if signals.any() { Exit::Interrupted } else { answers[0].counts.exit() };
+    Ok(terminal::print(&text, exit))
 }
 
-/// Returns how often the failure occurred among the runs with the same flags, if the run belongs to a night.
-fn rate_in_night(folder: &RunFolder, wanted: &Symptom) -> Option<FailureRate> {
-    let mut runs = NightJournal::read(folder.root().parent()?.parent()?).ok()?.runs;
-    let combination = runs.iter().find(|run| run.folder == folder.name())?.id.combination;
-    runs.retain(|run| run.id.combination == combination);
-    let failed = runs.iter().filter(|run| run.symptoms.iter().any(|seen| seen.is_same(wanted)));
-    Some(FailureRate { failures: failed.count(), runs: runs.len() })
+/// A retest in progress.
+struct Retest<'a> {
+    baseline: &'a Baseline,
+    /// The followed failure comes first.
+    answers: Vec<Answer>,
+    /// Whether runs end at their first failure. Another failure must not end them before the followed one appears.
+    fails_fast: bool,
 }
 
-/// Says whether the failure is fixed, with its rate before and now. `folder` holds the new runs.
-fn summary(counts: &RunCounts, folder: &Path, style: &Style) -> String {
-    let before = match counts.before {
-        FailureRate { failures: 0, .. } => "once".to_owned(),
-        FailureRate { failures, runs } => format!("{failures} of {runs}"),
-    };
-    let mut text =
-        format!("failed {before} before, {} of {} now", counts.failures, counts.now().runs);
-    let rest = [(counts.other_failures, "failed in another way"), (counts.undecided, "undecided")];
-    for (runs, outcome) in rest.into_iter().filter(|(runs, _)| *runs > 0) {
-        text += &format!("; {} {outcome}", status::count(runs as u64, "more run"));
+impl<'a> Retest<'a> {
+    fn new(
+        baseline: &'a Baseline,
+        all: &[DistinctFailure],
+        wanted: &DistinctFailure,
+        count: Option<u32>,
+    ) -> Self {
+        let count = count.map(|count| count as usize);
+        let mut answers = Vec::from_iter(all.iter().map(|failure| {
+            let before = baseline.rate(&failure.id());
+            let counts = RunCounts { before, count, ..RunCounts::default() };
+            Answer { failure: failure.clone(), is_new: false, counts }
+        }));
+        answers.sort_by_key(|answer| answer.failure != *wanted);
+        Self { baseline, answers, fails_fast: all.len() == 1 || baseline.is_shrunk() }
     }
-    let word = match counts.exit() {
-        Exit::Valid => "FIXED",
-        Exit::Invalid => "NOT FIXED",
-        _ => "UNKNOWN",
-    };
-    let mut lines = vec![style.labelled(word, &text)];
-    lines.push(style.labelled("Runs", &style.path(&folder.to_string_lossy())));
-    if counts.exit() == Exit::Unknown && counts.other_failures == 0 && counts.passes > 0 {
-        let hint = match counts.needed_passes() {
-            Some(runs) => format!("at this rate, a fix takes {runs} passes (`--count {runs}`)"),
-            None => "retest the code without the fix first, to measure how often it fails; \
-                a rare failure needs a larger `--count`"
-                .to_owned(),
-        };
-        lines.push(style.labelled("hint:", &hint));
+
+    /// Executes `command` until the counts suffice. The tag of a run says whether it fails fast.
+    fn replay(
+        &mut self,
+        mut pool: RunPool<bool>,
+        mut jobs: Jobs,
+        command: &RunCommand,
+        time: Duration,
+        signals: &Signals,
+    ) {
+        let mut ended = 0;
+        while !signals.any() {
+            while pool.running() < jobs.limit() && self.answers[0].counts.wants_run(pool.running())
+            {
+                let command = command.clone().with_switch("fail-fast", self.fails_fast);
+                pool.add(self.fails_fast, command, time);
+            }
+            // Every run that has started is awaited, because failing runs may be slower or faster than the others.
+            if pool.running() == 0 {
+                break;
+            }
+            jobs.adjust(pool.running());
+            let Some((fails_fast, document)) = pool.wait_within(Throttle::INTERVAL) else {
+                continue;
+            };
+            ended += 1;
+            let outcome = self.count(&document, fails_fast);
+            let line = format!("{outcome}: {}", explanation::headline(&document));
+            let is_quiet = false;
+            announce(is_quiet, &format!("Run {ended}"), &line);
+        }
     }
-    lines.join("\n") + "\n"
+
+    /// Counts a run for every failure. Returns words for what it says about the followed one.
+    fn count(&mut self, document: &VerdictDocument, fails_fast: bool) -> &'static str {
+        let found = failures(document);
+        let has_failure = !found.is_empty();
+        for failure in found {
+            let seen = std::slice::from_ref(&failure);
+            if self.answers.iter().all(|answer| answer.failure.among(seen).is_none()) {
+                self.answers.push(Answer { failure, is_new: true, counts: RunCounts::default() });
+            }
+        }
+        let was_cut_short = fails_fast && has_failure;
+        for answer in &mut self.answers {
+            match self.baseline.outcome(document, &answer.failure) {
+                // The later runs go on, so this one is no reason to give up.
+                Outcome::Undecided if was_cut_short => {}
+                outcome => answer.counts.add(outcome),
+            }
+        }
+        let outcome = self.baseline.outcome(document, &self.answers[0].failure);
+        if was_cut_short && outcome != Outcome::Failed {
+            self.fails_fast = false;
+        }
+        match outcome {
+            Outcome::Failed => "failed",
+            Outcome::Passed if has_failure => "passed, apart from another failure",
+            Outcome::Passed => "passed",
+            Outcome::Undecided if has_failure => "undecided, with another failure",
+            Outcome::Undecided => "undecided",
+        }
+    }
 }

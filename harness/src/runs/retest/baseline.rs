@@ -1,0 +1,94 @@
+//! The run that a retest replays, how often it failed, and what a replay of it says about a failure.
+
+use super::counts::Outcome;
+use crate::batch::FailureRate;
+use crate::nights::journal::NightJournal;
+use reader::verdicts::failures::{DistinctFailure, Reach, failures};
+use reader::verdicts::{Verdict, VerdictDocument, judging};
+use records::{RunFolder, causes, list_runs};
+
+/// The failed run itself, or the example of its shrunk schedule.
+pub(super) struct Baseline {
+    pub(super) folder: RunFolder,
+    /// The failure that was shrunk, as the example has it. The example is the slowest run of the confirmation.
+    shrunk: Option<DistinctFailure>,
+}
+
+impl Baseline {
+    pub(super) fn choose(run: &RunFolder, wanted: &DistinctFailure) -> Self {
+        Self::of_shrunk(run, wanted).unwrap_or_else(|| Self { folder: run.clone(), shrunk: None })
+    }
+
+    fn of_shrunk(run: &RunFolder, wanted: &DistinctFailure) -> Option<Self> {
+        let cause = causes::find(run, &wanted.id())?;
+        let mut trials = list_runs(&run.shrink_trials()).ok()?.into_iter();
+        let folder = trials.find(|trial| trial.name() == cause.example)?;
+        // A run that was shrunk from elsewhere names the original files, which a replay would not move to this checkout.
+        if judging::original_directory(&folder) != judging::original_directory(run) {
+            return None;
+        }
+        let seen = wanted.among(&judging::read_failures(&folder))?.clone();
+        let shrunk = DistinctFailure { signature: wanted.signature.clone(), ..seen };
+        Some(Self { folder, shrunk: Some(shrunk) })
+    }
+
+    pub(super) fn is_shrunk(&self) -> bool {
+        self.shrunk.is_some()
+    }
+
+    /// Returns the rate from the run's night or from its folder, whichever saw more failures.
+    pub(super) fn rate(&self, id: &str) -> FailureRate {
+        let in_night = rate_in_night(&self.folder, id).unwrap_or_default();
+        std::cmp::max_by_key(in_night, FailureRate::read(&self.folder, id), |rate| rate.failures)
+    }
+
+    /// Returns what a replay says about `failure`.
+    pub(super) fn outcome(&self, replay: &VerdictDocument, failure: &DistinctFailure) -> Outcome {
+        if failure.among(&failures(replay)).is_some() {
+            return Outcome::Failed;
+        }
+        let reach = Reach::of(replay);
+        let is_tested = match &self.shrunk {
+            None => reach.could_show(failure),
+            // The schedule of one failure may lack what another needs.
+            Some(shrunk) if shrunk.signature != failure.signature => false,
+            Some(shrunk) => reach.could_show(shrunk) || outlasts(replay, shrunk),
+        };
+        if is_tested { Outcome::Passed } else { Outcome::Undecided }
+    }
+}
+
+/// Returns whether other failures began only after the replay had passed the faults of the `shrunk` failure, and twice
+/// its time. Such a replay counts even if its cluster then died.
+fn outlasts(replay: &VerdictDocument, shrunk: &DistinctFailure) -> bool {
+    let Some(due) = shrunk.time else { return false };
+    let is_later = |other: &DistinctFailure| {
+        other.time.is_some_and(|time| time.0 / 2 > due.0)
+            && shrunk.faults_before.is_subset(&other.faults_before)
+    };
+    let others = failures(replay);
+    let has_passed = shrunk.check_in(replay).is_some_and(|check| check.verdict == Verdict::Valid);
+    let has_served = replay.coverage.ok_during_faults > 0;
+    has_passed && has_served && !others.is_empty() && others.iter().all(is_later)
+}
+
+/// Returns how often the failure occurred among the runs with the same flags, if the run belongs to a night.
+fn rate_in_night(folder: &RunFolder, id: &str) -> Option<FailureRate> {
+    let journal = NightJournal::read(folder.root().parent()?.parent()?).ok()?;
+    let own = journal.runs.iter().find(|run| run.folder == folder.name())?;
+    let mut rate = FailureRate::default();
+    for run in &journal.runs {
+        if run.id.combination != own.id.combination || run.faults != own.faults {
+            continue;
+        }
+        // The journals of earlier releases have no ids, so the folders of their failed runs are read.
+        let found = if run.reach.is_none() && run.verdict == Verdict::Invalid {
+            judging::read_failures(&RunFolder::at(&folder.root().with_file_name(&run.folder)))
+        } else {
+            run.failures.iter().map(|recorded| recorded.failure.clone()).collect()
+        };
+        rate.runs += 1;
+        rate.failures += usize::from(found.iter().any(|seen| seen.id() == id));
+    }
+    Some(rate)
+}

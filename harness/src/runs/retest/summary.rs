@@ -1,0 +1,105 @@
+//! The answer of a retest for each failure, for the terminal and as JSON.
+
+use super::counts::RunCounts;
+use crate::batch::FailureRate;
+use reader::output::terminal::status;
+use reader::output::terminal::style::Style;
+use reader::verdicts::failures::DistinctFailure;
+use records::values::exit::Exit;
+use records::values::text::printable;
+use serde_json::json;
+use std::path::Path;
+
+/// What the new runs say about one failure.
+pub(super) struct Answer {
+    pub(super) failure: DistinctFailure,
+    /// Whether the original run lacks this failure.
+    pub(super) is_new: bool,
+    pub(super) counts: RunCounts,
+}
+
+impl Answer {
+    /// Returns the word for the terminal, and the code for JSON.
+    fn status(&self) -> (&'static str, &'static str) {
+        match self.counts.exit() {
+            _ if self.is_new => ("ALSO FOUND", "also-found"),
+            Exit::Valid => ("FIXED", "fixed"),
+            Exit::Invalid => ("NOT FIXED", "not-fixed"),
+            _ => ("UNKNOWN", "unknown"),
+        }
+    }
+
+    /// Says how often the failure occurred before, and how often now.
+    fn rates(&self) -> String {
+        let RunCounts { failures, undecided, before, .. } = self.counts;
+        if self.is_new {
+            return format!(
+                "in {}, but not in the original",
+                status::count(failures as u64, "run")
+            );
+        }
+        let before = match before {
+            FailureRate { failures: 0, .. } => "once".to_owned(),
+            FailureRate { failures, runs } => format!("{failures} of {runs}"),
+        };
+        let now = match self.counts.now().runs {
+            0 => return format!("failed {before} before; no run has tested for it now"),
+            runs => format!("failed {before} before, {failures} of {runs} now"),
+        };
+        match undecided {
+            0 => now,
+            runs => format!("{now}; {} undecided", status::count(runs as u64, "more run")),
+        }
+    }
+}
+
+/// Formats two lines for each answer. The first answer is that of the followed failure. `folder` holds the new runs.
+pub(super) fn text(answers: &[Answer], folder: &Path, style: &Style) -> String {
+    let mut lines = Vec::new();
+    for answer in answers {
+        let name = format!("{}: {}", answer.failure.id(), answer.failure.title);
+        lines.push(style.labelled(answer.status().0, &answer.rates()));
+        lines.push(style.labelled("", &printable(&name)));
+    }
+    lines.push(style.labelled("Runs", &style.path(&folder.to_string_lossy())));
+    lines.extend(hint(answers).map(|hint| style.labelled("hint:", &printable(&hint))));
+    lines.join("\n") + "\n"
+}
+
+/// Says how to decide the first answer that is unknown.
+fn hint(answers: &[Answer]) -> Option<String> {
+    let position = answers.iter().position(|answer| answer.counts.exit() == Exit::Unknown)?;
+    let Answer { failure, counts, .. } = &answers[position];
+    if position > 0 {
+        return Some(format!("`--failure {}` follows that failure", failure.id()));
+    }
+    if counts.undecided > counts.passes {
+        let hint = "another failure may hide this one; fix that first, \
+            or shrink this one on the code without the fix";
+        return answers.iter().any(|other| other.counts.failures > 0).then(|| hint.to_owned());
+    }
+    Some(match counts.needed_passes() {
+        Some(runs) => format!("at this rate, a fix takes {runs} passes (`--count {runs}`)"),
+        None => "shrink or retest the code without the fix first, to measure how often it fails; \
+            a rare failure needs a larger `--count`"
+            .to_owned(),
+    })
+}
+
+/// Like [`text`], for programs.
+pub(super) fn json(answers: &[Answer], folder: &Path, is_shrunk: bool) -> String {
+    let failures = Vec::from_iter(answers.iter().map(|answer| {
+        json!({
+            "id": answer.failure.id(),
+            "title": answer.failure.title,
+            "status": answer.status().1,
+            "before": answer.counts.before,
+            "now": answer.counts.now(),
+            "undecided": answer.counts.undecided,
+        })
+    }));
+    let folder = folder.to_string_lossy();
+    let document =
+        json!({"format": 1, "shrunk": is_shrunk, "folder": folder, "failures": failures});
+    format!("{document:#}\n")
+}

@@ -1,0 +1,284 @@
+//! Runs candidates on real nodes with different seeds, and counts how often the wanted failure recurs.
+
+use super::trial::{CONFIRMATIONS, Goal, Trial, Trials};
+use crate::args::ShrinkArgs;
+use crate::batch::{Jobs, RunPool, Throttle};
+use crate::engine::Signals;
+use faults::disk::Confined;
+use reader::output::terminal::announce;
+use reader::verdicts::failures::{DistinctFailure, Reach, failures};
+use reader::verdicts::{Verdict, VerdictDocument, explanation};
+use records::values::duration;
+use records::values::exit::{Exit, Failure};
+use records::{RunFolder, causes, list_runs, write_unmasked};
+use runner::plans::Subject;
+use runner::plans::schedule_text;
+use std::cmp::Reverse;
+use std::fs;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+/// After this many consecutive runs that could not be judged, the environment is considered broken.
+const MAX_ERRORS: usize = 6;
+
+/// The slowest run of the last trial that reproduced the failure. It predicts the confirmation.
+#[derive(Clone, Copy, Default)]
+pub(super) struct MeasuredRun {
+    /// How long the whole run took.
+    pub(super) length: Duration,
+    /// How long its work phase was allowed to take.
+    pub(super) time: Duration,
+}
+
+impl MeasuredRun {
+    /// Returns the time to keep for the confirmation, with a margin for slower runs.
+    pub(super) fn reserve(self, jobs: usize) -> Duration {
+        self.length.mul_f64(1.5) * rounds(jobs)
+    }
+
+    /// Returns the longest work phase with which the confirmation fits into `left`, with a run to spare. A run that
+    /// failed early sets no limit, because a longer one would end just as early.
+    pub(super) fn longest_time(self, left: Duration, jobs: usize) -> Duration {
+        self.length.checked_sub(self.time).map_or(Duration::MAX, |overhead| {
+            Duration::from_secs((left / (rounds(jobs) + 1)).saturating_sub(overhead).as_secs())
+        })
+    }
+}
+
+/// Returns how many runs of the confirmation follow each other.
+fn rounds(jobs: usize) -> u32 {
+    CONFIRMATIONS.div_ceil(jobs) as u32
+}
+
+/// A run in progress.
+struct StartedRun {
+    /// The position of its trial in the race.
+    trial: usize,
+    began: Instant,
+    fails_fast: bool,
+}
+
+pub(super) struct RealTrials<'a> {
+    run: &'a RunFolder,
+    folder: PathBuf,
+    wanted: &'a DistinctFailure,
+    args: &'a ShrinkArgs,
+    jobs: Jobs,
+    signals: Signals,
+    start: Instant,
+    last_seed: u64,
+    errors: usize,
+    /// The names of the examples of all confirmations.
+    examples: Vec<String>,
+    measured: MeasuredRun,
+    known: Subject,
+}
+
+impl<'a> RealTrials<'a> {
+    pub(super) fn new(
+        run: &'a RunFolder,
+        wanted: &'a DistinctFailure,
+        jobs: Jobs,
+        args: &'a ShrinkArgs,
+    ) -> Result<Self, Failure> {
+        let folder = run.shrink_trials();
+        let signals = Signals::listen()?;
+        fs::create_dir_all(&folder).map_err(|e| {
+            Failure::environment(format!("cannot create {}: {e}", folder.display()))
+        })?;
+        Ok(Self {
+            run,
+            folder,
+            wanted,
+            args,
+            jobs,
+            signals,
+            start: Instant::now(),
+            last_seed: 0,
+            errors: 0,
+            examples: Vec::new(),
+            measured: MeasuredRun::default(),
+            known: Subject::default(),
+        })
+    }
+
+    fn schedule(&self, trial: usize) -> PathBuf {
+        self.folder.join(format!("trial-{trial}.toml"))
+    }
+
+    /// Returns the time that is left for trials with this goal. The search leaves some to the confirmation.
+    fn time_left(&self, goal: Goal) -> Duration {
+        let reserve = match goal {
+            Goal::Reproduce | Goal::Reduce => self.measured.reserve(self.jobs.limit()),
+            Goal::Confirm | Goal::Control => Duration::ZERO,
+        };
+        self.args.budget.saturating_sub(self.start.elapsed() + reserve)
+    }
+
+    /// Executes the runs of a race. Those still in progress at its end are killed, and not counted.
+    fn execute(&mut self, trials: &mut [Trial], goal: Goal) -> Result<(), Failure> {
+        let mut pool = RunPool::new(&self.folder, u16::MAX, &self.signals)?;
+        let mut running = vec![0; trials.len()];
+        while !trials.iter().any(Trial::is_accepted) && !self.time_left(goal).is_zero() {
+            while pool.running() < self.jobs.limit()
+                && let Some(position) = next_trial(trials, &running)
+            {
+                let trial = &mut trials[position];
+                if trial.runs() + running[position] == 0 {
+                    self.prepare(trial, position)?;
+                }
+                if !trial.is_refused {
+                    running[position] += 1;
+                    self.start_run(&mut pool, trial, position);
+                }
+            }
+            let Some(open) = trials.iter().position(|trial| trial.missing_runs() > 0) else {
+                break;
+            };
+            self.jobs.adjust(pool.running());
+            let ended = pool.wait_within(self.time_left(goal).min(Throttle::INTERVAL));
+            if self.signals.any() {
+                let command = trials[open].candidate.command(&self.schedule(open));
+                let failure = Failure::usage("interrupted before the search had ended")
+                    .hint(format!("the last candidate was `{command}`"));
+                return Err(Failure { exit: Exit::Interrupted, ..failure });
+            }
+            if let Some((run, document)) = ended {
+                running[run.trial] -= 1;
+                self.track_errors(&document)?;
+                self.count(&mut trials[run.trial], &run, document);
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the schedule of a trial, checks that it can run, and announces it.
+    fn prepare(&mut self, trial: &mut Trial, position: usize) -> Result<(), Failure> {
+        let quiet = self.args.output.quiet;
+        let schedule = self.schedule(position);
+        write_unmasked(&schedule, &schedule_text(&trial.candidate.faults))?;
+        let name = if trial.change.is_empty() { describe(trial) } else { trial.change.clone() };
+        match (trial.candidate.command(&schedule).resolve(&mut self.known), trial.goal) {
+            (Err(failure), _) => {
+                trial.is_refused = true;
+                announce(quiet, "Skipping", &format!("{name}: {failure}"));
+            }
+            (_, Goal::Confirm) => announce(quiet, "Confirming", &name),
+            (_, Goal::Control) => announce(quiet, "Comparing", &name),
+            _ => announce(quiet, "Trying", &name),
+        }
+        Ok(())
+    }
+
+    fn start_run(&mut self, pool: &mut RunPool<StartedRun>, trial: &Trial, position: usize) {
+        self.last_seed += 1;
+        let command =
+            trial.candidate.command(&self.schedule(position)).with("seed", self.last_seed);
+        let fails_fast = command.flags.contains_key("fail-fast");
+        let run = StartedRun { trial: position, began: Instant::now(), fails_fast };
+        pool.add(run, command, trial.candidate.time);
+    }
+
+    /// Adds the outcome of a run to its trial.
+    fn count(&mut self, trial: &mut Trial, run: &StartedRun, document: VerdictDocument) {
+        let found = failures(&document);
+        if let Some(seen) = self.wanted.among(&found) {
+            trial.hits += 1;
+            // The time of a sign includes the start of the cluster, so both values are upper bounds.
+            let work = Duration::from_secs_f64(document.seconds.work);
+            let delay = seen.time.map_or(work, |time| work.min(Duration::from_nanos(time.0)));
+            if delay >= trial.slowest {
+                let length = run.began.elapsed();
+                self.measured = MeasuredRun { length, time: trial.candidate.time };
+                trial.slowest = delay;
+                trial.example = Some(document);
+            }
+        } else if run.fails_fast && !found.is_empty() {
+            // Another failure has ended the run, perhaps before the wanted one could appear.
+            trial.candidate.fixed.flags.remove("fail-fast");
+            return;
+        } else {
+            let faults_before = trial.candidate.classes();
+            let expected = DistinctFailure { faults_before, ..self.wanted.clone() };
+            trial.misses += 1;
+            trial.passes += usize::from(Reach::of(&document).could_show(&expected));
+        }
+        let quiet = self.args.output.quiet;
+        if trial.goal == Goal::Confirm {
+            let progress = format!("{}/{CONFIRMATIONS}", trial.runs());
+            announce(quiet, &progress, &format!("{} failed so far", trial.hits));
+        } else if trial.is_accepted() {
+            let text = format!("in {} of {}: {}", trial.hits, trial.runs(), describe(trial));
+            announce(quiet, "Failed", &text);
+        }
+    }
+
+    /// Counts the consecutive runs that could not be judged, and fails at [`MAX_ERRORS`].
+    fn track_errors(&mut self, document: &VerdictDocument) -> Result<(), Failure> {
+        self.errors = if document.verdict == Verdict::Error { self.errors + 1 } else { 0 };
+        if self.errors == MAX_ERRORS {
+            let failure =
+                Failure::environment(format!("{MAX_ERRORS} runs in a row could not be judged"));
+            return Err(failure.details([explanation::headline(document)]));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the position of the trial that gets the next run. `running` counts the runs in progress of each trial.
+fn next_trial(trials: &[Trial], running: &[usize]) -> Option<usize> {
+    let open = (0..trials.len()).filter(|at| trials[*at].missing_runs() > 0);
+    let waiting = open.clone().filter(|at| running[*at] < trials[*at].missing_runs());
+    // A job that would be idle starts the second run that a variant needs to be accepted.
+    let mut ahead = open
+        .filter(|at| trials[*at].goal == Goal::Reduce && running[*at] + trials[*at].runs() == 1);
+    waiting.min_by_key(|at| Reverse(trials[*at].hits)).or_else(|| ahead.next())
+}
+
+fn describe(Trial { candidate, .. }: &Trial) -> String {
+    let time = duration::text(candidate.time);
+    let text = format!("{}, rate {}, runs of up to {time}", candidate.size(), candidate.rate);
+    let classes = Vec::from_iter(candidate.classes()).join(", ");
+    if classes.is_empty() { text } else { format!("{text} ({classes})") }
+}
+
+/// Removes the trials of `run`, except the `examples` and those of measured causes. A folder that is still in use is
+/// removed next time.
+pub(super) fn tidy(run: &RunFolder, examples: &[String]) {
+    let folder = run.shrink_trials();
+    let causes = causes::read(run);
+    for name in list_runs(&folder).unwrap_or_default().iter().map(RunFolder::name) {
+        if !examples.contains(&name) && causes.iter().all(|cause| cause.example != name) {
+            let _ = Confined::entry(&folder).join(name).remove();
+        }
+    }
+}
+
+impl Trials for RealTrials<'_> {
+    fn race(&mut self, trials: &mut [Trial]) -> Result<(), Failure> {
+        let Some(goal) = trials.first().map(|trial| trial.goal) else { return Ok(()) };
+        if goal == Goal::Confirm && !self.has_time() {
+            let text = "the search has used its part of the `--budget`, so the result may not be the smallest";
+            announce(self.args.output.quiet, "Warning", text);
+        }
+        let result = self.execute(trials, goal);
+        if let [Trial { goal: Goal::Confirm, example: Some(example), .. }] = trials {
+            self.examples.push(example.run.clone());
+        }
+        tidy(self.run, &self.examples);
+        // After an interruption, the hint names one of the schedules.
+        result?;
+        for position in 0..trials.len() {
+            let _ = Confined::entry(&self.schedule(position)).remove();
+        }
+        Ok(())
+    }
+
+    fn has_time(&self) -> bool {
+        !self.time_left(Goal::Reduce).is_zero()
+    }
+
+    fn longest_confirmation(&self) -> Duration {
+        self.measured.longest_time(self.time_left(Goal::Confirm), self.jobs.limit())
+    }
+}

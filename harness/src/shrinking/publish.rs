@@ -1,0 +1,140 @@
+//! Writes the result of shrinking into the run folder, and prints it.
+
+use super::candidate::Candidate;
+use super::execution::tidy;
+use super::search::Shrunk;
+use super::steps::steps;
+use super::trial::{CONTROL_RUNS, Trial};
+use crate::batch::FailureRate;
+use reader::output::report::{self, markdown::escape};
+use reader::output::terminal::{self, style::Style};
+use reader::verdicts::VerdictDocument;
+use reader::verdicts::failures::{DistinctFailure, failures};
+use records::causes::{self, MeasuredCause};
+use records::values::exit::{Exit, Failure};
+use records::values::text::printable;
+use records::{RunFolder, point_latest, write_text, write_unmasked};
+use runner::plans::{Plan, schedule_text};
+use std::path::{Path, PathBuf};
+
+/// The run that is shrunk.
+pub(super) struct FailedRun {
+    pub(super) folder: RunFolder,
+    pub(super) plan: Plan,
+    pub(super) document: VerdictDocument,
+    pub(super) wanted: DistinctFailure,
+    /// Where the shrunk schedule goes. Its steps go beside it.
+    pub(super) schedule: PathBuf,
+}
+
+/// Says how the confirmation went. Fails if an unconfirmed result would replace an earlier `schedule`.
+pub(super) fn result(confirmation: &Trial, schedule: &Path) -> Result<String, Failure> {
+    let size = confirmation.candidate.size();
+    match confirmation.runs() {
+        0 if schedule.exists() => {
+            let text = format!(
+                "the result was not confirmed, so the earlier {} is kept",
+                schedule.display()
+            );
+            let failure =
+                Failure::usage(text).hint("a larger `--budget` or more `--jobs` allow more runs");
+            Err(Failure { exit: Exit::Unknown, ..failure })
+        }
+        0 => Ok(format!("Not confirmed: no run with {size} ended within the budget")),
+        runs => Ok(format!("Failed in {} of {runs} runs with {size}", confirmation.hits)),
+    }
+}
+
+/// Keeps the example of the confirmation. If that was reliable, records the cause for the report, nights and `retest`.
+fn record_cause(shrunk: &Shrunk, run: &FailedRun) -> Result<Option<MeasuredCause>, Failure> {
+    let Shrunk { confirmation, needs } = shrunk;
+    let Some(example) = &confirmation.example else { return Ok(None) };
+    let trials = run.folder.shrink_trials();
+    tidy(&run.folder, std::slice::from_ref(&example.run));
+    point_latest(&trials, &example.run)?;
+    if !confirmation.is_reliable() {
+        return Ok(None);
+    }
+    let cause = MeasuredCause {
+        id: run.wanted.id(),
+        classes: Vec::from_iter(confirmation.candidate.classes()),
+        needs: needs.clone(),
+        failures: confirmation.hits,
+        runs: confirmation.runs(),
+        control_runs: needs.len() * CONTROL_RUNS,
+        example: example.run.clone(),
+    };
+    let rate = FailureRate { failures: cause.failures, runs: cause.runs };
+    rate.record(&RunFolder::at(&trials.join(&example.run)), &cause.id);
+    causes::record(&run.folder, cause.clone())?;
+    report::write(&run.folder).map_err(|error| Failure::environment(error.to_string()))?;
+    crate::nights::refresh_page(&run.folder);
+    Ok(Some(cause))
+}
+
+/// Returns the steps of `candidate`, which end with the wanted failure as `example` has it.
+fn steps_to(example: &VerdictDocument, candidate: &Candidate, run: &FailedRun) -> Vec<String> {
+    let FailedRun { plan, wanted, .. } = run;
+    let found = failures(example);
+    let seen = wanted.among(&found).unwrap_or(wanted);
+    plan.system().own_classes().sync_scope(|| steps(candidate, plan, example, seen))
+}
+
+/// Writes the shrunk schedule, its steps and the cause into the run folder, and prints them.
+pub(super) fn publish(shrunk: &Shrunk, run: &FailedRun, is_json: bool) -> Result<Exit, Failure> {
+    let confirmation = &shrunk.confirmation;
+    let candidate = &confirmation.candidate;
+    let path = &run.schedule;
+    let here = std::env::current_dir().unwrap_or_default();
+    let shown = path.strip_prefix(here).unwrap_or(path);
+    let command = candidate.command(shown).to_string();
+    let result = result(confirmation, shown)?;
+    let schedule = schedule_text(&candidate.faults);
+    write_unmasked(path, &format!("# {result}:\n# {command}\n{schedule}"))?;
+    let example = confirmation.example.as_ref().unwrap_or(&run.document);
+    let steps = steps_to(example, candidate, run);
+    let mut list = String::new();
+    for (number, step) in (1..).zip(&steps) {
+        list += &format!("{number}. {}\n", escape(step));
+    }
+    let page = format!("# Steps to reproduce\n\n{list}\n{result}:\n\n    {command}\n");
+    write_text(&path.with_extension("md"), &page)?;
+    let cause = record_cause(shrunk, run)?;
+    let text = if is_json {
+        let document = serde_json::json!({
+            "format": 1, "runs": confirmation.runs(), "failures": confirmation.hits, "faults": candidate.faults.len(),
+            "schedule": path.to_string_lossy(), "command": command, "steps": steps, "example": example.run,
+            "id": run.wanted.id(), "cause": cause,
+        });
+        format!("{document:#}\n")
+    } else {
+        terminal_text(shrunk, cause, &steps, &result, &shown.with_extension("md"), &command)
+    };
+    Ok(terminal::print(&text, if shrunk.is_complete() { Exit::Valid } else { Exit::Unknown }))
+}
+
+/// Formats the numbered steps for the terminal, followed by the result and the command that repeats the failure.
+fn terminal_text(
+    shrunk: &Shrunk,
+    cause: Option<MeasuredCause>,
+    steps: &[String],
+    result: &str,
+    steps_file: &Path,
+    command: &str,
+) -> String {
+    let style = Style::stdout();
+    let mut lines = vec![style.plain("────────────")];
+    for (number, step) in (1..).zip(steps) {
+        lines.push(style.labelled(&format!("{number}."), &printable(step)));
+    }
+    lines.push(String::new());
+    let label = if shrunk.is_complete() { "Shrunk" } else { "Unfinished" };
+    lines.push(style.labelled(label, result));
+    lines.extend(cause.map(|cause| style.labelled("Cause", &printable(&cause.to_string()))));
+    lines.push(style.labelled("Steps", &style.path(&steps_file.to_string_lossy())));
+    lines.push(style.command("Repeat", command));
+    if !shrunk.is_complete() {
+        lines.push(style.labelled("hint:", "a larger `--budget` allows more trials"));
+    }
+    lines.join("\n") + "\n"
+}

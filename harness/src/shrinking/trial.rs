@@ -1,0 +1,108 @@
+//! The runs of one candidate, and the rules that say when they are enough.
+
+use super::candidate::{Candidate, Variant};
+use reader::verdicts::VerdictDocument;
+use records::values::exit::Failure;
+use std::time::Duration;
+
+/// How many runs confirm the result, and how many of them must fail.
+pub(super) const CONFIRMATIONS: usize = 10;
+const RELIABLE: usize = 9;
+/// By how many the hits of an accepted variant outnumber its misses.
+const LEAD: usize = 2;
+/// How many runs without a class must pass to show that the class is needed.
+pub(super) const CONTROL_RUNS: usize = 3;
+
+/// What a trial asks about its candidate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Goal {
+    /// Does it fail at all?
+    Reproduce,
+    /// Does it fail in most runs?
+    Reduce,
+    /// How many of ten runs fail?
+    Confirm,
+    /// Does it fail in no run, or in most?
+    Control,
+}
+
+/// A candidate with the outcomes of its runs so far.
+#[derive(Clone, Debug)]
+pub(super) struct Trial {
+    pub(super) goal: Goal,
+    /// See [`Variant::change`].
+    pub(super) change: String,
+    pub(super) candidate: Candidate,
+    /// The runs that had the failure.
+    pub(super) hits: usize,
+    pub(super) misses: usize,
+    /// The misses that could have shown the failure.
+    pub(super) passes: usize,
+    /// The longest time that clients worked before the failure showed.
+    pub(super) slowest: Duration,
+    /// The verdict of that slowest run.
+    pub(super) example: Option<VerdictDocument>,
+    /// Whether the candidate cannot run. For example, its faults may exceed the budget of a smaller cluster.
+    pub(super) is_refused: bool,
+}
+
+impl Trial {
+    pub(super) fn new(goal: Goal, Variant { change, candidate }: Variant) -> Self {
+        Self {
+            goal,
+            change,
+            candidate,
+            hits: 0,
+            misses: 0,
+            passes: 0,
+            slowest: Duration::ZERO,
+            example: None,
+            is_refused: false,
+        }
+    }
+
+    pub(super) fn runs(&self) -> usize {
+        self.hits + self.misses
+    }
+
+    pub(super) fn is_reliable(&self) -> bool {
+        self.hits >= RELIABLE
+    }
+
+    /// Returns whether the search goes on with this candidate.
+    pub(super) fn is_accepted(&self) -> bool {
+        match self.goal {
+            Goal::Reproduce => self.hits > 0,
+            Goal::Reduce | Goal::Control => self.hits >= self.misses + LEAD,
+            Goal::Confirm => false,
+        }
+    }
+
+    /// Returns how many more runs are certainly needed. The trial is decided if there are none.
+    pub(super) fn missing_runs(&self) -> usize {
+        if self.is_refused || self.is_accepted() {
+            return 0;
+        }
+        match self.goal {
+            Goal::Confirm => CONFIRMATIONS.saturating_sub(self.runs()),
+            Goal::Control if self.hits == 0 && self.misses - self.passes < CONTROL_RUNS => {
+                CONTROL_RUNS.saturating_sub(self.passes)
+            }
+            // A miss takes the whole time of a run, so only a candidate that has failed is allowed one.
+            _ => usize::from(self.misses <= self.hits.min(1)),
+        }
+    }
+}
+
+/// Runs candidates.
+pub(super) trait Trials {
+    /// Adds runs to the trials, preferring the first ones, until one is accepted, all are decided, or the budget is
+    /// spent. May change a candidate's flags to expose the failure.
+    fn race(&mut self, trials: &mut [Trial]) -> Result<(), Failure>;
+
+    /// Returns whether the time budget allows another trial, and the confirmation after it.
+    fn has_time(&self) -> bool;
+
+    /// Returns the longest work phase with which the confirmation fits into the budget.
+    fn longest_confirmation(&self) -> Duration;
+}

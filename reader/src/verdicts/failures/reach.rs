@@ -1,0 +1,118 @@
+//! Decides what a run says about the failure of another run: whether it has that failure too, or could have shown it.
+
+use super::{DistinctFailure, Gravity, failures};
+use crate::verdicts::explanation::UNTOLD_KINDS;
+use crate::verdicts::{CheckName, Reason, Verdict, VerdictDocument};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+impl DistinctFailure {
+    /// Returns this failure as another run has it. That run may have the evidence that tells what a missed write is.
+    pub fn among<'a>(&self, found: &'a [Self]) -> Option<&'a Self> {
+        found.iter().find(|seen| {
+            let kinds = (self.signature.kind.as_str(), seen.signature.kind.as_str());
+            self.signature.may_equal(&seen.signature)
+                || matches!(kinds, ("missed-write", "stale-read" | "lost-write"))
+        })
+    }
+
+    /// Returns whether `wanted` may go unseen beside this failure, or may be this failure under another signature.
+    fn may_hide(&self, wanted: &Self) -> bool {
+        let is_untold = |failure: &Self| UNTOLD_KINDS.contains(&failure.signature.kind.as_str());
+        match (wanted.gravity, self.gravity) {
+            (Gravity::Stall, Gravity::Stall | Gravity::Crash) => true,
+            // A function in the backtrace may only have been renamed.
+            (Gravity::Crash, Gravity::Crash) => self.title == wanted.title,
+            _ => self.check == wanted.check && (is_untold(self) || is_untold(wanted)),
+        }
+    }
+}
+
+/// What a run has tested. By default, that is nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Reach {
+    /// The classes of the faults that had an effect.
+    pub classes: BTreeSet<String>,
+    /// Whether the run tested all that it was asked to.
+    is_covered: bool,
+    /// The checks that reached a verdict. Empty if the run was cut short, or its clients saw too little.
+    checks: BTreeSet<String>,
+    failures: Vec<DistinctFailure>,
+}
+
+impl Reach {
+    pub fn of(document: &VerdictDocument) -> Self {
+        let named = |name| document.checks.iter().find(|check| check.is(name));
+        let has_passed = |name| named(name).is_some_and(|check| check.verdict == Verdict::Valid);
+        let is_covered = has_passed(CheckName::Coverage);
+        let has_ended_early =
+            document.checks.iter().any(|check| check.reason() == Some(Reason::EndedEarly));
+        let is_whole = !has_ended_early && (is_covered || has_passed(CheckName::Recovery));
+        // A run of the user's programs has no check `power`.
+        let has_power = named(CheckName::Power).is_none() || has_passed(CheckName::Power);
+        let mut checks = BTreeSet::new();
+        if is_whole && has_power && document.is_final() {
+            let decided = document.checks.iter().filter(|check| {
+                matches!(check.verdict, Verdict::Valid | Verdict::Invalid)
+                    && check.unknown.is_empty()
+            });
+            checks.extend(decided.map(|check| check.name.clone()));
+        }
+        let effective = document.coverage.faults.iter().filter(|(_, class)| class.effective > 0);
+        let classes = effective.map(|(name, _)| name.clone()).collect();
+        Self { classes, is_covered, checks, failures: failures(document) }
+    }
+
+    /// Returns whether this run, which lacks `wanted`, has tested for it. The caller must know that the run was asked
+    /// to play the faults with which `wanted` was found.
+    pub fn could_show(&self, wanted: &DistinctFailure) -> bool {
+        let has_faults = wanted.faults_before.is_subset(&self.classes);
+        self.checks.contains(&wanted.check)
+            && (self.is_covered || has_faults)
+            && !self.failures.iter().any(|other| other.may_hide(wanted))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::verdicts::Check;
+    use crate::verdicts::failures::Signature;
+
+    fn failure(kind: &str) -> DistinctFailure {
+        let (check, gravity) = match kind {
+            "crash" => ("crashes", Gravity::Crash),
+            "not-served" => ("recovery", Gravity::Stall),
+            _ => ("linearizable", Gravity::WrongAnswer),
+        };
+        let failure = DistinctFailure::new(Signature::new(kind, ""), gravity, kind);
+        DistinctFailure { check: check.into(), faults_before: ["kill".into()].into(), ..failure }
+    }
+
+    #[test]
+    fn a_run_could_show_a_failure_if_it_tested_for_it_and_no_other_hides_it() {
+        for (wanted, other, unknown_checks, kills, expected) in [
+            ("stale-read", "crash", "", 1, true),
+            ("stale-read", "crash", "coverage", 1, true),
+            ("stale-read", "crash", "coverage", 0, false),
+            ("stale-read", "crash", "coverage recovery", 1, false),
+            ("stale-read", "crash", "power", 1, false),
+            ("stale-read", "crash", "linearizable", 1, false),
+            ("lost-write", "stale-read", "", 1, true),
+            ("lost-write", "missed-write", "", 1, false),
+            ("illegal-order", "stale-read", "", 1, false),
+            ("not-served", "crash", "", 1, false),
+        ] {
+            let checks = ["linearizable", "crashes", "recovery", "coverage", "power"].map(|name| {
+                let is_unknown = unknown_checks.contains(name);
+                Check::new(name, if is_unknown { Verdict::Unknown } else { Verdict::Valid }, "")
+            });
+            let mut document = VerdictDocument::of("run", checks.to_vec());
+            document.coverage.faults.entry("kill".into()).or_default().effective = kills;
+            let reach = Reach { failures: vec![failure(other)], ..Reach::of(&document) };
+            let could_show = reach.could_show(&failure(wanted));
+            assert_eq!(could_show, expected, "{wanted} beside {other}; {unknown_checks}");
+        }
+    }
+}
