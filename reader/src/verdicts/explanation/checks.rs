@@ -65,6 +65,7 @@ impl Check {
         match self.known_name() {
             _ if self.weaker_promise().is_some() => "consistency",
             Some(CheckName::Coverage) => "fault coverage",
+            Some(CheckName::Power) if has_passed => "enough successful operations",
             Some(CheckName::Power) => "enough answers",
             Some(CheckName::Crashes) if has_passed => "no unexpected exit",
             Some(CheckName::Replicas) if has_passed => "equal replicas",

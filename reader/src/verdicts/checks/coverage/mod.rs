@@ -304,7 +304,7 @@ pub(super) fn counted(count: u64, noun: &str) -> String {
     format!("{} {noun}{ending}", thousands(count))
 }
 
-/// Counts the faults in words: `2 kills (including 1 orderly stop), 4 partitions, 1 other fault without effect`.
+/// Counts the faults in words: `2 kills (including 1 orderly stop), 4 partitions, 1 more fault that had no visible effect`.
 fn describe_faults(facts: &Facts<'_>, coverage: &Coverage) -> String {
     let mut texts = Vec::new();
     for (class, counts) in coverage.faults.iter().filter(|(_, counts)| counts.effective > 0) {
@@ -317,7 +317,7 @@ fn describe_faults(facts: &Facts<'_>, coverage: &Coverage) -> String {
     }
     let ineffective = facts.injections.iter().filter(|fault| fault.ineffective.is_some()).count();
     if ineffective > 0 {
-        texts.push(counted(ineffective as u64, "other fault") + " without effect");
+        texts.push(counted(ineffective as u64, "more fault") + " that had no visible effect");
     }
     texts.join(", ")
 }

@@ -275,7 +275,7 @@ fn a_small_form_counts_in_its_class_as_in_the_report() {
     let vain = Receipt { effective: false, ..fault("kill", 1, 60) };
     let check =
         judge("kv", "15 write 1; 25 read 1; 90 read 1", &[fault("kill", 1, 20), orderly, vain]);
-    let faults = "2 kills (including 1 orderly stop), 1 other fault without effect";
+    let faults = "2 kills (including 1 orderly stop), 1 more fault that had no visible effect";
     assert_eq!(check.message, format!("{faults} · 1 operation succeeded during faults"));
 }
 
