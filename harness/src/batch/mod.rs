@@ -4,12 +4,14 @@
 //! a failure without the details that differ between two runs. `throttle` finds out how many runs the machine bears,
 //! and `rate` how many passes show that a failure has stopped.
 //! For `shrink` and `retest`, `choice` finds the failure to follow, and `jobs` the number of runs at a time.
+//! For series and nights, `steering` chooses the classes of faults that a run leaves out.
 
 mod choice;
 mod command;
 mod jobs;
 mod pool;
 mod rate;
+mod steering;
 mod symptom;
 mod throttle;
 
@@ -18,5 +20,6 @@ pub(crate) use command::RunCommand;
 pub(crate) use jobs::Jobs;
 pub(crate) use pool::{RunEnd, RunPool};
 pub(crate) use rate::FailureRate;
+pub(crate) use steering::{Steering, halts_faults};
 pub(crate) use symptom::{Symptom, failure_of, failure_time, failures, symptoms};
 pub(crate) use throttle::Throttle;

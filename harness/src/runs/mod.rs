@@ -1,12 +1,14 @@
 //! Executes the runs of one command line, and shows them in the terminal.
 //!
 //! `planning` makes the plan. `single` gives one run its folder and hands it to the engine or the emulator. `series`
-//! repeats that with further seeds, and `retest` replays a failed run until it can say whether the failure is fixed.
+//! repeats that with further seeds, and counts the failures in a `tally`.
+//! `retest` replays a failed run until it can say whether the failure is fixed.
 
 mod planning;
 mod retest;
 mod series;
 mod single;
+mod tally;
 
 pub(crate) use planning::{first_plan, moments_file};
 pub(crate) use retest::retest;

@@ -2,16 +2,19 @@
 //!
 //! Each run has its own folder and the next seed. The worst exit code wins, so a violation is never hidden by a later
 //! run. An interruption ends the series, even if it arrives between two runs. With `--until-failure`, the first run
-//! that is invalid or could not be judged ends the series too.
+//! that is invalid or could not be judged ends the series too. After a failure, some runs leave out classes of faults
+//! ([`Steering`]), and the series ends with a table of its distinct failures.
 
 use super::planning::moments_file;
 use super::single::{announce, context, execute_one};
+use super::tally::FailureTally;
 use crate::args::RunArgs;
-use crate::batch::{FailureRate, RunCommand, RunEnd, RunPool, Throttle, failure_of};
+use crate::batch::{FailureRate, RunCommand, RunEnd, RunPool, Steering, Throttle};
 use crate::engine::{RunResult, Signals};
 use crate::exact;
 use reader::output::terminal::style::Style;
 use reader::output::terminal::{self, Terminal, status, summary};
+use reader::verdicts::failures::{DistinctFailure, Gravity, failures};
 use reader::verdicts::judging;
 use reader::verdicts::{Verdict, VerdictDocument};
 use records::values::exit::{Exit, Failure};
@@ -19,6 +22,8 @@ use records::values::seed::Seed;
 use records::{RunFolder, point_latest};
 use runner::plans::Plan;
 use runner::recording::stall::{Stalls, WaitMeter};
+use serde::Serialize;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// How soon a series passes a signal on to its child processes.
@@ -28,13 +33,17 @@ const SIGNAL_DELAY: Duration = Duration::from_millis(200);
 pub(crate) fn run_series(args: &RunArgs, first: &Plan, signals: &Signals) -> Result<Exit, Failure> {
     // Open the replayed run now, because its path may be the link `latest`, which the first run changes.
     let original = args.replay.as_deref().map(RunFolder::open).transpose()?;
+    let steering =
+        if original.is_some() { Steering::default() } else { Steering::new(&args.request, first) };
     let mut series = Series {
         args,
         first,
         signals,
         worst: Exit::Valid,
         verdicts: Vec::new(),
-        failed: Vec::new(),
+        steering,
+        tally: FailureTally::default(),
+        groups: BTreeMap::new(),
         conclusion: None,
     };
     if args.jobs > 1 {
@@ -42,8 +51,8 @@ pub(crate) fn run_series(args: &RunArgs, first: &Plan, signals: &Signals) -> Res
     } else {
         series.run_in_turn()?
     }
-    let Series { worst, verdicts, failed, conclusion, .. } = series;
-    record_rate(original.as_ref(), failed, verdicts.len());
+    let Series { worst, verdicts, tally, groups, conclusion, .. } = series;
+    groups.values().for_each(|group| group.record_rates(original.as_ref()));
     let worst = if signals.any() { worst.worse(Exit::Interrupted) } else { worst };
     if args.output.json {
         return Ok(worst);
@@ -52,28 +61,69 @@ pub(crate) fn run_series(args: &RunArgs, first: &Plan, signals: &Signals) -> Res
     if args.replay.is_some() {
         text.push_str(&summary::recurrence(&verdicts, &Style::stdout()));
     }
-    text.extend(conclusion);
+    text.push_str(&tally.table(&Style::stdout()));
+    text.extend(conclusion.map(|(_, text)| text));
     Ok(terminal::print(&text, worst))
 }
 
-/// Records for `retest` how many runs failed like the `original`, or else like the first one that `failed`.
-fn record_rate(original: Option<&RunFolder>, mut failed: Vec<RunFolder>, runs: usize) {
-    let Some(wanted) = original.or(failed.first()).and_then(failure_of) else { return };
-    failed.retain(|folder| failure_of(folder).is_some_and(|seen| seen.is_same(&wanted)));
-    let rate = FailureRate { failures: failed.len(), runs };
-    failed.iter().chain(original).for_each(|folder| rate.record(folder));
+/// The runs that had the same `--faults`. Only among them does a failure have one rate.
+#[derive(Default)]
+struct RunGroup {
+    runs: usize,
+    /// Each failed run, with the ids of its failures.
+    failed: Vec<(RunFolder, Vec<String>)>,
 }
 
-/// A series in progress. Its runs are numbered from 0.
+impl RunGroup {
+    /// Records for `retest` the rate of each failure, in the runs that have it and in the replayed `original`.
+    fn record_rates(&self, original: Option<&RunFolder>) {
+        let mut counts = BTreeMap::<&String, usize>::new();
+        for id in self.failed.iter().flat_map(|(_, ids)| ids) {
+            *counts.entry(id).or_default() += 1;
+        }
+        let original =
+            original.map(|folder| (folder.clone(), ids(&judging::read_failures(folder))));
+        for (folder, ids) in self.failed.iter().chain(&original) {
+            for id in ids {
+                let failures = counts.get(id).copied().unwrap_or(0);
+                FailureRate { failures, runs: self.runs }.record(folder, id);
+            }
+        }
+    }
+}
+
+fn ids(failures: &[DistinctFailure]) -> Vec<String> {
+    failures.iter().map(DistinctFailure::id).collect()
+}
+
+/// One run of a series.
+struct SeriesRun {
+    /// Counts from 0.
+    number: u64,
+    /// The value of `--faults`, if the run leaves out classes.
+    faults: Option<String>,
+}
+
+/// A line of `--json`. Readers expect a verdict in every line, so the tally has no line of its own.
+#[derive(Serialize)]
+struct JsonLine<'a> {
+    #[serde(flatten)]
+    document: &'a VerdictDocument,
+    series: &'a FailureTally,
+}
+
+/// A series in progress.
 struct Series<'a> {
     args: &'a RunArgs,
     first: &'a Plan,
     signals: &'a Signals,
     worst: Exit,
     verdicts: Vec<Verdict>,
-    failed: Vec<RunFolder>,
-    /// What is printed at the end about the first invalid run.
-    conclusion: Option<String>,
+    steering: Steering,
+    tally: FailureTally,
+    groups: BTreeMap<Option<String>, RunGroup>,
+    /// What is printed at the end about the first run with the gravest failure.
+    conclusion: Option<(Gravity, String)>,
 }
 
 impl Series<'_> {
@@ -94,28 +144,54 @@ impl Series<'_> {
             || self.args.until_failure && matches!(exit, Exit::Invalid | Exit::Error)
     }
 
-    /// Prints the line of a judged run, and the first violation of the series.
-    fn show(&mut self, number: u64, document: &VerdictDocument, plan: &Plan, folder: &RunFolder) {
-        let style = Style::stdout();
-        let is_json = self.args.output.json;
-        let seed = self.seed(number).to_string();
-        let place = folder.root().display().to_string();
+    /// Chooses the faults of run `number`, and announces them if they are not those of the command line.
+    fn steer(&mut self, number: u64) -> SeriesRun {
+        let faults = self.steering.next_faults();
+        if let Some(faults) = &faults {
+            let text = format!(
+                "run {} has `--faults {faults}`, to find other failures",
+                self.label(number)
+            );
+            terminal::announce(self.args.output.quiet, "Steering", &text);
+        }
+        SeriesRun { number, faults }
+    }
+
+    /// Notes the failures of a judged run, and shows the run.
+    fn add(&mut self, run: SeriesRun, document: &VerdictDocument, plan: &Plan, folder: &RunFolder) {
+        let found = failures(document);
+        self.steering.add(folder, &found);
+        self.tally.add(&folder.root().to_string_lossy(), &found, run.faults.is_some());
+        self.show_line(run.number, document, folder);
+        let group = self.groups.entry(run.faults).or_default();
+        group.runs += 1;
+        let Some(gravest) = found.first() else { return };
+        group.failed.push((folder.clone(), ids(&found)));
+        let is_graver = self.conclusion.as_ref().is_none_or(|(shown, _)| gravest.gravity > *shown);
+        if is_graver && !self.args.output.json {
+            let style = Style::stdout();
+            let seed = Some(self.seed(run.number).to_string());
+            let context = summary::Context { seed, ..context(plan, folder) };
+            terminal::print(&summary::first_failure(document, &context, &style), Exit::Invalid);
+            let text = summary::series_conclusion(document, &context, &style);
+            self.conclusion = Some((gravest.gravity, text));
+        }
+    }
+
+    fn show_line(&self, number: u64, document: &VerdictDocument, folder: &RunFolder) {
         exact::show_comparison(folder, self.args.output.quiet);
-        let line = match is_json {
-            true => summary::json_line(document),
-            false => Ok(summary::one_line(document, &self.label(number), &seed, &place, &style)),
+        let line = if self.args.output.json {
+            serde_json::to_string(&JsonLine { document, series: &self.tally })
+                .map(|text| text + "\n")
+                .map_err(|error| Failure::environment(format!("cannot write the verdict: {error}")))
+        } else {
+            let seed = self.seed(number).to_string();
+            let place = folder.root().to_string_lossy();
+            Ok(summary::one_line(document, &self.label(number), &seed, &place, &Style::stdout()))
         };
         // A violation counts even if its line cannot be printed.
         if let Err(failure) = line.and_then(|line| terminal::to_stdout(&line)) {
             terminal::failure(&failure);
-        }
-        if document.verdict == Verdict::Invalid {
-            self.failed.push(folder.clone());
-        }
-        if document.verdict == Verdict::Invalid && self.conclusion.is_none() && !is_json {
-            let context = summary::Context { seed: Some(seed), ..context(plan, folder) };
-            terminal::print(&summary::first_failure(document, &context, &style), Exit::Invalid);
-            self.conclusion = Some(summary::series_conclusion(document, &context, &style));
         }
     }
 
@@ -142,15 +218,18 @@ impl Series<'_> {
         let args = self.args;
         let first = self.first;
         let seed = self.seed(number);
+        let run = self.steer(number);
         let plan = if number == 0 || args.replay.is_some() {
             first.clone()
         } else if args.request.schedule.is_some() {
             first.with_seed(seed)
         } else {
-            Plan::resolve_for(&args.request, seed, first.subject.clone())?
+            let mut request = args.request.clone();
+            request.faults = run.faults.clone().or(request.faults);
+            Plan::resolve_for(&request, seed, first.subject.clone())?
         };
         let (finished, folder) = execute_one(args, &plan, self.signals)?;
-        self.show(number, &finished.verdict, &plan, &folder);
+        self.add(run, &finished.verdict, &plan, &folder);
         Ok(finished)
     }
 
@@ -197,12 +276,12 @@ impl Series<'_> {
                     announce_slowing(throttle.limit(), quiet);
                 }
             }
-            let Some((number, end)) = pool.wait_for(SIGNAL_DELAY) else { continue };
+            let Some((run, end)) = pool.wait_for(SIGNAL_DELAY) else { continue };
             // A run that another run has cut short counts only if it found a violation.
             if decisive.is_some() && end.exit == Exit::Interrupted {
                 continue;
             }
-            let ends_series = self.add_child(number, &end);
+            let ends_series = self.add_child(run, &end);
             if ends_series {
                 decisive.get_or_insert(end.document.run);
             }
@@ -217,29 +296,28 @@ impl Series<'_> {
     }
 
     /// Announces and starts run `number`. A replay takes its seed from the original run.
-    fn start_child(&self, pool: &mut RunPool<u64>, number: u64, mut command: RunCommand) {
+    fn start_child(&mut self, pool: &mut RunPool<SeriesRun>, number: u64, mut command: RunCommand) {
         let seed = self.seed(number);
         let text = format!("run {} with seed {seed}", self.label(number));
         terminal::announce(self.args.output.quiet, "Starting", &text);
         if self.args.replay.is_none() {
             command = command.with("seed", seed);
         }
-        pool.add(number, command, self.first.time);
+        let run = self.steer(number);
+        if let Some(faults) = &run.faults {
+            command = command.with("faults", faults);
+        }
+        pool.add(run, command, self.first.time);
     }
 
     /// Prints and counts the run of a child process. Returns whether it ends the series.
-    fn add_child(&mut self, number: u64, end: &RunEnd) -> bool {
+    fn add_child(&mut self, run: SeriesRun, end: &RunEnd) -> bool {
         let RunEnd { document, exit, errors } = end;
         if *exit == Exit::Interrupted && document.run.is_empty() {
             self.worst = self.worst.worse(*exit);
             return false;
         }
-        self.show(
-            number,
-            document,
-            self.first,
-            &RunFolder::at(&self.args.results.join(&document.run)),
-        );
+        self.add(run, document, self.first, &RunFolder::at(&self.args.results.join(&document.run)));
         if matches!(exit, Exit::Usage | Exit::Error) {
             terminal::to_stderr(errors);
         }

@@ -2,11 +2,13 @@
 
 use super::planning::moments_file;
 use crate::args::RunArgs;
+use crate::batch::{RunCommand, Steering, halts_faults};
 use crate::engine::{self, RunResult, Signals};
 use crate::exact;
 use reader::output::terminal::style::Style;
 use reader::output::terminal::{self, Terminal, status, summary};
 use reader::verdicts::VerdictDocument;
+use reader::verdicts::failures::failures;
 use reader::verdicts::judging;
 use records::RunFolder;
 use records::event::{Event, Sink};
@@ -15,6 +17,9 @@ use runner::plans::Plan;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// The `--count` of the command that looks further. A series mends a wrong guess of the classes to leave out.
+const FURTHER_RUNS: u32 = 8;
 
 /// Executes the only run of a command, and prints its summary.
 pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Result<Exit, Failure> {
@@ -26,9 +31,37 @@ pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Resu
     } else if let Some(text) = exact::stop_summary(&folder, &style) {
         text
     } else {
-        summary::render(&finished.verdict, &context(plan, &folder), &style)
+        let mut text = summary::render(&finished.verdict, &context(plan, &folder), &style);
+        let further = further_command(args, plan, &folder, &finished.verdict);
+        text.extend(further.map(|command| style.command("Find more", &command.to_string()) + "\n"));
+        text
     };
     Ok(terminal::print(&text, finished.exit))
+}
+
+/// Returns the command that looks for other failures, if a crash or a stall came after a fault.
+fn further_command(
+    args: &RunArgs,
+    plan: &Plan,
+    folder: &RunFolder,
+    document: &VerdictDocument,
+) -> Option<RunCommand> {
+    let mut halts = failures(document);
+    halts.retain(|failure| halts_faults(failure) && !failure.faults_before.is_empty());
+    if halts.is_empty() || args.replay.is_some() || plan.bug.is_some() {
+        return None;
+    }
+    let mut steering = Steering::new(&args.request, plan);
+    steering.add(folder, &halts);
+    let faults = match steering.faults() {
+        Some(faults) => faults,
+        None if args.request.drawn_faults().is_some() => return None,
+        // A written schedule or a single class leaves nothing to choose from.
+        None => format!("all,-{}", plan.faults.join(",-")),
+    };
+    let mut command = RunCommand::of_series(std::env::args_os()).ok()?;
+    command.flags.remove("schedule");
+    Some(command.with("faults", faults).with("count", FURTHER_RUNS))
 }
 
 /// Returns what the summary of a run shows beside the verdict: its subject, its files and its seed.
