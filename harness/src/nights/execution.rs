@@ -5,8 +5,9 @@ use super::journal::{FORMAT, JournalLine, JournalWriter, NightHeader, NightJourn
 use super::plan::{Combination, NightPlan, RunId};
 use super::record::RunRecord;
 use crate::args::{NightArgs, Shard};
-use crate::batch::{RunCommand, RunPool};
+use crate::batch::{RunCommand, RunPool, Steering};
 use crate::engine::Signals;
+use crate::exact::TestedFiles;
 use reader::output::terminal::{announce, status::count};
 use reader::verdicts::Verdict;
 use records::moments;
@@ -16,6 +17,7 @@ use records::values::secrets::masked;
 use runner::plans::Subject;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// The age limit for resuming a night. After this long, the system under test may have changed.
@@ -41,14 +43,15 @@ pub(crate) fn run(
         "Planning",
         &format!("{} of `{}`", count(waiting.len() as u64, "run"), plan.name),
     );
-    let impossible = impossible(&plan, args)?;
+    let Preparation { impossible, mut steering, files } = prepare(&plan, args)?;
     impossible.values().for_each(|why| announce(false, "Warning", why));
     let fails_fast =
         |combination: &Combination| combination.command.flags.contains_key("fail-fast");
     if !plan.known.is_empty() && plan.combinations.iter().any(fails_fast) {
         announce(quiet, "Ignoring", "`fail-fast`, so that no known failure ends a run early");
     }
-    let mut writer = open(new_header(&plan, shard, args), args)?;
+    let mut writer = open(new_header(&plan, shard, files, args), args)?;
+    recall(&mut steering, &writer.journal, &args.results);
     let done: BTreeSet<RunId> = writer.journal.runs.iter().map(|run| run.id).collect();
     waiting.retain(|run| !done.contains(run));
     // Runs that are impossible here are skipped, and the journal gets their reasons as gaps.
@@ -56,7 +59,7 @@ pub(crate) fn run(
         waiting.iter().filter_map(|run| impossible.get(&run.combination)).collect();
     waiting.retain(|run| !impossible.contains_key(&run.combination));
     announce(quiet, "Running", &forecast(&writer.journal, &waiting, args.jobs));
-    execute(&plan, &mut writer, waiting, args, signals)?;
+    execute(&plan, &mut writer, waiting, steering, args, signals)?;
     if !signals.any() {
         gaps.into_iter().try_for_each(|why| writer.append(JournalLine::Gap(why.clone())))?;
         writer.append(JournalLine::End)?;
@@ -65,7 +68,7 @@ pub(crate) fn run(
 }
 
 /// Returns the header of a night that starts now.
-fn new_header(plan: &NightPlan, shard: Shard, args: &NightArgs) -> NightHeader {
+fn new_header(plan: &NightPlan, shard: Shard, files: String, args: &NightArgs) -> NightHeader {
     let started = format!("{:.3}", jiff::Timestamp::now());
     NightHeader {
         night: FORMAT,
@@ -74,14 +77,26 @@ fn new_header(plan: &NightPlan, shard: Shard, args: &NightArgs) -> NightHeader {
         shard,
         programs: programs(plan),
         commit: commit::current(),
+        files,
         plan: plan.without_secrets(),
+        causes: Vec::new(),
     }
 }
 
-/// Returns the reason for each combination that cannot run on this machine, keyed by index. Fails if a name is
-/// misspelled or nothing can run.
-fn impossible(plan: &NightPlan, args: &NightArgs) -> Result<BTreeMap<usize, String>, Failure> {
+/// What this machine makes of the combinations of a plan, which are keyed by index.
+struct Preparation {
+    /// The reason for each combination that cannot run.
+    impossible: BTreeMap<usize, String>,
+    steering: BTreeMap<usize, Steering>,
+    /// A hash of the files that the runs test.
+    files: String,
+}
+
+/// Resolves each combination. Fails if a name is misspelled or nothing can run.
+fn prepare(plan: &NightPlan, args: &NightArgs) -> Result<Preparation, Failure> {
     let mut reasons = BTreeMap::new();
+    let mut steering = BTreeMap::new();
+    let mut files = TestedFiles::new();
     let mut known = Subject::default();
     let mut shared_network = None;
     for (position, Combination { command, time, .. }) in plan.combinations.iter().enumerate() {
@@ -91,6 +106,9 @@ fn impossible(plan: &NightPlan, args: &NightArgs) -> Result<BTreeMap<usize, Stri
                 Failure::usage("it takes longer than the `budget`")
             }
             Ok(run_plan) => {
+                let request = command.parse()?.completed()?.request;
+                steering.insert(position, Steering::new(&request, &run_plan));
+                files.add(&run_plan);
                 shared_network = shared_network.or(run_plan.record.shared_network);
                 continue;
             }
@@ -106,7 +124,24 @@ fn impossible(plan: &NightPlan, args: &NightArgs) -> Result<BTreeMap<usize, Stri
     if let Some(shared_network) = shared_network {
         reader::output::terminal::announce_shared_network(shared_network);
     }
-    Ok(reasons)
+    Ok(Preparation { impossible: reasons, steering, files: files.hash_with(&commit::changes()) })
+}
+
+/// Tells the steering of the runs that a resumed night has had. A plan that lists failures expects them again, so it
+/// also learns from the previous night.
+fn recall(steering: &mut BTreeMap<usize, Steering>, journal: &NightJournal, results: &Path) {
+    let plan = &journal.header.plan;
+    let previous =
+        if plan.known.is_empty() { None } else { journal.earlier_nights(results).next() };
+    for night in previous.iter().chain([journal]) {
+        for run in night.runs.iter().filter(|run| run.reach.is_some()) {
+            let mut commands = plan.combinations.iter().map(|planned| &planned.command);
+            let position = commands.position(|command| command == night.command(run));
+            if let Some(steering) = position.and_then(|position| steering.get_mut(&position)) {
+                steering.add(&night.run_folder(run), &run.distinct_failures());
+            }
+        }
+    }
 }
 
 /// Returns the size and the modification time of the harness and of each file that the plan names.
@@ -119,13 +154,14 @@ fn programs(plan: &NightPlan) -> Vec<(u64, i64)> {
     files.map(|file| (file.len(), file.mtime())).collect()
 }
 
-/// Resumes the latest night with the same runs, if it is recent and has the same programs and commit. A finished
+/// Resumes the latest night with the same runs, if it is recent and has the same files and commit. A finished
 /// night is resumed only if it is one of several shards. Otherwise starts a new night.
 fn open(header: NightHeader, args: &NightArgs) -> Result<JournalWriter, Failure> {
     let newest = NightJournal::similar(&args.results, &header)
         .find(|night| night.header.has_same_runs(&header));
     let recent = newest.filter(|night| {
         night.header.programs == header.programs
+            && night.header.files == header.files
             && night.header.commit == header.commit
             && night.idle_time() < RESUME_LIMIT
     });
@@ -166,6 +202,7 @@ fn execute(
     plan: &NightPlan,
     writer: &mut JournalWriter,
     waiting: Vec<RunId>,
+    mut steering: BTreeMap<usize, Steering>,
     args: &NightArgs,
     signals: &Signals,
 ) -> Result<(), Failure> {
@@ -184,17 +221,20 @@ fn execute(
         while pool.has_room()
             && let Some(run) = waiting.next()
         {
-            let mut command = command_of(plan, run, args);
+            let faults = steering.entry(run.combination).or_default().next_faults();
+            let mut command = command_of(plan, run, faults.as_deref(), args);
             // Runs share the moments that they learn, except with a seeded bug: those measure how fast one run finds it.
             if command.value("moments").is_none() && command.value("bug").is_none() {
                 command =
                     command.with("moments", moments::usual_shared_file(&args.results).display());
             }
-            pool.add(run, command, duration_of(run));
+            pool.add((run, faults), command, duration_of(run));
         }
-        let Some((run, document)) = pool.wait() else { return Ok(()) };
-        let shown = command_of(plan, run, args).without_secrets();
-        let record = RunRecord::new(run, &shown, &document, &runs_folder);
+        let Some(((run, faults), document)) = pool.wait() else { return Ok(()) };
+        let shown = command_of(plan, run, faults.as_deref(), args).without_secrets();
+        let record = RunRecord { faults, ..RunRecord::new(run, &shown, &document, &runs_folder) };
+        let folder = writer.journal.run_folder(&record);
+        steering.entry(run.combination).or_default().add(&folder, &record.distinct_failures());
         let line = result_line(&record, &shown);
         writer.append(JournalLine::Run(Box::new(record)))?;
         writer.append(JournalLine::Spent(spent_before + start.elapsed()))?;
@@ -202,9 +242,12 @@ fn execute(
     }
 }
 
-/// Returns the command of a run: that of its combination, with the seed of its repetition.
-fn command_of(plan: &NightPlan, run: RunId, args: &NightArgs) -> RunCommand {
+/// Returns the command of a run: that of its combination, with the seed of its repetition and the steered `faults`.
+fn command_of(plan: &NightPlan, run: RunId, faults: Option<&str>, args: &NightArgs) -> RunCommand {
     let mut command = plan.combinations[run.combination].command.clone();
+    if let Some(faults) = faults {
+        command = command.with("faults", faults);
+    }
     if !plan.known.is_empty() {
         // A known failure must not end a run early.
         command = command.with_switch("fail-fast", false);

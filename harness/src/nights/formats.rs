@@ -1,7 +1,8 @@
 //! The summary of a night for a terminal, for the page of a CI job (Markdown), and for test dashboards (JUnit XML).
 
+use super::groups::Occurrence;
 use super::journal::RUNS;
-use super::rows::{CauseRow, CauseStatus};
+use super::rows::{FailureRow, FailureStatus};
 use super::summary::{CombinationRuns, NightSummary, TREND_COLUMNS};
 use reader::output::junit::{self, TestCase};
 use reader::output::report::markdown::{escape as escape_markdown, table};
@@ -10,7 +11,7 @@ use reader::output::terminal::style::{Style, escaped};
 use reader::verdicts::Verdict;
 use records::values::text::printable;
 
-/// How many causes the terminal and Markdown show. GitHub refuses a job summary above 1 MiB.
+/// How many failures the terminal and Markdown show. GitHub refuses a job summary above 1 MiB.
 const SHOWN: usize = 100;
 
 fn omitted(summary: &NightSummary<'_>) -> Option<String> {
@@ -18,11 +19,11 @@ fn omitted(summary: &NightSummary<'_>) -> Option<String> {
     (rows > SHOWN).then(|| format!("The page has {} more rows.", rows - SHOWN))
 }
 
-/// Returns the labelled lines under the title of a cause.
-fn details(row: &CauseRow<'_>) -> Vec<(&'static str, String)> {
+/// Returns the labelled lines under the title of a failure.
+fn details(row: &FailureRow<'_>) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
-    if matches!(row.status, CauseStatus::New | CauseStatus::Back | CauseStatus::Old) {
-        let (headline, proof) = row.cause.runs[0].proof(row.cause.symptom);
+    if matches!(row.status, FailureStatus::New | FailureStatus::Back | FailureStatus::Old) {
+        let Occurrence { headline, proof, .. } = row.group.example();
         lines.push(("Example", headline.to_owned()));
         lines.extend(proof.iter().map(|line| ("", line.clone())));
     }
@@ -38,7 +39,7 @@ pub(super) fn terminal(summary: &NightSummary<'_>, page: &str, style: &Style) ->
     let mut lines = vec![style.plain("────────────")];
     for row in summary.rows().take(SHOWN) {
         let (word, colour) = row.badge();
-        let title = printable(&format!("{} · {}", row.cause.id, row.cause.title()));
+        let title = printable(&format!("{} · {}", row.id, row.title));
         lines.push(style.labelled(&style.ruling(colour, &format!("{word:>12}")), &title));
         lines.extend(
             details(row).iter().map(|(label, text)| style.labelled(label, &printable(text))),
@@ -63,7 +64,7 @@ pub(super) fn markdown(summary: &NightSummary<'_>) -> String {
     ];
     for row in summary.rows().take(SHOWN) {
         let (badge, _) = row.badge();
-        let title = format!("{badge} {} · {}", row.cause.id, row.cause.title());
+        let title = format!("{badge} {} · {}", row.id, row.title);
         blocks.push(format!("#### {}", escape_markdown(&title)));
         let items = details(row).into_iter().map(|(label, text)| match label {
             // A detail without a label belongs to the one before it.
@@ -96,37 +97,38 @@ pub(super) fn junit(summary: &NightSummary<'_>) -> String {
     } else {
         Verdict::Unknown
     };
-    let lines = summary.gaps.iter().map(|gap| format!("not tested: {gap}")).collect();
+    let gaps = summary.gaps.iter().map(|gap| format!("not tested: {gap}"));
+    let lines = gaps.chain(summary.warnings.iter().cloned()).collect();
     cases.push(TestCase { lines, ..TestCase::new("night", verdict, &summary.counts()) });
     junit::suite("nightly", &summary.name, &cases)
 }
 
-/// Returns the JUnit test of one command, with every cause that occurred in its runs.
+/// Returns the JUnit test of one command, with every failure that occurred in its runs.
 fn case(
     summary: &NightSummary<'_>,
     CombinationRuns { command, runs }: &CombinationRuns<'_>,
 ) -> TestCase {
-    let mut case = TestCase::new(command, Verdict::Valid, &count(runs.len() as u64, "valid run"));
-    for row in &summary.causes {
-        let cause = &row.cause;
-        let own = cause.runs.iter().filter(|run| run.id.combination == runs[0].id.combination);
-        let Some(example) = own.clone().next() else { continue };
-        let (headline, proof) = example.proof(cause.symptom);
+    let valid = runs.iter().filter(|run| run.verdict == Verdict::Valid).count();
+    let mut case = TestCase::new(command, Verdict::Valid, &count(valid as u64, "valid run"));
+    for row in &summary.failures {
+        let occurrences = row.group.latest().iter();
+        let own = occurrences.filter(|seen| seen.run.id.combination == runs[0].id.combination);
+        let Some(Occurrence { headline, proof, .. }) = own.clone().next() else { continue };
         let (badge, _) = row.badge();
-        let message = format!("{badge} {}: {headline}", cause.id);
-        // The worst cause comes first, and decides unless it is known.
+        let message = format!("{badge} {}: {headline}", row.id);
+        // The worst failure comes first, and decides unless it is known.
         if case.verdict == Verdict::Valid || case.is_known {
-            case.verdict = cause.verdict;
-            case.is_known = row.status == CauseStatus::Known;
+            case.verdict = row.verdict;
+            case.is_known = row.status == FailureStatus::Known;
             case.message = message;
         }
-        case.lines.push(format!("{} · {}", cause.id, cause.title()));
-        if !cause.symptom.promise.is_empty() {
-            case.lines.push(format!("Broken promise: {}", cause.symptom.promise));
+        case.lines.push(format!("{} · {}", row.id, row.title));
+        if !row.symptom.promise.is_empty() {
+            case.lines.push(format!("Broken promise: {}", row.symptom.promise));
         }
         case.lines.extend_from_slice(proof);
         case.lines.extend(row.notes().iter().map(|(label, text)| format!("{label}: {text}")));
-        case.lines.extend(own.map(|run| format!("{RUNS}/{}", run.folder)));
+        case.lines.extend(own.map(|seen| format!("{RUNS}/{}", seen.run.folder)));
     }
     case
 }

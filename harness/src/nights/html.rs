@@ -1,8 +1,10 @@
 //! The page of a night. It needs no script, and links only to the run folders beside it.
 
+use super::counts::NightCounts;
+use super::groups::Occurrence;
 use super::journal::RUNS;
 use super::record::RunRecord;
-use super::rows::{CauseRow, NightCounts};
+use super::rows::FailureRow;
 use super::summary::{NightSummary, TREND_COLUMNS};
 use maud::{Markup, PreEscaped, Render, html};
 use reader::output::report::markup::{badge, document, paragraphs, sign, table};
@@ -12,13 +14,14 @@ use reader::verdicts::Verdict;
 use records::values::text::printable;
 
 pub(super) fn page(summary: &NightSummary<'_>) -> String {
-    let (violations, undecided) = summary.split_causes();
-    let about_causes = html! {
-        "The fault of a cause came before the failure in all its runs. To accept a cause, list its id in the plan: "
+    let (violations, undecided) = summary.split_failures();
+    let about_failures = html! {
+        "To accept a failure, list its id in the plan: "
         code { "harness help ci" }
     };
     let about_undecided = "These runs are neither failures nor passes.";
-    let about_gone = "A rare bug can skip nights, so a cause is gone only when chance is unlikely.";
+    let about_gone =
+        "A rare bug can skip nights, so a failure is gone only when chance is unlikely.";
     let about_trend =
         "Recovery is the time from the last fault of a run until every node serves clients.";
     let about_runs = "Each seed links to its report: ✗ invalid, ? unknown, ! error.";
@@ -35,9 +38,9 @@ pub(super) fn page(summary: &NightSummary<'_>) -> String {
                 p { (printable(&summary.counts())) }
                 (paragraphs("gap", summary.notes().map(|(label, text)| format!("{label}: {text}."))))
             }
-            (section("Causes", &about_causes, causes(summary, violations.iter())))
-            (section("Runs without a decision", &about_undecided, causes(summary, undecided.iter())))
-            (section("Not in this night", &about_gone, causes(summary, summary.rows().filter(|row| !row.occurs()))))
+            (section("Failures", &about_failures, failures(summary, violations.iter())))
+            (section("Runs without a decision", &about_undecided, failures(summary, undecided.iter())))
+            (section("Not in this night", &about_gone, failures(summary, summary.rows().filter(|row| !row.occurs()))))
             (section("Night by night", &about_trend, trend(summary)))
             (section("Moments", &about_moments, moments(summary)))
             (section("All runs", &about_runs, all_runs(summary)))
@@ -55,34 +58,36 @@ fn section(title: &str, note: &dyn Render, table: Markup) -> Markup {
     }
 }
 
-fn causes<'a>(summary: &NightSummary<'_>, rows: impl Iterator<Item = &'a CauseRow<'a>>) -> Markup {
-    html! { @for row in rows { article { (cause(summary, row)) } } }
+fn failures<'a>(
+    summary: &NightSummary<'_>,
+    rows: impl Iterator<Item = &'a FailureRow<'a>>,
+) -> Markup {
+    html! { @for row in rows { article { (failure(summary, row)) } } }
 }
 
-fn cause(summary: &NightSummary<'_>, row: &CauseRow<'_>) -> Markup {
-    let cause = &row.cause;
+fn failure(summary: &NightSummary<'_>, row: &FailureRow<'_>) -> Markup {
     let (word, colour) = row.badge();
-    let (headline, proof) = cause.runs[0].proof(cause.symptom);
+    let Occurrence { headline, proof, .. } = row.group.example();
     html! {
         h3 {
             b class={ "badge " (colour.to_string()) } { (word) }
-            " " code { (printable(&cause.id)) } " · " (printable(&cause.title()))
+            " " code { (printable(&row.id)) } " · " (printable(&row.title))
         }
         dl {
             @if row.occurs() {
-                dt { "Example" } dd { (link(cause.runs[0], headline)) (paragraphs("note", proof)) }
-                @if !cause.symptom.promise.is_empty() { dt { "Promise" } dd { (printable(&cause.symptom.promise)) } }
-                @for kind in &cause.also { dt { "Also" } dd { (printable(kind)) } }
+                dt { "Example" } dd { (link(row.runs[0], headline)) (paragraphs("note", proof)) }
+                @if !row.symptom.promise.is_empty() { dt { "Promise" } dd { (printable(&row.symptom.promise)) } }
+                @for kind in &row.also { dt { "Also" } dd { (printable(kind)) } }
             }
             @for (label, text) in row.notes() { dt { (label) } dd { (paragraphs("origin", [text])) } }
             dt { "Nights" } dd class="strip" { @for night in &row.nights { (strip_cell(night)) } }
             @for (label, command) in summary.commands(row) { dt { (label) } dd { code { (escaped(&command)) } } }
         }
-        @if row.occurs() { (seeds(&cause.runs)) }
+        @if row.occurs() { (seeds(&row.runs)) }
     }
 }
 
-/// Renders how many runs of one night had a cause, with the date.
+/// Renders how many runs of one night had a failure, with the date.
 fn strip_cell(night: &NightCounts<'_>) -> Markup {
     let colour = match night {
         NightCounts { failed: 1.., .. } => "invalid",

@@ -3,13 +3,14 @@
 //! The journal is append-only, and a torn last line is ignored. A night that is killed therefore loses only the runs in
 //! progress. The process that writes a journal holds a lock on it.
 
-use super::plan::NightPlan;
+use super::plan::{NightPlan, subject};
 use super::record::RunRecord;
 use crate::args::Shard;
 use crate::batch::RunCommand;
-use records::point_latest;
+use records::causes::{self, MeasuredCause};
 use records::values::exit::Failure;
 use records::values::seed::Seed;
+use records::{RunFolder, point_latest};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
@@ -22,6 +23,8 @@ use std::time::Duration;
 pub(crate) const FORMAT: u32 = 1;
 /// The subfolder of a night that holds its run folders.
 pub(crate) const RUNS: &str = "runs";
+/// How many earlier nights a night is usually compared with.
+pub(super) const EARLIER_NIGHTS: usize = 30;
 const JOURNAL: &str = "journal.jsonl";
 
 /// The first line of a journal.
@@ -38,7 +41,24 @@ pub(crate) struct NightHeader {
     /// The commit of the working directory, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) commit: Option<String>,
+    /// A hash of the content of the tested files. Empty in old journals.
+    #[serde(default)]
+    pub(crate) files: String,
     pub(crate) plan: NightPlan,
+    /// The causes that were measured in earlier nights, whose run folders may be deleted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) causes: Vec<Measurement>,
+}
+
+/// What `harness shrink` has measured in a run of a night.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Measurement {
+    /// What had the failure; see [`subject`].
+    pub(super) subject: String,
+    /// The name of the run that was shrunk.
+    pub(super) run: String,
+    #[serde(flatten)]
+    pub(super) cause: MeasuredCause,
 }
 
 impl NightHeader {
@@ -99,6 +119,47 @@ impl NightJournal {
         &self.header.plan.combinations[run.id.combination].command
     }
 
+    pub(super) fn run_folder(&self, run: &RunRecord) -> RunFolder {
+        RunFolder::at(&self.folder.join(RUNS).join(&run.folder))
+    }
+
+    /// Adds the causes that have been measured in the runs of this night to `all`, unless it has them.
+    fn add_causes_to(&self, all: &mut Vec<Measurement>) {
+        let mut found = self.header.causes.clone();
+        for run in self.runs.iter().filter(|run| !run.failures.is_empty()) {
+            for cause in causes::read(&self.run_folder(run)) {
+                let mut failures = run.failures.iter().map(|recorded| &recorded.failure);
+                if let Some(failure) = failures.find(|failure| failure.id() == cause.id) {
+                    let subject = subject(self.command(run), &failure.check);
+                    found.push(Measurement { subject, run: run.folder.clone(), cause });
+                }
+            }
+        }
+        for new in found {
+            let is_same = |Measurement { subject, cause, .. }: &Measurement| {
+                (subject, &cause.id, &cause.needs)
+                    == (&new.subject, &new.cause.id, &new.cause.needs)
+            };
+            if !all.iter().any(is_same) {
+                all.push(new);
+            }
+        }
+    }
+
+    /// Adds to the header what has been measured in this night, and in the earlier nights in `results`.
+    pub(super) fn with_causes(mut self, results: &Path) -> Self {
+        // Ids depend on the order, so later measurements are appended.
+        let mut all = Vec::new();
+        self.add_causes_to(&mut all);
+        self.earlier_nights(results)
+            .take(EARLIER_NIGHTS)
+            .for_each(|night| night.add_causes_to(&mut all));
+        // A cause that needs no class fits every run, and would hide the others.
+        all.sort_by_key(|measured| measured.cause.needs.is_empty());
+        self.header.causes = all;
+        self
+    }
+
     pub(crate) fn is_in(folder: &Path) -> bool {
         folder.join(JOURNAL).is_file()
     }
@@ -132,6 +193,7 @@ impl NightJournal {
             run.id.combination >= combinations
                 || run.folder.contains('/')
                 || run.folder.starts_with('.')
+                || run.failures.iter().any(|failure| failure.symptoms.is_empty())
         };
         match journal.runs.iter().find(is_foreign) {
             Some(run) => Err(format!("the run `{}` is not part of this night", run.folder)),
@@ -189,9 +251,11 @@ impl JournalWriter {
         let name = header.folder_name();
         let folder = results.join(&name);
         let file = lock(&folder)?;
-        file.set_len(0).and_then(|()| write_line(&file, &header)).map_err(unwritable(&folder))?;
+        let journal = NightJournal::new(folder.clone(), header).with_causes(results);
+        let written = file.set_len(0).and_then(|()| write_line(&file, &journal.header));
+        written.map_err(unwritable(&folder))?;
         point_latest(results, &name)?;
-        Ok(Self { journal: NightJournal::new(folder, header), file })
+        Ok(Self { journal, file })
     }
 
     /// Continues the journal in `folder` after its last complete line.

@@ -33,6 +33,8 @@ pub(crate) fn merge(
     if shards.values().any(|shard| shard.header.commit != first.commit) {
         announce(false, "Warning", "the shards tested different commits, so the night names none");
         header.commit = None;
+    } else if shards.values().any(|shard| shard.header.files != first.files) {
+        announce(false, "Warning", "the shards tested different files, programs or libraries");
     }
     let total_runs = shards.values().map(|shard| shard.runs.len()).sum();
     refuse_to_lose_runs(results, &header, total_runs)?;
@@ -63,7 +65,8 @@ fn refuse_to_lose_runs(
     total_runs: usize,
 ) -> Result<(), Failure> {
     for night in NightJournal::similar(results, header) {
-        if night.header == *header && night.runs.len() > total_runs {
+        let is_same = night.header.started == header.started && night.header.has_same_runs(header);
+        if is_same && night.runs.len() > total_runs {
             let text = format!("{} already has more runs of this night", night.folder.display());
             let hint = "name all shards, or another folder with `--results`";
             return Err(Failure::usage(text).hint(hint));

@@ -2,24 +2,30 @@
 //!
 //! `plan_file` reads a plan, and `plan` distributes its runs across the shards. `execution` executes the runs of one shard
 //! and appends a `record` of each to a `journal`, from which a killed night resumes. `merge` joins the journals of
-//! several shards. `summary` is computed from journals alone, with the failures grouped by `causes` and followed
-//! through the nights by `rows`. `html` and `formats` render it. `hunt` is a night that looks for the seeded bugs.
+//! several shards. `summary` is computed from journals alone: `groups` collects the runs of each failure, `counts` and
+//! `known` say how often it occurred and whether the plan lists it, `rows` gives it a status, and `classes` says which
+//! faults were tested. `html` and `formats` render the summary. `symptom` keeps the ids of earlier releases working.
+//! `hunt` is a night that looks for the seeded bugs.
 //!
 //! Nothing here talks to another machine: a CI service starts the shards and collects their folders.
 
-mod causes;
+mod classes;
 mod commit;
+mod counts;
 pub(crate) mod execution;
 mod formats;
+mod groups;
 mod html;
 pub(crate) mod hunt;
 pub(crate) mod journal;
+mod known;
 pub(crate) mod merge;
 pub(crate) mod plan;
 pub(crate) mod plan_file;
 pub(crate) mod record;
 mod rows;
 mod summary;
+mod symptom;
 
 #[cfg(test)]
 mod tests;
@@ -30,7 +36,7 @@ use reader::output::terminal::{self, style::Style};
 use reader::verdicts::Verdict;
 use records::record::read_json;
 use records::values::exit::{Exit, Failure};
-use records::write_text;
+use records::{RunFolder, write_text};
 use rows::compared_nights;
 use serde_json::Value;
 use std::path::Path;
@@ -42,28 +48,39 @@ const JSON: &str = "night.json";
 
 /// Renders the page of a night, which may still be running.
 pub(crate) fn page(journal: &NightJournal) -> String {
-    let earlier = journal
-        .folder
-        .parent()
-        .map(|results| compared_nights(journal, journal.earlier_nights(results)));
-    html::page(&NightSummary::new(journal, &earlier.unwrap_or_default()))
+    let results = journal.folder.parent().unwrap_or(&journal.folder);
+    let journal = &journal.clone().with_causes(results);
+    let earlier = compared_nights(journal, journal.earlier_nights(results));
+    html::page(&NightSummary::new(journal, &earlier))
+}
+
+/// Writes the page of a run's night again, so that it shows a measured cause. Does nothing for any other run.
+pub(crate) fn refresh_page(run: &RunFolder) {
+    if let Some(folder) = run.root().ancestors().nth(2)
+        && let Ok(journal) = NightJournal::read(folder)
+        && let Err(error) = write_text(&folder.join(PAGE), &page(&journal))
+    {
+        terminal::announce(false, "Warning", &error.to_string());
+    }
 }
 
 /// Returns the verdict of a night, its findings in one line, and the counts of its runs.
 pub(crate) fn overview(journal: &NightJournal) -> (Verdict, String, String) {
     let mut summary = NightSummary::new(journal, &[]);
-    // A cause that the plan accepts still fails the night if it had been gone. Only the earlier journals show that,
-    // so take it from the published verdict instead of reading them all.
+    // Whether the plan accepts a failure depends on the earlier journals, so take the published verdict instead of
+    // reading them all.
     let published = read_json::<Value>(&journal.folder.join(JSON), "format", journal::FORMAT);
-    if published.present().is_some_and(|night| night["verdict"] == "invalid") {
-        summary.verdict = Verdict::Invalid;
+    match published.present().as_ref().and_then(|night| night["verdict"].as_str()) {
+        Some("invalid") => summary.verdict = Verdict::Invalid,
+        Some("valid") => summary.verdict = Verdict::Valid,
+        _ => {}
     }
-    let finding = match summary.split_causes() {
+    let finding = match summary.split_failures() {
         _ if summary.verdict != Verdict::Invalid => summary.headline(),
         ([], _) => summary.headline(),
-        ([only], _) => only.cause.runs[0].headline.clone(),
+        ([only], _) => only.group.example().headline.to_owned(),
         (all @ [first, ..], _) => {
-            format!("{} causes of failure, such as: {}", all.len(), first.cause.runs[0].headline)
+            format!("{} distinct failures, such as: {}", all.len(), first.group.example().headline)
         }
     };
     let missed = summary.missed_bugs.iter().map(|bug| format!(". Not found: {bug}"));
@@ -76,6 +93,7 @@ pub(crate) fn publish(
     results: &Path,
     output: OutputArgs,
 ) -> Result<Exit, Failure> {
+    let journal = &journal.clone().with_causes(results);
     let earlier = compared_nights(journal, journal.earlier_nights(results));
     let summary = NightSummary::new(journal, &earlier);
     let json = format!("{:#}\n", serde_json::json!(summary));

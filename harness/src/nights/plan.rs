@@ -16,7 +16,7 @@ pub(crate) struct NightPlan {
     /// The time budget of each shard. All its planned work must end within this time.
     pub(crate) budget: Option<Duration>,
     pub(crate) combinations: Vec<Combination>,
-    /// The causes that do not fail the night: the reason for each id.
+    /// The failures that do not fail the night: the reason for each id.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) known: BTreeMap<String, String>,
 }
@@ -34,6 +34,51 @@ pub(crate) struct Combination {
 impl Combination {
     pub(crate) fn new(command: RunCommand, seeds: u64) -> Result<Self, Failure> {
         Ok(Self { time: command.parse()?.request.least_time(), command, seeds })
+    }
+
+    /// Returns whether this is the command of `other`, with at least its time and its rate.
+    pub(super) fn includes(&self, other: &Self) -> bool {
+        let is_compared = |(flag, _): &(&String, &Option<String>)| {
+            !["rate", "time", "min-time", "fail-fast"].contains(&flag.as_str())
+        };
+        let rate = |command: &RunCommand| command.value("rate")?.parse::<u64>().ok();
+        let has_rate = match (rate(&self.command), rate(&other.command)) {
+            (Some(own), Some(least)) => own >= least,
+            _ => self.command.value("rate") == other.command.value("rate"),
+        };
+        let flags = self.command.flags.iter().filter(is_compared);
+        flags.eq(other.command.flags.iter().filter(is_compared))
+            && self.command.arguments == other.command.arguments
+            && self.time >= other.time
+            && has_rate
+    }
+}
+
+/// Returns the name of the system, with the flags that select a variant of it.
+pub(super) fn system(command: &RunCommand) -> String {
+    let mut words = vec![command.value("system").unwrap_or("reference")];
+    words.extend(["bin", "isolation", "bug"].iter().filter_map(|flag| command.value(flag)));
+    words.extend(["shards", "relays"].into_iter().filter(|flag| command.value(flag).is_some()));
+    words.extend(command.arguments.iter().map(String::as_str));
+    words.join(" ")
+}
+
+/// Returns the workload with the flags that say how it is judged, if `check` is that of a workload. A crash is the same
+/// under every workload, but a wrong answer is not.
+pub(super) fn workload<'a>(command: &'a RunCommand, check: &str) -> Vec<&'a str> {
+    if workloads::all().iter().all(|workload| workload.check() != check) {
+        return Vec::new();
+    }
+    let mut words = vec![command.value("workload").unwrap_or("kv")];
+    words.extend(["model", "consistency"].iter().filter_map(|flag| command.value(flag)));
+    words
+}
+
+/// Returns what has failed if `check` fails: a system, or a system under a workload. Ids hash it, so it must never change.
+pub(super) fn subject(command: &RunCommand, check: &str) -> String {
+    match workload(command, check).join(" ") {
+        words if words.is_empty() || words == "kv" => system(command),
+        words => format!("{}, {words}", system(command)),
     }
 }
 

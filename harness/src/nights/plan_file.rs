@@ -50,7 +50,7 @@ pub(super) fn parse(name: &str, text: &str) -> Result<NightPlan, Failure> {
         duration::parse(&scalar("budget", &value)?)
             .map_err(|e| Failure::usage(format!("`budget`: {e}")))
     });
-    let known = defaults.remove("known").map(known_causes).transpose()?.unwrap_or_default();
+    let known = defaults.remove("known").map(known_failures).transpose()?.unwrap_or_default();
     let tables: Vec<Table> = match defaults.remove("runs") {
         Some(runs) => runs.try_into().unwrap_or_default(),
         None => Vec::new(),
@@ -79,7 +79,7 @@ fn expand_all(tables: Vec<Table>, defaults: &Table) -> Result<Vec<Combination>, 
 }
 
 /// Returns the reason for each id in the `[[known]]` tables.
-fn known_causes(tables: Value) -> Result<BTreeMap<String, String>, Failure> {
+fn known_failures(tables: Value) -> Result<BTreeMap<String, String>, Failure> {
     let malformed =
         || Failure::usage("each `[[known]]` has exactly two keys with a text: `id` and `reason`");
     let tables: Vec<BTreeMap<String, String>> = tables.try_into().map_err(|_| malformed())?;
@@ -90,7 +90,9 @@ fn known_causes(tables: Value) -> Result<BTreeMap<String, String>, Failure> {
             return Err(malformed());
         };
         if reason.trim().is_empty() || known.insert(id.clone(), reason.clone()).is_some() {
-            return Err(Failure::usage(format!("list the known cause `{id}` once, with a reason")));
+            return Err(Failure::usage(format!(
+                "list the known failure `{id}` once, with a reason"
+            )));
         }
     }
     Ok(known)

@@ -1,10 +1,13 @@
 //! The record that a night keeps of each run. The summary page needs nothing else, so run folders may be deleted.
 
-use super::plan::RunId;
-use crate::batch::{RunCommand, Symptom, failure_time, failures};
+use super::plan::{RunId, system};
+use super::symptom::{self, Symptom, suspects};
+use crate::batch::RunCommand;
 use reader::output::exhibits::plain_lines;
-use reader::verdicts::judging::{read_cluster_events, read_plan};
-use reader::verdicts::{Check, CheckName, Verdict, VerdictDocument, explanation};
+use reader::verdicts::coverage::ClassTests;
+use reader::verdicts::failures::{DistinctFailure, Reach, failures};
+use reader::verdicts::judging::read_plan;
+use reader::verdicts::{Check, CheckName, Verdict, VerdictDocument, Violation, explanation};
 use records::RunFolder;
 use records::values::text::label;
 use serde::{Deserialize, Serialize};
@@ -14,6 +17,16 @@ use std::path::Path;
 /// How many lines of a proof are kept, and how many characters of each.
 const PROOF_LINES: usize = 8;
 const LINE_LIMIT: usize = 300;
+
+/// A failure of a run, with the start of its proof.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RecordedFailure {
+    #[serde(flatten)]
+    pub(crate) failure: DistinctFailure,
+    pub(super) proof: Vec<String>,
+    /// The symptoms under which earlier releases would have counted the failure. Never empty.
+    pub(super) symptoms: Vec<Symptom>,
+}
 
 /// The result of one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -27,7 +40,19 @@ pub(crate) struct RunRecord {
     pub(crate) system: String,
     pub(crate) verdict: Verdict,
     pub(crate) headline: String,
-    pub(crate) symptoms: Vec<Symptom>,
+    /// The value of `--faults`, if the night has steered the run away from some classes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) faults: Option<String>,
+    /// The distinct failures, the gravest first. Old journals have only symptoms.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) failures: Vec<RecordedFailure>,
+    /// Which failures the run could have shown. `None` in old journals.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) reach: Option<Reach>,
+    /// Which classes the run has tested. `None` if anything else is undecided.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) classes: Option<ClassTests>,
+    pub(super) symptoms: Vec<Symptom>,
     /// For each symptom, a headline and the start of its proof. Old journals have no proofs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) proofs: Vec<Vec<String>>,
@@ -37,7 +62,7 @@ pub(crate) struct RunRecord {
     /// The verdicts of all such checks, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) undecided_checks: BTreeMap<String, Verdict>,
-    /// The classes of the faults before the violation, the most recent first.
+    /// The classes of the faults before the violation, the most recent first. Only old ids need them.
     pub(crate) suspects: Vec<String>,
     /// The time from the start of the nodes to the last event.
     pub(crate) seconds: f64,
@@ -77,8 +102,9 @@ impl RunRecord {
         let effective = Vec::from_iter(
             document.coverage.faults.iter().filter(|(_, class)| class.effective > 0),
         );
-        let failures = failures(document, plan.as_ref().map_or("", |plan| &plan.workload));
-        let (symptoms, failed_checks): (Vec<_>, Vec<_>) = failures.into_iter().unzip();
+        let workload = plan.as_ref().map_or("", |plan| &plan.workload);
+        let (symptoms, failed_checks): (Vec<_>, Vec<_>) =
+            symptom::all(document, workload).into_iter().unzip();
         let is_undecided =
             |check: &&Check| matches!(check.verdict, Verdict::Unknown | Verdict::Error);
         let undecided = Vec::from_iter(document.checks.iter().filter(is_undecided));
@@ -89,8 +115,12 @@ impl RunRecord {
             system: system(command),
             verdict: document.verdict,
             headline: explanation::headline(document),
+            faults: None,
+            failures: recorded_failures(document, workload),
+            reach: Some(Reach::of(document)),
+            classes: document.class_tests(),
             symptoms,
-            proofs: failed_checks.into_iter().map(short_proof).collect(),
+            proofs: failed_checks.into_iter().map(proof_of_symptom).collect(),
             undecided: undecided.first().map(|check| label(&check.message, LINE_LIMIT)),
             undecided_checks: undecided
                 .iter()
@@ -110,13 +140,13 @@ impl RunRecord {
         }
     }
 
-    /// Returns the headline of a symptom of this run, and the lines of its proof.
-    pub(super) fn proof(&self, symptom: &Symptom) -> (&str, &[String]) {
-        let position = self.symptoms.iter().position(|own| own.is_same(symptom));
-        match position.and_then(|position| self.proofs.get(position)?.split_first()) {
-            Some((headline, lines)) => (headline, lines),
-            None => (&self.headline, &[]),
-        }
+    /// Returns the class of the last fault before the violation, as an old id names it.
+    pub(super) fn last_suspect(&self) -> &str {
+        self.suspects.first().map_or("none", String::as_str)
+    }
+
+    pub(super) fn distinct_failures(&self) -> Vec<DistinctFailure> {
+        self.failures.iter().map(|recorded| recorded.failure.clone()).collect()
     }
 
     /// Returns whether the run was tested completely, and passed this check.
@@ -127,38 +157,42 @@ impl RunRecord {
     }
 }
 
+fn recorded_failures(document: &VerdictDocument, workload: &str) -> Vec<RecordedFailure> {
+    let all = failures(document);
+    let mut recorded = Vec::new();
+    for failure in &all {
+        let Some(check) = failure.check_in(document) else { continue };
+        let of_check = Vec::from_iter(all.iter().filter(|other| other.check == failure.check));
+        // The exhibits of a check show only its first failure.
+        let exhibits = if of_check[0] == failure { std::slice::from_ref(check) } else { &[] };
+        let headline = label(&failure.headline, LINE_LIMIT);
+        recorded.push(RecordedFailure {
+            failure: DistinctFailure { headline, ..failure.clone() },
+            proof: short_proof(failure.violation_in(document), exhibits),
+            symptoms: symptom::of_failure(failure, &of_check, check, workload),
+        });
+    }
+    recorded
+}
+
 /// Returns the headline of a check, followed by the first lines of its proof.
-fn short_proof(check: Check) -> Vec<String> {
-    let explained = check.violations.first().and_then(|first| first.explanation.as_ref());
+fn proof_of_symptom(check: Check) -> Vec<String> {
+    let mut lines = short_proof(check.violations.first(), std::slice::from_ref(&check));
+    let headline = explanation::headline(&VerdictDocument::of("", vec![check]));
+    lines.insert(0, label(&headline, LINE_LIMIT));
+    lines
+}
+
+/// Returns the first lines of the explanation of a violation, and of the exhibits of `checks`.
+fn short_proof(violation: Option<&Violation>, checks: &[Check]) -> Vec<String> {
+    let explained = violation.and_then(|violation| violation.explanation.as_ref());
     let mut lines = explained.map(|explanation| explanation.reasons.clone()).unwrap_or_default();
-    lines.extend(plain_lines(std::slice::from_ref(&check)));
+    lines.extend(plain_lines(checks));
     if lines.len() > PROOF_LINES {
         lines.truncate(PROOF_LINES - 1);
         lines.push("The report has the rest of the proof.".to_owned());
     }
-    lines.insert(0, explanation::headline(&VerdictDocument::of("", vec![check])));
     lines.iter().map(|line| label(line, LINE_LIMIT)).collect()
-}
-
-fn system(command: &RunCommand) -> String {
-    let mut words = vec![command.value("system").unwrap_or("reference")];
-    words.extend(["bin", "isolation", "bug"].iter().filter_map(|flag| command.value(flag)));
-    words.extend(["shards", "relays"].into_iter().filter(|flag| command.value(flag).is_some()));
-    words.extend(command.arguments.iter().map(String::as_str));
-    words.join(" ")
-}
-
-/// Returns the classes of the faults before the failure, each once, the most recent first.
-fn suspects(folder: &RunFolder, document: &VerdictDocument) -> Vec<String> {
-    let (mut receipts, observations) = read_cluster_events(folder);
-    let failed = failure_time(document, &observations);
-    receipts.retain(|receipt| failed.is_none_or(|failed| receipt.injected <= failed));
-    // A skipped fault has no nodes. One that failed halfway may have done harm.
-    receipts.retain(|receipt| receipt.in_effect.is_some() || !receipt.nodes.is_empty());
-    receipts.sort_by_key(|receipt| receipt.injected);
-    let mut seen = BTreeSet::new();
-    let classes = receipts.into_iter().rev().map(|receipt| receipt.fault);
-    classes.filter(|class| seen.insert(class.clone())).collect()
 }
 
 #[cfg(test)]

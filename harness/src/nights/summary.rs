@@ -1,11 +1,13 @@
 //! The verdict of a night, and everything that its page shows. This is also the content of `night.json`.
 
+use super::classes::{self, TestedClasses};
 use super::commit;
 use super::journal::{FORMAT, NightJournal, RUNS};
 use super::plan::RunId;
 use super::record::RunRecord;
-use super::rows::{CauseRow, CauseStatus, rows};
+use super::rows::{FailureRow, FailureStatus, rows};
 use crate::args::Shard;
+use history::shell_word;
 use reader::output::terminal::status::count;
 use reader::verdicts::Verdict;
 use records::values::text::shell_path;
@@ -25,11 +27,17 @@ pub(super) struct NightSummary<'a> {
     pub(super) gaps: Vec<String>,
     /// A sentence for each seeded bug whose runs found no violation.
     pub(super) missed_bugs: Vec<String>,
-    pub(super) causes: Vec<CauseRow<'a>>,
+    /// The classes of faults that were left out, which a valid night may have too.
+    pub(super) warnings: Vec<String>,
+    /// How many unknown runs lack only classes that other runs have tested.
+    completed_by_others: u64,
+    /// The failures of this night, and the reasons of its undecided runs.
+    #[serde(rename = "causes")]
+    pub(super) failures: Vec<FailureRow<'a>>,
     /// The violations of the previous night that did not recur. Their `status` says whether that may be chance.
-    gone: Vec<CauseRow<'a>>,
+    gone: Vec<FailureRow<'a>>,
     /// The other recent or listed violations that did not recur.
-    absent: Vec<CauseRow<'a>>,
+    absent: Vec<FailureRow<'a>>,
     /// The ids that the plan lists, but that neither this nor an earlier night had.
     unseen_known: Vec<&'a String>,
     #[serde(skip)]
@@ -110,17 +118,21 @@ impl<'a> NightSummary<'a> {
         let mut gaps = untested_parts(journal, &planned, &combinations);
         combinations.retain(|combination| !combination.runs.is_empty());
         let rows = rows(journal, earlier);
-        let has_row =
-            |id: &String| rows.iter().any(|row| row.known.is_some() && row.cause.id == *id);
+        let has_row = |id: &String| rows.iter().any(|row| row.listing.ids.contains(&id.as_str()));
         let unseen_known = plan.known.keys().filter(|id| !has_row(id)).collect();
-        let (causes, others): (Vec<_>, Vec<_>) = rows.into_iter().partition(CauseRow::occurs);
+        let (failures, others): (Vec<_>, Vec<_>) = rows.into_iter().partition(FailureRow::occurs);
         let (gone, absent) =
             others.into_iter().partition(|row| gaps.is_empty() && is_retested(row, journal));
-        // The worst cause comes first, so if that one is known, every violation is.
-        let are_all_known = causes.first().is_some_and(|row| row.status == CauseStatus::Known);
+        // The worst failure comes first, so if that one is known, every violation is.
+        let are_all_known = failures.first().is_some_and(|row| row.status == FailureStatus::Known);
         if are_all_known {
-            gaps.extend(hidden_gaps(&causes, &combinations));
+            gaps.extend(hidden_gaps(&combinations));
         }
+        let tested = TestedClasses::of(journal);
+        let completed_by_others =
+            journal.runs.iter().filter(|run| tested.completes(run)).count() as u64;
+        let is_decided = totals.unknown + totals.error == completed_by_others
+            && failures.iter().all(|row| row.verdict == Verdict::Invalid);
         Self {
             format: FORMAT,
             name: match shard {
@@ -130,14 +142,16 @@ impl<'a> NightSummary<'a> {
             verdict: match &totals {
                 NightTotals { invalid: 1.., .. } if !are_all_known => Verdict::Invalid,
                 NightTotals { valid: 0, invalid: 0, unknown: 0, .. } => Verdict::Error,
-                NightTotals { unknown: 0, error: 0, .. } if gaps.is_empty() => Verdict::Valid,
+                _ if is_decided && gaps.is_empty() => Verdict::Valid,
                 _ => Verdict::Unknown,
             },
             totals,
             not_run: planned.len().saturating_sub(journal.runs.len()),
             gaps,
             missed_bugs: missed_bugs(journal),
-            causes,
+            warnings: classes::warnings(journal),
+            completed_by_others,
+            failures,
             gone,
             absent,
             unseen_known,
@@ -147,15 +161,14 @@ impl<'a> NightSummary<'a> {
         }
     }
 
-    /// Splits the causes into those of invalid runs and those of undecided runs.
-    pub(super) fn split_causes(&self) -> (&[CauseRow<'a>], &[CauseRow<'a>]) {
-        self.causes
-            .split_at(self.causes.partition_point(|row| row.cause.verdict == Verdict::Invalid))
+    /// Splits the failures into those of invalid runs and those of undecided runs.
+    pub(super) fn split_failures(&self) -> (&[FailureRow<'a>], &[FailureRow<'a>]) {
+        self.failures.split_at(self.failures.partition_point(|row| row.verdict == Verdict::Invalid))
     }
 
-    /// Returns the causes of this night, followed by those that it did not have.
-    pub(super) fn rows(&self) -> impl Iterator<Item = &CauseRow<'a>> {
-        self.causes.iter().chain(&self.gone).chain(&self.absent)
+    /// Returns the failures of this night, followed by those that it did not have.
+    pub(super) fn rows(&self) -> impl Iterator<Item = &FailureRow<'a>> {
+        self.failures.iter().chain(&self.gone).chain(&self.absent)
     }
 
     /// Returns the labelled sentences about the night as a whole.
@@ -166,43 +179,53 @@ impl<'a> NightSummary<'a> {
         let unseen = self.unseen_known.iter().map(move |id| {
             ("Not seen", format!("the known failure {id}, in {nights}; check its id, or remove it"))
         });
-        let runs = self.combinations.iter().flat_map(|combination| &combination.runs);
-        let unavailable = BTreeSet::from_iter(runs.flat_map(|run| &run.unavailable));
-        let warnings = unavailable.into_iter().map(|text| ("Warning", text.clone()));
+        let warnings = self.warnings.iter().map(|text| ("Warning", text.clone()));
         gaps.chain(warnings).chain(missed).chain(unseen)
     }
 
-    /// Returns the labelled commands to copy for the example of a cause.
-    pub(super) fn commands(&self, row: &CauseRow<'_>) -> Vec<(&'static str, String)> {
-        let example = row.cause.runs[0];
+    /// Returns the labelled commands to copy for the example of a failure.
+    pub(super) fn commands(&self, row: &FailureRow<'_>) -> Vec<(&'static str, String)> {
+        let example = row.runs[0];
         if !row.occurs() || example.folder.is_empty() {
             return Vec::new();
         }
         let run = shell_path(&self.folder.join(RUNS).join(&example.folder).to_string_lossy());
-        let retest = ("Retest", format!("harness retest {run}"));
-        match example.verdict {
-            Verdict::Invalid if row.status == CauseStatus::Known => vec![retest],
-            Verdict::Invalid => vec![
-                ("Logs", format!("harness logs {run} --around violation")),
-                ("Shrink", format!("harness shrink {run}")),
-                retest,
-            ],
-            _ => vec![("Logs", format!("harness logs {run}"))],
+        let failure = row.group.example().failure;
+        if failure.is_none() && row.verdict != Verdict::Invalid {
+            return vec![("Logs", format!("harness logs {run}"))];
         }
+        // `--around`, and by default `shrink` and `retest`, follow the gravest failure of the run.
+        let (choice, around) = match failure {
+            Some(failure) if *failure != example.failures[0].failure => {
+                (format!(" --failure {}", shell_word(&failure.id())), "")
+            }
+            _ => (String::new(), " --around violation"),
+        };
+        let mut commands = Vec::new();
+        if row.status != FailureStatus::Known {
+            commands.push(("Logs", format!("harness logs {run}{around}")));
+        }
+        if row.group.cause.is_none() {
+            commands.push(("Shrink", format!("harness shrink {run}{choice}")));
+        }
+        commands.push(("Retest", format!("harness retest {run}{choice}")));
+        commands
     }
 
     pub(super) fn headline(&self) -> String {
-        let (violations, _) = self.split_causes();
+        let (violations, _) = self.split_failures();
         let with = |status| violations.iter().filter(|row| row.status == status).count();
-        let causes = count(violations.len() as u64, "cause");
+        let failures = count(violations.len() as u64, "distinct failure");
         let finding = match violations {
             [] => "No violation was found".to_owned(),
-            _ => format!("Only known failures were found ({causes})"),
+            _ => format!("Only known failures were found ({})", violations.len()),
         };
         match self.verdict {
             Verdict::Invalid => {
-                let mut text = format!("{causes} of failure, {} new", with(CauseStatus::New));
-                for (status, word) in [(CauseStatus::Back, "back"), (CauseStatus::Known, "known")] {
+                let mut text = format!("{failures}, {} new", with(FailureStatus::New));
+                for (status, word) in
+                    [(FailureStatus::Back, "back"), (FailureStatus::Known, "known")]
+                {
                     if with(status) > 0 {
                         text += &format!(", {} {word}", with(status));
                     }
@@ -221,7 +244,8 @@ impl<'a> NightSummary<'a> {
         let parts = [
             (valid, "valid"),
             (invalid, "invalid"),
-            (unknown, "unknown"),
+            (unknown - self.completed_by_others, "unknown"),
+            (self.completed_by_others, "lacking only classes that other runs tested"),
             (error, "with an error"),
             (
                 self.not_run as u64,
@@ -303,21 +327,17 @@ fn untested_parts(
     gaps
 }
 
-/// Returns whether a cause occurred in the previous night, and this night has judged a run of the same system.
-fn is_retested(row: &CauseRow<'_>, journal: &NightJournal) -> bool {
+/// Returns whether a failure occurred in the previous night, and this night has judged a run of the same system.
+fn is_retested(row: &FailureRow<'_>, journal: &NightJournal) -> bool {
     let failed_last_night = matches!(row.nights[..], [.., previous, _] if previous.failed > 0);
     let mut judged = journal.runs.iter().filter(|run| run.verdict != Verdict::Error);
-    failed_last_night && judged.any(|run| run.system == row.cause.system)
+    failed_last_night && judged.any(|run| run.system == row.system)
 }
 
-/// Returns the reasons why a night must not pass although all its failures are known: a known cause follows different
-/// faults than before, or the failed runs hide that another check reached no verdict.
-fn hidden_gaps(causes: &[CauseRow<'_>], combinations: &[CombinationRuns<'_>]) -> BTreeSet<String> {
+/// Returns the reasons why a night must not pass although all its failures are known: the failed runs hide that another
+/// check reached no verdict.
+fn hidden_gaps(combinations: &[CombinationRuns<'_>]) -> BTreeSet<String> {
     let mut gaps = BTreeSet::new();
-    for row in causes.iter().filter(|row| row.has_changed_fault) {
-        let id = &row.cause.id;
-        gaps.insert(format!("{id} now follows other faults, and may be another bug; shrink a run"));
-    }
     for CombinationRuns { command, runs } in combinations {
         let failed = runs.iter().filter(|run| run.verdict == Verdict::Invalid);
         let undecided_checks = BTreeSet::from_iter(failed.flat_map(|run| &run.undecided_checks));

@@ -2,10 +2,12 @@
 //!
 //! Files keep their paths from the host, with every link on the way. Owners, times and most permissions are fixed, so
 //! the image depends only on names and contents. `needs` and `python` choose the files, and `cache` keeps the archives.
+//! `tested` hashes the same files for a night.
 
 pub(super) mod cache;
 pub(super) mod needs;
 mod python;
+pub(super) mod tested;
 
 use super::channel::{INIT, LAST_FILE, MODULES};
 use super::kernel::Kernel;

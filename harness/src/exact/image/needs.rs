@@ -83,7 +83,7 @@ impl Needs {
     }
 
     /// Adds the system, the programs and the upgrade of a plan, and the paths in its arguments for the nodes.
-    fn add_plan(&mut self, plan: &Plan) -> Result<(), Failure> {
+    pub(super) fn add_plan(&mut self, plan: &Plan) -> Result<(), Failure> {
         let selection = plan.selection();
         if is_file(&selection.name) {
             self.add_system_file(&self.directory.join(&selection.name))?;

@@ -144,3 +144,15 @@ fn the_cache_is_private_and_small_and_writes_an_image_once() {
     }
     assert_eq!((mode(folder.metadata()), fs::read_dir(&folder).unwrap().count()), (0o700, 6));
 }
+
+#[test]
+fn the_hash_of_the_tested_files_covers_a_script_and_its_settings_but_no_log() {
+    let system = ("my.toml", "start = ['{here}/node.rb']");
+    let project = Project::with(&[system, ("node.rb", "open('settings')"), ("settings", "")]);
+    let hash = || tested::TestedFiles { needs: project.needs(), versions: [].into() }.hash_with("");
+    for (name, is_tested) in [("night.log", false), ("settings", true), ("node.rb", true)] {
+        let before = hash();
+        fs::write(project.root.join(name), name).unwrap();
+        assert_eq!(hash() != before, is_tested, "{name}");
+    }
+}

@@ -1,5 +1,6 @@
 //! Puts the check `coverage` together from its parts.
 
+use super::classes::{CLASS_TESTS, ClassTests};
 use super::parts::{combine, lack};
 use super::{Conditions, coverage_of, failover, moments, outages, stalled_rounds, upgrades};
 use crate::verdicts::checks::crash_states;
@@ -13,14 +14,8 @@ use records::plan::PlanRecord;
 pub(in crate::verdicts) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     let plan = evidence.plan?;
     let Evidence { facts, watched, receipts, statements, .. } = evidence;
-    let is_refuted = evidence.search.is_some_and(|search| search.verdict == Verdict::Invalid);
-    let conditions =
-        Conditions::new(watched, receipts, Some(plan), evidence.properties(), is_refuted);
-    let (mut classes, _) = if plan.has_only_programs() {
-        super::programs::coverage(statements, watched)
-    } else {
-        coverage_of(&conditions)
-    };
+    let conditions = conditions(evidence, watched);
+    let mut classes = of_requested(evidence, plan, &conditions);
     if classes.verdict == Verdict::Unknown && promises::quiet_until(statements).is_some() {
         classes.hints.insert(0, promises::QUIET_HINT.to_owned());
     }
@@ -28,19 +23,49 @@ pub(in crate::verdicts) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     let mut parts = Vec::from_iter(outsiders(facts));
     parts.extend(moments::missed(plan, receipts));
     parts.extend(stall(evidence, plan));
+    let failover = failover::part(watched, plan, receipts);
+    let upgrades = upgrades::part(facts, plan, receipts);
+    let tests = ClassTests::new(plan, &conditions, is_valid(&failover));
+    let lacks_at_most_classes = parts.iter().chain([&upgrades]).all(is_valid)
+        && (is_valid(&classes) || passes_with(&tests.tested, evidence, plan));
     parts.push(classes);
     parts.push(super::classes::part(plan, &conditions));
-    parts.push(failover::part(watched, plan, receipts));
-    parts.push(upgrades::part(facts, plan, receipts));
+    parts.extend([failover, upgrades]);
     if plan.pacing.strikes_moments {
         parts.extend(evidence.further.moments.as_ref().map(moments::struck));
     }
     let mut check = combine(parts);
+    if lacks_at_most_classes && (is_valid(&check) || !tests.missing.is_empty()) {
+        check.set(CLASS_TESTS, tests);
+    }
     if !plan.has_only_programs() {
         outages::note_durability(&mut check, &conditions, &plan.fault_budget);
     }
     check.warnings.extend(crash_states::unjudged(evidence));
     Some(check)
+}
+
+fn is_valid(part: &Check) -> bool {
+    part.verdict == Verdict::Valid
+}
+
+fn conditions<'a>(evidence: &'a Evidence<'a>, facts: &'a Facts<'a>) -> Conditions<'a> {
+    let is_refuted = evidence.search.is_some_and(|search| search.verdict == Verdict::Invalid);
+    Conditions::new(facts, evidence.receipts, evidence.plan, evidence.properties(), is_refuted)
+}
+
+/// Returns the part about the requested classes and the work around them.
+fn of_requested(evidence: &Evidence<'_>, plan: &PlanRecord, conditions: &Conditions<'_>) -> Check {
+    if plan.has_only_programs() {
+        return super::programs::coverage(evidence.statements, conditions.facts).0;
+    }
+    coverage_of(conditions).0
+}
+
+/// Returns whether that part would be valid if only these classes were requested.
+fn passes_with(requested: &[String], evidence: &Evidence<'_>, plan: &PlanRecord) -> bool {
+    let facts = Facts { requested, ..evidence.watched };
+    is_valid(&of_requested(evidence, plan, &conditions(evidence, &facts)))
 }
 
 /// Returns an unknown part if some nodes never followed.

@@ -2,13 +2,13 @@
 //! `--time` goes on.
 
 use super::Conditions;
+use super::optional::{are_awaited, is_of_all};
 use super::parts::summary;
 use crate::verdicts::causes::advice::cannot_matter;
 use crate::verdicts::checks::shortfall::{Remedy, Shortfall};
 use crate::verdicts::fact::FactKey;
 use crate::verdicts::{Check, Verdict, VerdictDocument};
-use faults::Round;
-use records::plan::{Omitted, Pacing, PlanRecord};
+use records::plan::{Omitted, PlanRecord};
 use records::{LEFT_TO_OTHER_SEEDS, UNAVAILABLE_HERE};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -17,6 +17,34 @@ use std::collections::BTreeMap;
 const CLASSES: FactKey<ClassCounts> = FactKey::new("classes");
 /// The fact of the check `coverage` that repeats its warnings about classes that the machine cannot inject.
 const UNAVAILABLE: FactKey<Vec<String>> = FactKey::new("unavailable");
+/// The fact of the check `coverage` by which a night adds up its runs. Absent if the check lacks more than classes.
+pub(in crate::verdicts) const CLASS_TESTS: FactKey<ClassTests> = FactKey::new("class_tests");
+
+/// Which of its classes a run has tested.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClassTests {
+    pub tested: Vec<String>,
+    /// The other classes of the plan, and those that it leaves to other seeds.
+    pub untested: Vec<String>,
+    /// The untested classes that were requested.
+    pub missing: Vec<String>,
+}
+
+impl ClassTests {
+    pub(super) fn new(plan: &PlanRecord, conditions: &Conditions<'_>, has_failover: bool) -> Self {
+        let (tested, mut untested): (Vec<_>, Vec<_>) =
+            plan.faults.iter().cloned().partition(|class| {
+                is_tested(class, plan, conditions) && (has_failover || class != "partition")
+            });
+        let mut missing = conditions.facts.requested.to_vec();
+        missing.retain(|class| !tested.contains(class));
+        let undrawn =
+            plan.omitted.iter().filter(|class| class.reason.ends_with(LEFT_TO_OTHER_SEEDS));
+        untested.extend(undrawn.map(|class| class.fault.clone()));
+        Self { tested, untested, missing }
+    }
+}
 
 #[derive(Serialize, Deserialize)]
 struct ClassCounts {
@@ -30,6 +58,14 @@ impl VerdictDocument {
         let counts = self.checks.iter().find_map(|check| check.get(CLASSES))?;
         let text = format!("{} of {} fault classes tested", counts.tested, counts.available);
         (self.verdict == Verdict::Valid).then_some(text)
+    }
+
+    /// Says which classes the run has tested. Returns `None` if anything else is undecided.
+    #[doc(hidden)]
+    pub fn class_tests(&self) -> Option<ClassTests> {
+        let is_decided = |check: &Check| matches!(check.verdict, Verdict::Valid | Verdict::Invalid);
+        let tests = self.checks.iter().find_map(|check| check.get(CLASS_TESTS))?;
+        self.checks.iter().all(|check| is_decided(check) || check.has(CLASS_TESTS)).then_some(tests)
     }
 
     /// Says which classes the machine could not inject, and why.
@@ -60,18 +96,6 @@ pub(crate) fn fits_system(omitted: &Omitted) -> bool {
 pub(crate) fn machine_warning(omitted: &Omitted) -> Option<String> {
     let why = omitted.reason.strip_prefix(UNAVAILABLE_HERE)?;
     Some(format!("{} cannot be tested: {why}", omitted.fault))
-}
-
-/// Returns whether the plan was drawn for `--faults all`. Only these rounds can be fast, and then have no pacing.
-pub(super) fn is_of_all(plan: &PlanRecord) -> bool {
-    let Pacing { may_omit, fits_classes, scales_rounds, .. } = plan.pacing;
-    let is_drawn = plan.rounds.iter().any(|round| round.name != Round::WRITTEN);
-    is_drawn && plan.swarm.is_empty() && (may_omit || !fits_classes && !scales_rounds)
-}
-
-/// Returns whether the run goes on for classes that a pass does not need.
-pub(super) fn are_awaited(plan: &PlanRecord) -> bool {
-    is_of_all(plan) && plan.pacing.may_omit && plan.pacing.min_time.is_some()
 }
 
 fn is_tested(class: &str, plan: &PlanRecord, conditions: &Conditions<'_>) -> bool {

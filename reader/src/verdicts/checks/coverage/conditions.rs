@@ -4,6 +4,7 @@
 //! are: `survives`, `survives_damage`, and the bounds for clocks. `durable` and `survives_downgrade` need more.
 //! `consistency` and `recovery_limit` do not depend on a class, and the checks `power` and `recovery` ask for their evidence.
 
+use super::optional::are_optional;
 use super::writes::WriteTrace;
 use crate::verdicts::checks::shortfall::{Remedy, Shortfall};
 use crate::verdicts::evidence::facts::{Facts, Injection, completed};
@@ -79,9 +80,7 @@ impl<'a> Conditions<'a> {
     pub(super) fn shortfalls(&self) -> Vec<Shortfall> {
         let mut lacks = self.untested_classes();
         // If the user has not asked for any particular class, only a shortfall of every class counts.
-        if self.plan.is_some_and(|plan| plan.pacing.may_omit)
-            && lacks.len() < self.facts.requested.len()
-        {
+        if self.plan.is_some_and(are_optional) && lacks.len() < self.facts.requested.len() {
             lacks.clear();
         }
         if lacks.is_empty() {

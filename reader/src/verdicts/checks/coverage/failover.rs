@@ -1,6 +1,7 @@
 //! The part of the check `coverage` about failovers: a partition that ends before the other nodes take over does not
 //! test what happens when they do.
 
+use super::optional::{are_awaited, are_optional};
 use super::parts::summary;
 use super::warn_of_one_leader;
 use crate::verdicts::evidence::facts::{Facts, Injection};
@@ -37,7 +38,7 @@ pub(in crate::verdicts) fn required_classes(
     observations: &[Observation],
 ) -> [Vec<String>; 2] {
     let has_effective_fault = injections.iter().any(|fault| fault.ineffective.is_none());
-    let may_omit = plan.pacing.may_omit && has_effective_fault;
+    let may_omit = are_optional(plan) && has_effective_fault;
     let is_required =
         |class: &String| !may_omit || had_its_turn(class, plan, injections, observations);
     let (required, omitted) = plan.faults.iter().cloned().partition(is_required);
@@ -61,7 +62,7 @@ fn had_its_turn(
             return true;
         }
         let is_late = work.is_some_and(|work| time_between(work.time, fault.began) >= plan.time);
-        let is_in_overtime = is_late && super::classes::are_awaited(plan);
+        let is_in_overtime = is_late && are_awaited(plan);
         let was_hindered = plan.pacing.explores && !had_a_chance(fault, injections);
         if is_in_overtime || was_hindered {
             continue;

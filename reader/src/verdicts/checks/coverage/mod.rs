@@ -10,6 +10,7 @@ pub(crate) mod classes;
 mod conditions;
 pub(crate) mod failover;
 pub(super) mod moments;
+mod optional;
 pub(super) mod outages;
 mod parts;
 pub(super) mod programs;
@@ -20,6 +21,7 @@ pub(crate) mod upgrades;
 mod writes;
 
 pub(in crate::verdicts) use assembly::{check, stall};
+pub use classes::ClassTests;
 pub(super) use conditions::Conditions;
 pub use conditions::needs_surviving_writes;
 

@@ -3,6 +3,7 @@
 use super::conditions::{Condition, needs_surviving_writes};
 use super::failover::required_classes;
 use super::{Conditions, coverage_of, merged_spans, outages, overlaps_any, unreached};
+use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::evidence::injection::injections;
 use crate::verdicts::{Check, Verdict};
@@ -43,12 +44,14 @@ fn plan(receipts: &[Receipt]) -> PlanRecord {
     PlanRecord { faults, rounds: Vec::new(), omitted: Vec::new(), ..plan.unwrap() }
 }
 
+fn phases() -> [Observation; 4] {
+    [(10, Phase::Work), (80, Phase::Settle), (90, Phase::FinalReads), (99, Phase::Stop)]
+        .map(|(time, phase)| Observation { time: Nanos(time), what: Observed::Phase { phase } })
+}
+
 /// Judges a run of three nodes whose work begins at 10 ns, and whose final reads begin at 90 ns.
 fn judge_plan(plan: &PlanRecord, history: &History, receipts: &[Receipt]) -> Check {
-    let observations =
-        &[(10, Phase::Work), (80, Phase::Settle), (90, Phase::FinalReads), (99, Phase::Stop)].map(
-            |(time, phase)| Observation { time: Nanos(time), what: Observed::Phase { phase } },
-        );
+    let observations = &phases();
     let injections = &injections(receipts, &[]);
     let [requested, _] = &required_classes(plan, injections, observations);
     let facts = Facts { nodes: 3, requested, injections, observations, ..Facts::of(history) };
@@ -303,4 +306,34 @@ fn vain_attempts_after_the_planned_time_leave_a_pass_valid() {
         plan.pacing.min_time = Some(plan.time);
         assert_eq!(judge_plan(&plan, &history, &receipts).verdict, verdict);
     }
+}
+
+#[test]
+fn an_untested_class_is_missing_only_if_it_was_named_and_nothing_else_is_lacking() {
+    let receipts = &[fault("pause", 1, 20), fault("flap", 1, 40)];
+    let mut plan = plan(receipts);
+    let missing = |history: &History| {
+        let injections = &injections(receipts, &[]);
+        let observations = &phases();
+        let facts = Facts {
+            nodes: 3,
+            requested: &plan.faults,
+            injections,
+            observations,
+            ..Facts::of(history)
+        };
+        let check = super::check(&Evidence { plan: Some(&plan), receipts, ..Evidence::of(facts) });
+        Some(check?.get(super::classes::CLASS_TESTS)?.missing)
+    };
+    let complete = history("kv", "15 write 1; 25 read 1; 90 read 1");
+    assert_eq!(missing(&complete).unwrap(), ["flap"]);
+    assert_eq!(missing(&history("kv", "15 write 1; 25 read 1; 70 read 1")), None, "no final read");
+
+    // The fast rounds of `--faults all` have no pacing.
+    plan.rounds = vec![faults::Round { name: "flap".to_owned(), schedule: Default::default() }];
+    let check = judge_plan(&plan, &complete, receipts);
+    assert!(
+        check.verdict == Verdict::Valid && check.warnings.concat().contains("flap"),
+        "{check:?}"
+    );
 }

@@ -52,7 +52,7 @@ fn missed_bug(plan: &PlanRecord, bug: &str, mark: Option<&Mark>) -> String {
         Some(Mark { triggered: 0, .. }) => "its code ran, but never changed what a node did",
         Some(_) => "it changed what a node did, but no check saw harm",
     };
-    let faults = if super::classes::is_of_all(plan) { "" } else { "--faults all " };
+    let faults = if super::optional::is_of_all(plan) { "" } else { "--faults all " };
     format!("the bug {bug} was not caught: {why}; `{faults}--until-failure` keeps looking")
 }
 

@@ -2,6 +2,7 @@
 //!
 //! [`RULES`] has a row for each limit, and `docs/reference/run-folder.md` has the same table.
 
+use super::coverage::classes::CLASS_TESTS;
 use super::coverage::outages::never_synced;
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::{Facts, Injection};
@@ -203,6 +204,8 @@ impl Rule {
     fn apply(&self, mut check: Check, evidence: &Evidence<'_>) -> Check {
         let Some(message) = self.doubt(&check, evidence) else { return check };
         check.remove(FAILURES);
+        // No other run of a night makes up for a limit.
+        check.remove(CLASS_TESTS);
         // If the limit may have hidden a loss, the power losses have tested no more than kills.
         if matches!(self.effect, Effect::HidesLoss(_))
             && check.get(fact::DURABILITY) == Some(Durability::PowerLoss)

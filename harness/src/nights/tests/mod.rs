@@ -1,4 +1,6 @@
-//! Tests plans, journals, causes and pages with synthetic records. `tests/it/nightly.rs` starts real runs.
+//! Tests plans, journals and pages with synthetic records. `tests/it/nightly.rs` starts real runs.
+
+mod failures;
 
 use super::journal::{FORMAT, JournalLine, JournalWriter, NightHeader, NightJournal};
 use super::plan::RunId;
@@ -18,18 +20,34 @@ fn header(day: u8, shard: Shard) -> NightHeader {
     let plan = parse("plan", "[[runs]]\nseeds = 4").unwrap();
     let started = format!("2026-01-0{day}T02:00:00.000Z");
     let commit = Some(format!("c{day}"));
-    NightHeader { night: FORMAT, started, seed: Seed(1), shard, programs: Vec::new(), commit, plan }
+    NightHeader {
+        night: FORMAT,
+        started,
+        seed: Seed(1),
+        shard,
+        programs: Vec::new(),
+        files: String::new(),
+        commit,
+        plan,
+        causes: Vec::new(),
+    }
 }
 
 fn record(verdict: Verdict, message: &str, suspects: &[&str]) -> RunRecord {
     checked(vec![Check::new("crashes", verdict, message)], suspects)
 }
 
+/// Returns a run as an earlier release recorded it. `failures` tests the runs that have signatures.
 fn checked(checks: Vec<Check>, suspects: &[&str]) -> RunRecord {
     let document = VerdictDocument::of("run", checks);
     let id = RunId { repetition: 0, combination: 0 };
     let record = RunRecord::new(id, &RunCommand::default(), &document, Path::new("/nonexistent"));
-    RunRecord { suspects: suspects.iter().map(|class| (*class).to_owned()).collect(), ..record }
+    RunRecord {
+        suspects: suspects.iter().map(|class| (*class).to_owned()).collect(),
+        failures: Vec::new(),
+        reach: None,
+        ..record
+    }
 }
 
 fn failed(message: &str, suspects: &[&str]) -> RunRecord {
@@ -46,11 +64,10 @@ fn night(day: u8, runs: Vec<RunRecord>) -> NightJournal {
 
 fn rows(summary: &NightSummary<'_>) -> Vec<String> {
     let rows = summary.rows().map(|row| {
-        let fault = row.cause.fault.unwrap_or("none needed");
         format!(
-            "{}, {fault}, {}, {}",
-            row.cause.symptom.kind,
-            row.cause.runs.len(),
+            "{}, {}, {}",
+            row.group.example().title(),
+            row.runs.len(),
             row.badge().0.to_lowercase()
         )
     });
@@ -73,13 +90,13 @@ fn listed(day: u8, mut runs: Vec<RunRecord>) -> NightJournal {
 fn six_nights_have_the_right_verdicts_words_and_commits() {
     use Verdict::{Invalid, Valid};
     let bug = vec![failed("lost", &["kill"]); 4];
-    let other = vec![failed("lost", &[]), failed("lost", &["kill"])];
+    let other = vec![failed("stuck", &["kill"])];
     let nights = [
         (&bug, Invalid, "<failure", ["NEW ID", "last good unknown, first bad c1"]),
         (&bug, Valid, "<skipped", ["KNOWN ID", "Listed: bug 7"]),
         (&vec![], Valid, "<system-out", ["ABSENT ID", "12 passed since, too few"]),
         (&vec![], Valid, "<system-out", ["GONE ID", "8 of 24 failed until c2"]),
-        (&other, Invalid, "<failure", ["GONE ID", "1 cause of failure, 1 new"]),
+        (&other, Invalid, "<failure", ["GONE ID", "1 distinct failure, 1 new"]),
         (&bug, Invalid, "<failure", ["BACK ID", "last good c4 (2026-01-04), first bad c6"]),
         (&bug, Invalid, "<failure", ["BACK ID", "4/12 4/12 0/12 0/12 0/12 4/12 4/12"]),
     ];
@@ -105,7 +122,7 @@ fn six_nights_have_the_right_verdicts_words_and_commits() {
 }
 
 #[test]
-fn a_cause_stays_back_when_its_fix_is_older_than_thirty_nights() {
+fn a_failure_stays_back_when_its_fix_is_older_than_thirty_nights() {
     let bad = listed(1, vec![failed("lost", &["kill"]); 4]);
     let good = listed(1, Vec::new());
     let earlier = [vec![bad.clone(); 35], vec![good; 3], vec![bad.clone(); 2]].concat();
@@ -121,21 +138,21 @@ fn a_cause_stays_back_when_its_fix_is_older_than_thirty_nights() {
 }
 
 #[test]
-fn a_known_cause_hides_no_other_result() {
+fn a_known_failure_hides_no_other_result() {
     use Verdict::{Error, Invalid, Unknown, Valid};
     let crash = || Check::new("crashes", Invalid, "lost");
     let beside =
         |name, verdict| checked(vec![crash(), Check::new(name, verdict, "other")], &["kill"]);
     let twice = checked(vec![crash().fact("unexplained", vec!["lost", "other"])], &["kill"]);
     for (run, verdict, part) in [
-        (failed("lost", &["pause"]), Invalid, "1 new, 1 known"),
-        (failed("lost", &[]), Invalid, "fault: none needed"),
+        (failed("lost", &["pause"]), Invalid, "2 of 12"),
+        (failed("lost", &[]), Invalid, "1 new"),
         (beside("replicas", Invalid), Invalid, "Example: Other"),
         (twice, Invalid, "Example: Other"),
         (record(Unknown, "slow", &[]), Unknown, "not everything was tested"),
         (beside("linearizable", Unknown), Valid, "may have missed"),
         (beside("coverage", Unknown), Valid, "1 run may have missed another failure: other"),
-        (failed("lost", &["pause", "kill"]), Valid, "1 run failed after another fault"),
+        (failed("lost", &["pause", "kill"]), Valid, "KNOWN"),
     ] {
         let night = listed(1, vec![failed("lost", &["kill"]), run]);
         let summary = NightSummary::new(&night, &[]);
@@ -143,40 +160,33 @@ fn a_known_cause_hides_no_other_result() {
         assert!(summary.verdict == verdict && text.contains(part), "{text}");
         assert_eq!(formats::junit(&summary).contains("<skipped"), verdict == Valid, "{text}");
     }
-    let indirect = failed("lost", &["pause", "kill"]);
-    for (before, run, verdict) in [
-        (&indirect, beside("linearizable", Unknown), Unknown),
-        (&indirect, beside("programs", Error), Unknown),
-        (&indirect, beside("coverage", Unknown), Valid),
-        (&indirect, indirect.clone(), Valid),
-        (&failed("lost", &["kill"]), indirect.clone(), Unknown),
+    for (run, verdict) in [
+        (beside("linearizable", Unknown), Unknown),
+        (beside("programs", Error), Unknown),
+        (beside("coverage", Unknown), Valid),
     ] {
-        let earlier = [listed(1, vec![before.clone(); 4])];
-        assert_eq!(NightSummary::new(&listed(2, vec![run; 12]), &earlier).verdict, verdict);
+        assert_eq!(NightSummary::new(&listed(2, vec![run; 12]), &[]).verdict, verdict);
     }
 }
 
 #[test]
-fn a_crash_in_another_file_is_another_cause() {
+fn a_crash_in_another_file_is_another_failure() {
     let places = ["/x/a.go:1", "/y/a.go:2", "/x/b.go:1"];
     let runs = places.map(|place| failed(&format!("nil ({place})"), &[]));
     let mut old = runs[0].clone();
     old.symptoms[0].file = None;
     let found = rows(&NightSummary::new(&night(2, runs.to_vec()), &[night(1, vec![old])]));
-    assert_eq!(found, ["nil, none needed, 1, new", "nil, none needed, 2, old"]);
+    assert_eq!(found, ["nil, 1, new", "nil, 2, old"]);
 }
 
 #[test]
-fn only_decided_runs_of_the_same_command_show_that_a_cause_is_gone() {
+fn only_decided_runs_of_the_same_command_show_that_a_failure_is_gone() {
     let earlier = [night(1, vec![failed("lost", &["kill"]); 12])];
     let mut without_faults = listed(2, Vec::new());
     without_faults.header.plan = parse("plan", "[[runs]]\nfaults = 'none'").unwrap();
     let unknown = checked(vec![Check::new("coverage", Verdict::Unknown, "short")], &[]);
     for night in [without_faults, listed(2, vec![unknown; 12])] {
-        assert_eq!(
-            rows(&NightSummary::new(&night, &earlier)).pop().unwrap(),
-            "lost, kill, 12, absent"
-        );
+        assert_eq!(rows(&NightSummary::new(&night, &earlier)).pop().unwrap(), "lost, 12, absent");
     }
 }
 
@@ -228,38 +238,15 @@ fn shards_share_all_runs_and_take_about_equally_long() {
 }
 
 #[test]
-fn a_row_is_one_symptom_after_the_fault_that_its_runs_share() {
-    let mut runs = vec![
-        failed("lost 7", &["pause", "kill"]),
-        failed("lost 9", &["partition", "kill"]),
-        failed("lost 3", &["clock"]),
-        failed("stuck", &["pause", "kill"]),
-        failed("wrong", &["kill"]),
-        failed("wrong", &[]),
-        record(Verdict::Valid, "fine", &[]),
-    ];
-    let expected = [
-        "lost …, clock, 1, new",
-        "lost …, kill, 2, new",
-        "stuck, pause, 1, new",
-        "wrong, none needed, 2, new",
-    ];
-    for _ in 0..runs.len() {
-        runs.rotate_left(1);
-        assert_eq!(rows(&NightSummary::new(&night(1, runs.clone()), &[])), expected);
-    }
-}
-
-#[test]
-fn new_causes_come_first_and_old_ones_are_missed() {
+fn new_failures_come_first_and_old_ones_are_missed() {
     let earlier = [
         night(2, vec![failed("lost", &["kill"]), failed("rare", &[])]),
-        night(1, vec![failed("lost", &["kill"]), failed("stuck", &["clock"])]),
+        night(1, vec![failed("lost", &["kill"])]),
     ];
     let today = night(3, vec![failed("lost", &["pause", "kill"]), failed("stuck", &["kill"])]);
     let summary = NightSummary::new(&today, &earlier);
-    assert_eq!(rows(&summary)[..2], ["stuck, kill, 1, new", "lost, kill, 1, old"]);
-    assert_eq!(rows(&summary)[2..], ["rare, none needed, 1, absent", "stuck, clock, 1, absent"]);
+    assert_eq!(rows(&summary)[..2], ["stuck, 1, new", "lost, 1, old"]);
+    assert_eq!(rows(&summary)[2..], ["rare, 1, absent"]);
     let gone = &serde_json::json!(summary)["gone"];
     assert!(gone[0]["kind"] == "rare" && gone[0]["status"] == "absent" && gone[1].is_null());
 }

@@ -1,0 +1,103 @@
+//! Counts the runs of each night that had a failure, and those that could have had it and did not.
+
+use super::commit;
+use super::groups::FailureGroup;
+use super::journal::NightJournal;
+use super::plan::Combination;
+use super::record::RunRecord;
+use serde::Serialize;
+
+/// The runs of one night that are like a run with the failure.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(super) struct NightCounts<'a> {
+    pub(super) started: &'a str,
+    commit: Option<&'a str>,
+    pub(super) failed: usize,
+    /// The runs that tested for the failure, and did not have it.
+    pub(super) passed: usize,
+    pub(super) runs: usize,
+    /// The other runs of the same system.
+    #[serde(skip)]
+    pub(super) unlike: usize,
+}
+
+impl NightCounts<'_> {
+    pub(super) fn day(&self) -> &str {
+        self.started.split('T').next().unwrap_or_default()
+    }
+
+    /// Returns `4a75608c (2026-01-31)`, or only the day.
+    pub(super) fn label(&self) -> String {
+        match self.commit {
+            Some(commit) => format!("{} ({})", commit::short(commit), self.day()),
+            None => self.day().to_owned(),
+        }
+    }
+}
+
+/// What decides whether a run can have a failure, apart from its seed.
+#[derive(PartialEq)]
+struct RunSettings<'a> {
+    combination: &'a Combination,
+    steered_faults: Option<&'a String>,
+    unavailable: &'a [String],
+}
+
+impl<'a> RunSettings<'a> {
+    fn of(night: &'a NightJournal, run: &'a RunRecord) -> Self {
+        Self {
+            combination: &night.header.plan.combinations[run.id.combination],
+            steered_faults: run.faults.as_ref(),
+            unavailable: &run.unavailable,
+        }
+    }
+
+    fn includes(&self, other: &Self) -> bool {
+        self.combination.includes(other.combination)
+            && (self.steered_faults.is_none() || self.steered_faults == other.steered_faults)
+            && self.unavailable.iter().all(|classes| other.unavailable.contains(classes))
+    }
+}
+
+/// Returns the counts for each of the `journals`, which are those of the group.
+pub(super) fn count_runs<'a>(
+    group: &FailureGroup<'_>,
+    journals: &[&'a NightJournal],
+) -> Vec<NightCounts<'a>> {
+    let mut failed_with = Vec::new();
+    for occurrence in group.nights.iter().flatten() {
+        let settings = RunSettings::of(occurrence.night, occurrence.run);
+        if !failed_with.contains(&settings) {
+            failed_with.push(settings);
+        }
+    }
+    let system = &group.example().run.system;
+    let mut counts = Vec::new();
+    for (&night, occurrences) in journals.iter().zip(&group.nights) {
+        let runs = night.runs.iter().filter(|run| run.system == *system);
+        let (alike, unlike): (Vec<_>, Vec<_>) = runs.partition(|run| {
+            failed_with.iter().any(|failed| RunSettings::of(night, run).includes(failed))
+        });
+        counts.push(NightCounts {
+            started: &night.header.started,
+            commit: night.header.commit.as_deref(),
+            failed: occurrences.len(),
+            passed: alike.iter().filter(|run| has_passed(run, group)).count(),
+            runs: alike.len(),
+            unlike: unlike.len(),
+        });
+    }
+    counts
+}
+
+/// Returns whether a run tested for the failure, and did not have it.
+fn has_passed(run: &RunRecord, group: &FailureGroup<'_>) -> bool {
+    let example = group.example();
+    let (Some(failure), Some(reach)) = (example.failure, &run.reach) else {
+        return run.has_passed(&example.symptom().check);
+    };
+    let mut needs = group.cause.iter().flat_map(|measured| &measured.cause.needs);
+    reach.could_show(failure)
+        && needs.all(|class| run.effective_classes.contains(class))
+        && run.failures.iter().all(|own| own.failure.signature != failure.signature)
+}

@@ -1,0 +1,161 @@
+//! Follows distinct failures through nights: their ids, entries, measured causes and passes.
+
+use super::*;
+use reader::verdicts::coverage::ClassTests;
+use reader::verdicts::failures::{DistinctFailure, Gravity, Signature};
+use records::causes::{self, MeasuredCause};
+use serde_json::json;
+
+const STALE: &str = "stale-read";
+const LOSS: &str = "lost-write";
+/// The id that earlier releases gave to both kinds, in the command `harness run --bug follower-read`.
+const OLD_ID: &str = "32a8d6-partition";
+
+fn id(kind: &str) -> String {
+    Signature::new(kind, "").id()
+}
+
+/// Returns a run with wrong answers of these kinds, after a fault of this class.
+fn run(kinds: &[&str], class: &str) -> RunRecord {
+    let verdict = if kinds.is_empty() { Verdict::Valid } else { Verdict::Invalid };
+    let mut check = Check::new("linearizable", verdict, "").fact("reason", "contradicted-change");
+    for &kind in kinds {
+        let gravity = if kind == LOSS { Gravity::DataLoss } else { Gravity::WrongAnswer };
+        let mut failure = DistinctFailure::new(Signature::new(kind, ""), gravity, kind);
+        failure.faults_before.insert(class.to_owned());
+        check.add_failure(failure);
+    }
+    let others = ["coverage", "power"].map(|name| Check::new(name, Verdict::Valid, ""));
+    let mut document = VerdictDocument::of("run", [&[check][..], &others].concat());
+    document.coverage.faults.entry(class.to_owned()).or_default().effective = 1;
+    let command = RunCommand::default().with("bug", "follower-read");
+    let id = RunId { repetition: 0, combination: 0 };
+    let record = RunRecord::new(id, &command, &document, Path::new("/nonexistent"));
+    RunRecord { suspects: vec![class.to_owned()], ..record }
+}
+
+fn six_runs(kinds: &[&str]) -> Vec<RunRecord> {
+    vec![run(kinds, "partition"); 6]
+}
+
+fn planned(flags: &str, known: &str, runs: Vec<RunRecord>) -> NightJournal {
+    let mut night = night(1, runs);
+    let plan = format!("[[runs]]\n{flags}\n[[known]]\nid = '{known}'\nreason = 'bug 7'");
+    night.header.plan = parse("plan", &plan).unwrap();
+    night
+}
+
+/// Returns the verdict and the rows of a night.
+fn judged(night: &NightJournal, earlier: &[NightJournal]) -> String {
+    let summary = NightSummary::new(night, earlier);
+    format!("{}: {}", summary.verdict, rows(&summary).join("; "))
+}
+
+fn text(night: &NightJournal, earlier: &[NightJournal]) -> String {
+    formats::markdown(&NightSummary::new(night, earlier))
+}
+
+#[test]
+fn each_kind_has_its_own_status_whether_the_id_is_new_or_old() {
+    for known in [&id(STALE), OLD_ID] {
+        let mut earlier = Vec::new();
+        for (kinds, expected) in [
+            (&[STALE][..], "valid: stale-read, 6, known"),
+            (&[STALE, LOSS], "invalid: lost-write, 6, new; stale-read, 6, known"),
+            (&[LOSS], "invalid: lost-write, 6, old; stale-read, 6, gone"),
+            (&[], "valid: lost-write, 6, gone; stale-read, 6, gone"),
+            (&[STALE], "invalid: stale-read, 6, back; lost-write, 6, gone"),
+        ] {
+            let night = planned("", known, six_runs(kinds));
+            assert_eq!(judged(&night, &earlier), expected);
+            earlier.insert(0, night);
+        }
+    }
+}
+
+#[test]
+fn an_old_id_covers_a_loss_only_if_it_stood_for_one() {
+    let released = |headline: &str| {
+        let proofs = vec![vec![headline.to_owned()]];
+        let run =
+            RunRecord { failures: Vec::new(), reach: None, proofs, ..run(&[STALE], "partition") };
+        vec![night(1, vec![run])]
+    };
+    let narrower = format!("replace {OLD_ID} with the narrower id {}", id(LOSS));
+    for (earlier, kinds, parts) in [
+        (released("The write of 1 is lost"), &[LOSS][..], ["# VALID", "in 1 earlier night"]),
+        (released("n2 returned 1"), &[STALE], ["# VALID", "in 1 earlier night"]),
+        (released("n2 returned 1"), &[LOSS], ["NEW lost-write", "too broad"]),
+        (Vec::new(), &[STALE, LOSS], ["NEW lost-write", "KNOWN stale-read"]),
+        (Vec::new(), &[LOSS], ["# VALID", &narrower]),
+    ] {
+        let text = text(&planned("", OLD_ID, six_runs(kinds)), &earlier);
+        assert!(parts.iter().all(|part| text.contains(part)), "{text}");
+    }
+}
+
+#[test]
+fn an_entry_covers_only_one_workload() {
+    let mut runs = vec![run(&[STALE], "kill"); 2];
+    runs[1].id.combination = 1;
+    let with = |known: &str| planned("workload = ['kv', 'register']", known, runs.clone());
+    let night = with(&id(STALE));
+    assert_eq!(judged(&night, &[]), "invalid: stale-read, 1, new; stale-read, 1, new");
+    let night = with(&NightSummary::new(&night, &[]).failures[0].id);
+    assert_eq!(judged(&night, &[]), "invalid: stale-read, 1, new; stale-read, 1, known");
+}
+
+#[test]
+fn a_listed_failure_without_its_measured_faults_is_another_one() {
+    let results = tempfile::tempdir().unwrap();
+    let start = |day| JournalWriter::create(results.path(), header(day, Shard::SINGLE)).unwrap();
+    let runs = vec![run(&[STALE], "partition"), run(&[STALE], "kill")];
+    let mut first = start(1);
+    first.append(JournalLine::Run(Box::new(runs[0].clone()))).unwrap();
+    let folder = first.journal.run_folder(&runs[0]);
+    std::fs::create_dir_all(folder.root()).unwrap();
+    let needs = vec!["partition".to_owned()];
+    let cause =
+        MeasuredCause { id: id(STALE), classes: needs.clone(), needs, ..Default::default() };
+    causes::record(&folder, cause).unwrap();
+    start(2);
+    std::fs::remove_dir_all(&first.journal.folder).unwrap();
+
+    let mut night = planned("", &id(STALE), runs);
+    assert_eq!(judged(&night, &[]), "valid: stale-read, 2, known");
+    night.header.causes = start(3).journal.header.causes;
+    let text = text(&night, &[]);
+    assert!(text.contains(&format!("NEW {}-without-partition", id(STALE))), "{text}");
+    assert!(text.contains("1 new, 1 known") && text.contains("Cause: needs partition"), "{text}");
+}
+
+#[test]
+fn a_pass_counts_only_with_at_least_the_rate_and_the_faults() {
+    let earlier = [planned("rate = 60", OLD_ID, six_runs(&[STALE]))];
+    let pass = || run(&[], "partition");
+    let unlike = "6 more runs had other flags or faults";
+    for (flags, run, part) in [
+        ("rate = 70", pass(), "GONE"),
+        ("rate = 50", pass(), unlike),
+        ("rate = 60", RunRecord { faults: Some("kill".to_owned()), ..pass() }, unlike),
+        ("rate = 60", RunRecord { unavailable: vec!["no FUSE".to_owned()], ..pass() }, unlike),
+    ] {
+        let text = text(&planned(flags, OLD_ID, vec![run; 6]), &earlier);
+        assert!(text.contains(part), "{text}");
+    }
+}
+
+#[test]
+fn a_class_that_another_run_tested_is_tested() {
+    let lacking = |tested: &str, missing: &str| {
+        let classes =
+            json!({"tested": [tested], "untested": [missing, "clock"], "missing": [missing]});
+        let classes: ClassTests = serde_json::from_value(classes).unwrap();
+        RunRecord { classes: Some(classes), ..record(Verdict::Unknown, "short", &[]) }
+    };
+    let mut night = night(1, vec![lacking("kill", "flap"); 2]);
+    assert_eq!(judged(&night, &[]), "unknown: short, 2, unknown");
+    night.runs.push(lacking("flap", "kill"));
+    assert_eq!(judged(&night, &[]), "valid: ");
+    assert!(formats::junit(&NightSummary::new(&night, &[])).contains("tested clock"));
+}
