@@ -58,6 +58,16 @@ pub struct AnomalySummary {
     pub keys: Vec<String>,
     /// The proof of the violation that this summary belongs to.
     pub(crate) sentences: Vec<String>,
+    pub(crate) name: Option<String>,
+}
+
+impl AnomalySummary {
+    /// Returns the name of the anomaly, such as `G2-item`, if it has one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn name(&self) -> Option<&str> {
+        self.name.as_deref()
+    }
 }
 
 impl From<IsolationResult> for TransactionVerdict {

@@ -29,8 +29,6 @@ mod traffic;
 pub use disks::NodeReply;
 #[doc(hidden)]
 pub use forms::SmallForm;
-#[doc(hidden)]
-pub use handover::filled_group;
 pub use own::{OwnClass, OwnClasses};
 #[doc(hidden)]
 pub use partition::PeerScope;

@@ -184,6 +184,15 @@ impl Receipt {
         }
     }
 
+    /// Replaces the evidence, but keeps the strike.
+    pub(crate) fn set_evidence(&mut self, evidence: Value) {
+        let strike = self.strike();
+        self.evidence = evidence;
+        if let Some(strike) = &strike {
+            self.set_strike(strike);
+        }
+    }
+
     /// Creates the receipt of an entry that is about to be injected.
     #[must_use]
     pub fn begin(entry: &Entry, injected: Nanos) -> Self {

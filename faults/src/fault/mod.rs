@@ -307,6 +307,12 @@ pub trait Fault: Send + Sync {
     /// calls this method again.
     fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence>;
 
+    /// Returns what the injection alone proves, for the receipt of a fault that could not be healed.
+    #[doc(hidden)]
+    fn evidence_without_heal(&self, _context: &Context<'_>, _seen: &Value) -> Option<Evidence> {
+        None
+    }
+
     // Former names. The methods of a trait cannot move to `released`.
 
     #[doc(hidden)]

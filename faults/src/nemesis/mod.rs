@@ -311,6 +311,14 @@ impl<'a> Player<'a> {
             }
         }
         let healed = heal(fault, &context, &seen, HEAL_LIMIT + restarts).await;
+        if healed.is_err()
+            && let Some(proof) = fault.evidence_without_heal(&context, &seen)
+        {
+            self.update(entry.id, |receipt| {
+                receipt.effective = proof.effective && failure.is_none();
+                receipt.set_evidence(proof.evidence);
+            });
+        }
         watch_all(self.environment, restarted, WatchCommand::Report, Stage::Restart).await;
         Some(self.end(entry.id, failure, healed))
     }
@@ -487,11 +495,7 @@ impl<'a> Player<'a> {
         match healed {
             Ok(proof) => {
                 receipt.healed = Some(self.environment.now());
-                let strike = receipt.strike();
-                receipt.evidence = proof.evidence;
-                if let Some(strike) = &strike {
-                    receipt.set_strike(strike);
-                }
+                receipt.set_evidence(proof.evidence);
                 receipt.effective = proof.effective && play_error.is_none();
                 receipt.reason = proof.reason;
                 // The cause that the class has found counts only if the fault was in place.

@@ -5,7 +5,7 @@
 //! if the map then names a newer group for the keys.
 
 use crate::entry::Entry;
-use crate::environment::{Receipt, ShardMap};
+use crate::environment::ShardMap;
 use crate::error::{EnvironmentError, TryFuture};
 use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
 use crate::random::Random;
@@ -171,14 +171,6 @@ async fn complete(context: &Context<'_>, seen: &Value) -> Result<Evidence, Envir
         }
         sleep(POLL).await;
     }
-}
-
-/// Returns the group that a split or a move has filled. `None` for other faults, or if that is unknown.
-#[doc(hidden)]
-#[must_use]
-pub fn filled_group(receipt: &Receipt) -> Option<u64> {
-    let is_handover = receipt.fault == Split.name() || receipt.fault == Move.name();
-    if is_handover { receipt.evidence["group"].as_u64() } else { None }
 }
 
 /// Checks that the new group serves keys that another group served before.

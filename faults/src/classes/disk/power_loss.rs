@@ -292,8 +292,14 @@ impl Fault for PowerLoss {
             // The machines are switched on even if a disk could not be healed.
             seen.switch_power(context, PowerStep::On).await.and(healed)?;
             let restarted = context.restart_all().await?;
-            Ok(seen.admit_gaps(prove(context, &seen, &restarted)))
+            Ok(seen.admit_gaps(prove(context, &seen, Some(&restarted))))
         })
+    }
+
+    /// A node may be unable to start just because of the data that it has lost.
+    fn evidence_without_heal(&self, context: &Context<'_>, seen: &Value) -> Option<Evidence> {
+        let seen = SeenAtPowerLoss::deserialize(seen).ok()?;
+        Some(prove(context, &seen, None))
     }
 }
 
@@ -337,8 +343,12 @@ async fn await_crash_points(
 }
 
 /// The fault is effective if all processes died, each disk reads back what should have survived,
-/// something was lost or the fault aimed at a disk operation, and all nodes run again.
-fn prove(context: &Context<'_>, seen: &SeenAtPowerLoss, restarted: &[ObservedProcess]) -> Evidence {
+/// something was lost or the fault aimed at a disk operation, and all nodes run again if they were `restarted`.
+fn prove(
+    context: &Context<'_>,
+    seen: &SeenAtPowerLoss,
+    restarted: Option<&[ObservedProcess]>,
+) -> Evidence {
     let total = total_lost(seen);
     let alive = seen.killed.iter().find(|process| process.state != ProcessState::Gone);
     let mismatched_disk = seen.lost.iter().find(|reply| {
@@ -352,12 +362,12 @@ fn prove(context: &Context<'_>, seen: &SeenAtPowerLoss, restarted: &[ObservedPro
         (false, format!("the disk of {} does not match what should have survived", reply.node))
     } else if total.bytes + total.names == 0 && !context.entry.aim().is_some_and(aims_at_disk) {
         (false, "no unsynced data was lost".to_owned())
-    } else if let Some(node) = first_not_running(context.nodes, restarted) {
+    } else if let Some(node) = restarted.and_then(|all| first_not_running(context.nodes, all)) {
         (false, format!("{node} was not seen running again"))
     } else {
         (true, describe_loss(total, &seen.files))
     };
-    let evidence = json!({ "killed": seen.killed, "lost": seen.lost, "files": seen.files, "crash_points": seen.crash_points, "restarted": restarted });
+    let evidence = json!({ "killed": seen.killed, "lost": seen.lost, "files": seen.files, "crash_points": seen.crash_points, "restarted": restarted.unwrap_or_default() });
     Evidence { effective, reason, evidence }
 }
 

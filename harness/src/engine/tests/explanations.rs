@@ -55,7 +55,7 @@ fn verify_sentences(run: &SimulatedRun, line: &str) -> bool {
     let failed = Inputs::load(&run.folder).scene().unwrap().to.as_seconds();
     let (planted, cause) = run.trace.cause.unwrap();
     let clause = Regex::new(
-        r"([^:]+), (?:starting|from) ([0-9.]+ [mn]?s)(?: to ([0-9.]+ [mn]?s))? before the failure(, and (?:still cut off|cut off until ([0-9.]+ [mn]?s)))?",
+        r"([^:\n]+), (?:starting|from) ([0-9.]+ [mn]?s)(?: to ([0-9.]+ [mn]?s))? before the failure(, and (?:still cut off|cut off until ([0-9.]+ [mn]?s)))?",
     );
     let clause = clause.unwrap();
     assert_eq!(clause.find_iter(line).count(), line.matches("the failure").count(), "{line}");
@@ -91,7 +91,7 @@ fn verify_report(run: &SimulatedRun) {
             };
             verify(run, band["text"].as_str().unwrap(), time("start"), time("end"));
         }
-        if violation.explanation.reasons.concat().contains("Every node had crashed") {
+        if violation.explanation.reasons.concat().contains("Every node had been down") {
             let period = [violation.start, violation.end].map(|micros| micros as f64 / 1e6);
             let actual = run.trace.during(period[0], period[1]).concat();
             assert!((1..=5).all(|node| actual.contains(&Condition::Down(NodeId(node)))));
@@ -126,7 +126,12 @@ fn explanations_are_true_and_name_the_planted_cause() {
         let line: String = origins.filter_map(|origin| origin["fault"].as_str()).collect();
         verify_report(&run);
         let is_named = verify_sentences(&run, &line);
-        eprintln!("{bug:?}, named: {is_named}, seed {seed}: {line} {:?}", run.trace.cause);
+        let failures = reader::verdicts::failures::failures(run.verdict());
+        let kinds = Vec::from_iter(failures.iter().map(|failure| &failure.signature.kind));
+        eprintln!(
+            "{bug:?} {kinds:?}, named: {is_named}, seed {seed}: {line:?} {:?}",
+            run.trace.cause
+        );
         named.push(is_named);
     }
     let count = named.iter().filter(|is_named| **is_named).count();

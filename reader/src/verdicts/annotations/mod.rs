@@ -9,7 +9,7 @@ use super::causes::advice;
 use super::checks::coverage::{self, unreached};
 use super::evidence::Evidence;
 use super::explanation::{Origin, add_fault_bars, add_shards, effects, first_observed, scene};
-use super::{Check, Verdict, VerdictDocument};
+use super::{Check, VerdictDocument};
 use crate::verdicts::fact;
 use history::Nanos;
 use records::plan::built_in::{self, KnownBug};
@@ -74,9 +74,8 @@ fn complete_origin(document: &mut VerdictDocument, evidence: &Evidence<'_>) -> O
         return None;
     }
     let scene = scene(document, facts.injections, facts.observations)?;
-    let invalid = document.checks.iter_mut().filter(|check| check.verdict == Verdict::Invalid);
-    // Prefer the first check that has a counterexample.
-    let check = invalid.min_by_key(|check| check.violations.is_empty())?;
+    let gravest = super::failures::gravest_position(&document.checks)?;
+    let check = &mut document.checks[gravest];
     let mut origin = Origin::of(check);
     if let Some(violation) = check.violations.first_mut() {
         origin.name_deposed(violation);
@@ -105,6 +104,7 @@ fn note_last_strike(check: &mut Check, failed_at: Nanos, evidence: &Evidence<'_>
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::verdicts::Verdict;
     use crate::verdicts::evidence::facts::Facts;
     use crate::verdicts::explanation::ShownChecks;
     use history::{Header, History, NodeId, Order};

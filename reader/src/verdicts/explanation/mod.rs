@@ -1,11 +1,12 @@
 //! Explains violations to a reader who does not know the checker.
 //!
 //! The terminal, the report and the exports all show the same [`Explanation`]. `register`, `collections` and
-//! `other_key` recognise common violations by their operations, `loss` tells a lost write from a stale read, and
+//! `other_key` recognise common violations by their operations, `kinds` tells a lost write from a stale read, and
 //! `transactions` asks the workload. Any other violation is explained by the checker's own sentences.
 //! `effects` knows what each fault did. `circumstances` adds the roles of the nodes and the faults, and
 //! `shards` the leaders of groups and their handovers. `scene` says when and where a run failed, and `divergence`
-//! since when replicas may have differed. `origin` puts that into words, and `checks` says which checks are worth a row.
+//! since when replicas may have differed. `origin` and `prelude` put that into words, and
+//! `checks` says which checks are worth a row.
 //! `fault_bars` chooses the faults to draw. Nothing here changes a verdict or guesses a cause.
 
 mod checks;
@@ -14,11 +15,12 @@ mod collections;
 mod divergence;
 mod effects;
 mod fault_bars;
+mod kinds;
 mod levels;
-mod loss;
 mod origin;
 mod other_key;
 mod own_exits;
+mod prelude;
 mod promise;
 mod proof;
 mod register;
@@ -35,6 +37,8 @@ pub(crate) use divergence::may_store;
 pub(crate) use effects::effects;
 pub(super) use fault_bars::add_fault_bars;
 pub(crate) use fault_bars::fault_bars;
+pub use kinds::UNTOLD_KINDS;
+pub(crate) use kinds::{AnswerKind, WrongAnswer, wrong_answers};
 pub(crate) use levels::LevelTable;
 pub(crate) use origin::{ORIGIN, Origin};
 pub(super) use promise::SANITIZER;
@@ -48,7 +52,7 @@ use super::document::{
     Check, CheckName, Explanation, OperationRow, OutcomeKind, VerdictDocument, Violation,
 };
 use super::evidence::facts::Injection;
-use crate::verdicts::fact::{self, FactKey};
+use crate::verdicts::fact::FactKey;
 use history::Operation;
 use proof::{Diagnosis, Proof};
 use records::Observation;
@@ -81,23 +85,22 @@ pub(crate) struct Recording<'a> {
     /// For each violation, how many of its first sentences are the workload's own, such as advice about a mistake
     /// in the recording.
     pub(crate) advice: &'a [usize],
+    /// The result of [`wrong_answers`].
+    pub(crate) answers: &'a [WrongAnswer<'a>],
 }
 
-/// Adds an explanation to each of the first violations of a check, keeping any existing explanation. Returns whether
-/// a new explanation tells a lost write.
+/// Adds an explanation to each of the first violations of a check, keeping any existing explanation.
 ///
 /// If the first explanation is new, the check also records which violations have a shorter proof, and the [`Origin`]
 /// of the first violation.
-pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) -> bool {
+pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) {
     let is_new = check.violations.first().is_some_and(|first| first.explanation.is_none());
-    let mut losses = Vec::new();
     for number in 0..check.violations.len().min(EXPLAINED) {
         let (explanation, diagnosis) = explanation(check, number, recording);
         check.violations[number].explanation = Some(explanation);
         for index in &diagnosis.unneeded {
             check.push(UNNEEDED, (number, *index));
         }
-        losses.push(diagnosis.is_loss);
     }
     let shorter = violations_with_shorter_proofs(recording);
     if is_new && !shorter.is_empty() {
@@ -107,11 +110,8 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) -> bool {
     if is_new && !recording.observations.is_empty() && !check.has(ORIGIN) {
         let first = &check.violations[0];
         let keys = keys_of_first(first, recording);
-        let mut origin = Origin::new(first, keys, recording.observations);
-        origin.is_loss = losses[0] || check.has(fact::LOST_WRITES);
-        origin.store(check);
+        Origin::new(first, keys, recording.observations).store(check);
     }
-    losses.contains(&true)
 }
 
 /// Returns the numbers of the explained violations for which the workload's summary has a proof of its own.
@@ -212,6 +212,7 @@ fn explanation(
     // A violation among transactions has no opening sentences of advice.
     let advice_sentences = if summary.is_some() { Some(&0) } else { recording.advice.get(number) };
     let mut reasons = reasons(violation, &diagnosis, advice_sentences);
+    reasons.extend(WrongAnswer::of(violation, recording.answers).and_then(WrongAnswer::remark));
     if is_register
         && summary.is_none()
         && let Some(proof) = &proof

@@ -22,8 +22,6 @@ pub(super) struct Diagnosis {
     pub(super) reasons: Vec<String>,
     /// The operations of the counterexample that `reasons` do without.
     pub(super) unneeded: Vec<u64>,
-    /// Whether an acknowledged write is lost, or may be.
-    pub(super) is_loss: bool,
 }
 
 impl Diagnosis {

@@ -1,8 +1,7 @@
 //! Recognises stale reads, lost writes and conflicting compare-and-sets.
 
-use super::Recording;
-use super::loss;
 use super::proof::{Diagnosis, Proof, answer, has_failed, observed, precedes, shown, written};
+use super::{Recording, WrongAnswer};
 use history::Operation;
 use serde_json::Value;
 
@@ -74,9 +73,30 @@ fn stale(
     // taken effect after `missed`.
     if sources.iter().all(|source| precedes(source, missed)) {
         add_short_proof(&mut diagnosis, proof, seen, sources, missed);
-        loss::tell(&mut diagnosis, proof, missed, wrong_answer, recording);
     }
+    name_loss(&mut diagnosis, proof, missed, wrong_answer, recording);
     Some(diagnosis)
+}
+
+/// Says in the headline that the `change` is lost, if there is evidence of that.
+fn name_loss(
+    diagnosis: &mut Diagnosis,
+    proof: &Proof<'_>,
+    change: &Operation,
+    wrong_answer: &str,
+    recording: &Recording<'_>,
+) {
+    if !WrongAnswer::of(proof.violation, recording.answers).is_some_and(WrongAnswer::is_loss) {
+        return;
+    }
+    let Some(value) = written(change).or_else(|| observed(change)) else { return };
+    let subject = match (change.f.as_str(), value.is_null()) {
+        ("read", true) => "A delete that a read had seen".to_owned(),
+        ("read", false) => format!("The value {}, which a read had returned,", shown(value)),
+        (_, true) => "An acknowledged delete".to_owned(),
+        (_, false) => format!("The acknowledged write of {}", shown(value)),
+    };
+    diagnosis.headline = format!("{subject} is lost: {wrong_answer}");
 }
 
 /// Adds the proof that `seen` was stale: its writes (`sources`) preceded `missed`, which preceded the culprit. Marks all
@@ -133,7 +153,7 @@ fn refusal(proof: &Proof<'_>, recording: &Recording<'_>) -> Option<Diagnosis> {
         reasons: vec![proof.precedence(write), unchanged],
         ..Diagnosis::new(format!("{wrong_answer} after {value} had been acknowledged"))
     };
-    loss::tell(&mut diagnosis, proof, write, &wrong_answer, recording);
+    name_loss(&mut diagnosis, proof, write, &wrong_answer, recording);
     Some(diagnosis)
 }
 

@@ -264,7 +264,10 @@ fn a_write_is_lost_only_if_it_never_shows_again_and_no_node_has_it() {
         assert_eq!(document.checks[0].hints, [""; 0]);
     }
     let polls = [(0, "n1", "leader", 1), (17, "n2", "leader", 2)];
-    assert_eq!(explain("kv", "write 1; write 2; read null 1; read null 1", &polls).headline, lost);
+    assert_eq!(
+        explain("kv", "write 1; write 2; n2:write@other 3; read null 1", &polls).headline,
+        lost
+    );
     let untested = explain("kv", "write 1; write 2; read null 1", &polls);
     assert!(untested.headline == stale && untested.reasons.concat().contains("may be lost"));
     let at_follower = explain("kv", "write 1; write 2; n3:read null 1", &polls);
@@ -311,31 +314,26 @@ fn origin(injections: &[Injection], receipts: &[faults::Receipt]) -> Origin {
     let document = judged("kv", "read null; write 41; read null", &[(0, "n2", "leader", 1)]);
     let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
     let check = &document.checks[0];
-    let facts = Facts { injections, ..Facts::of(&history) };
+    let what = Observed::Ready { node: NodeId(1) };
+    let observations =
+        &[0, 3, 30].map(|ms| Observation { time: Nanos(ms * 1_000_000), what: what.clone() });
+    let facts = Facts { injections, observations, ..Facts::of(&history) };
     let mut origin = Origin::of(check);
     origin.name_faults(check, Nanos(25_000_000), &facts, receipts);
     origin
 }
 
 #[test]
-fn the_fault_that_is_named_touched_the_nodes_and_the_time_of_the_proof() {
+fn the_faults_before_a_failure_are_named_in_their_order() {
     let idle =
         Injection { fault: "slow".to_owned(), ineffective: Some(String::new()), ..kill(2, 18, 19) };
     let never_back = Injection { end: None, ineffective: Some(String::new()), ..kill(1, 16, 0) };
     for (faults, text) in [
         (
-            vec![kill(1, 16, 17), partition(18), idle, kill(2, 26, 27)],
-            "n1 killed, from 9.0 ms to 8.0 ms before the failure.",
+            vec![kill(2, 1, 2), partition(12), idle, kill(2, 26, 27)],
+            "n2 killed, from 24.0 ms to 23.0 ms before the failure.\nn5 cut off from n1 n2 n4, starting 13.0 ms before the failure.",
         ),
         (vec![never_back], "n1 killed, starting 9.0 ms before the failure."),
-        (
-            vec![kill(1, 1, 2), partition(12), kill(3, 16, 17)],
-            "n3 killed, from 9.0 ms to 8.0 ms before the failure. Also: n5 cut off from n1 n2 n4, starting 13.0 ms before the failure.",
-        ),
-        (
-            vec![kill(2, 1, 2)],
-            "None at that time. Shortly before: n2 killed, from 24.0 ms to 23.0 ms before the failure.",
-        ),
         (vec![kill(2, 26, 27)], "None had been injected."),
     ] {
         assert_eq!(json!(origin(&faults, &[]))["fault"], text);
@@ -343,38 +341,16 @@ fn the_fault_that_is_named_touched_the_nodes_and_the_time_of_the_proof() {
 }
 
 #[test]
-fn if_two_nodes_disagree_a_crash_of_either_is_named() {
-    use crate::verdicts::{Check, CheckName, Verdict};
-    let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
-    let slow = Injection { id: 9, fault: "slow".to_owned(), ..kill(1, 20, 30) };
-    let injections = &[kill(2, 16, 17), kill(3, 18, 19), slow];
-    let starts = |name, nodes: &[u16], injections| {
-        let nodes = Vec::from_iter(nodes.iter().copied().map(NodeId));
-        let check = Check::of(name, Verdict::Invalid, "").at_nodes(&nodes);
-        let mut origin = Origin::default();
-        let facts = Facts { injections, ..Facts::of(&history) };
-        origin.name_faults(&check, Nanos(25_000_000), &facts, &[]);
-        json!(origin)["starts"].clone()
-    };
-    assert_eq!(
-        starts(CheckName::Revisions, &[1, 2], &injections[..]),
-        json!([16_000_000, 20_000_000])
-    );
-    assert_eq!(starts(CheckName::Replicas, &[2, 3], &injections[..]), json!([18_000_000]));
-    assert_eq!(starts(CheckName::Replicas, &[2, 3, 4], &injections[..]), json!([16_000_000]));
-}
-
-#[test]
-fn a_lost_write_is_blamed_on_the_first_fault_of_its_node() {
-    let polls = [(0, "n2", "leader", 1)];
-    let document = judged("kv", "read null; write 41; read null; n1:read null", &polls);
-    let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
-    let injections = &[kill(1, 16, 17), kill(1, 18, 19), kill(2, 19, 20), kill(2, 21, 22)];
-    let check = &document.checks[0];
-    let facts = Facts { injections, ..Facts::of(&history) };
-    let mut origin = Origin::of(check);
-    origin.name_faults(check, Nanos(25_000_000), &facts, &[]);
-    assert_eq!(json!(origin)["starts"], json!([16_000_000, 21_000_000]));
+fn of_many_faults_the_first_since_the_write_and_the_last_are_named_and_the_rest_summed_up() {
+    let mut receipts = Vec::from_iter((2..24).map(|ms| receipt("kill", "n3", ms, ms)));
+    receipts[0] = receipt("power-loss", "n1", 2, 2);
+    receipts[0].evidence = json!({"files": {"n1": ["wal"]}});
+    let injections = crate::verdicts::evidence::injection::injections(&receipts, &[]);
+    let origin = json!(origin(&injections, &receipts));
+    assert_eq!(origin["starts"], json!([10, 11, 21, 22, 23].map(|ms| ms * 1_000_000)));
+    assert_eq!(origin["others"], "kill ×16, power-loss ×1.");
+    assert_eq!(origin["restarts"], "n1 ×1, last 22.0 ms before.");
+    assert_eq!(origin["lost"], "n1 ×1, last 23.0 ms before (unsynced data in wal).");
 }
 
 #[test]
@@ -391,9 +367,9 @@ fn the_origin_names_the_files_that_lost_data_and_the_kinds_of_its_nodes() {
     let origin = json!(origin);
     assert_eq!(origin["kind"], "filer (n2)");
     assert!(
-        origin["fault"]
-            .to_string()
-            .contains("; n1, n2 lost unsynced data, n2 in db, wal/1, and 1 more"),
+        origin["fault"].to_string().contains(
+            "; n2 lost unsynced data in db, wal/1, and 1 more; n1 lost unsynced data in other"
+        ),
         "{origin}"
     );
 }
@@ -415,7 +391,7 @@ fn a_fault_is_told_as_far_as_it_had_come() {
     let resumed =
         faults::Receipt { evidence: json!({"paused_until": 19_000_000}), ..pause.clone() };
     for (receipt, text) in [
-        (late, "None was seen to have an effect at that time."),
+        (late, "None was seen to have an effect by then."),
         (slow, "syncs of n2 slowed, starting 9.0 ms before the failure."),
         (pause, "n2 cut off and at first paused, starting 9.0 ms before the failure."),
         (resumed, "n2 paused, from 9.0 ms to 6.0 ms before the failure, and still cut off."),
@@ -436,7 +412,7 @@ fn crashes_prove_a_loss_only_if_all_nodes_were_down_at_once_after_the_value_was_
     idle.effective = false;
     let mut rolling = receipt("crash", "n2", 17, 19);
     rolling.how = json!({"kind": "rolling"});
-    let unseen = "write@other 7";
+    let unseen = "read@other null";
     let seen = "n1:read null 2";
     for (case, between, second, expected) in [
         ("an outage", unseen, kill("n2", 17, 19), true),
@@ -446,62 +422,23 @@ fn crashes_prove_a_loss_only_if_all_nodes_were_down_at_once_after_the_value_was_
         ("rolling", unseen, rolling, false),
         ("down already", unseen, kill("n2", 6, 19), false),
     ] {
-        let mut input = input("kv", &format!("write 1; write 2; {between}; read null 1"), &[]);
+        let mut input = input(
+            "kv",
+            &format!("write 1; write 2; {between}; n2:write@other 7; read null 1"),
+            &[],
+        );
         input.receipts = vec![kill("n1", 16, 18), second];
         assert_eq!(is_lost(&input), expected, "{case}");
     }
 }
 
 #[test]
-fn reads_prove_no_loss_if_their_nodes_are_unknown_or_the_history_is_cut() {
+fn reads_prove_no_loss_if_their_nodes_are_unknown() {
     let reads =
         |count| input("kv", &format!("write 1; write 2{}", "; n1:read null 1".repeat(count)), &[]);
     let mut unknown = reads(2);
     unknown.history.operations.iter_mut().for_each(|operation| operation.node = None);
-    assert_eq!([reads(2), unknown, reads(2_001)].each_ref().map(is_lost), [true, false, false]);
-}
-
-#[test]
-fn an_old_fault_is_named_only_if_it_hit_the_failing_node() {
-    let input = input("kv", "read null", &[(0, "n1", "leader", 1), (9_000, "n2", "leader", 2)]);
-    let check = Check::new("recovery", Verdict::Invalid, "n3 is behind").at_nodes(&[NodeId(3)]);
-    for (node, text) in [(1, "None was"), (2, "None was"), (3, "n3 killed")] {
-        let injections = &[kill(node, 4_000, 5_000)];
-        let observations = &input.observations;
-        let facts = Facts { injections, observations, ..Facts::of(&input.history) };
-        let mut origin = Origin::default();
-        origin.name_faults(&check, Nanos(300_000_000_000), &facts, &[]);
-        assert!(json!(origin)["fault"].to_string().contains(text), "{origin:?}");
-    }
-}
-
-#[test]
-fn with_shards_a_fault_of_the_asked_node_comes_first() {
-    let input = input("kv", "read null; write 41; read null", &[(0, "n2", "leader", 1)]);
-    let mut checks = judge(&input, &CheckOptions::default()).unwrap().0.checks;
-    super::add_shards(&mut checks, &[]);
-    let injections = &[kill(2, 16, 17), kill(3, 18, 19), kill(4, 19, 20)];
-    let mut origin = Origin::of(&checks[0]);
-    origin.name_faults(
-        &checks[0],
-        Nanos(25_000_000),
-        &Facts { injections, ..Facts::of(&input.history) },
-        &[],
-    );
-    assert_eq!(json!(origin)["starts"][0], 16_000_000);
-}
-
-#[test]
-fn with_shards_a_lost_write_is_blamed_on_the_first_fault_of_its_node() {
-    let polls = [(0, "n2", "leader", 1)];
-    let input = input("kv", "read null; write 41; read null; n1:read null", &polls);
-    let mut checks = judge(&input, &CheckOptions::default()).unwrap().0.checks;
-    super::add_shards(&mut checks, &[]);
-    let injections = &[kill(1, 16, 17), kill(1, 18, 19), kill(2, 19, 20), kill(2, 21, 22)];
-    let facts = Facts { injections, ..Facts::of(&input.history) };
-    let mut origin = Origin::of(&checks[0]);
-    origin.name_faults(&checks[0], Nanos(25_000_000), &facts, &[]);
-    assert_eq!(json!(origin)["starts"], json!([16_000_000, 21_000_000]));
+    assert_eq!([reads(2), unknown, reads(2_001)].each_ref().map(is_lost), [true, false, true]);
 }
 
 #[test]
@@ -540,19 +477,7 @@ fn the_terminal_does_not_repeat_the_objection_of_the_drawing() {
 }
 
 #[test]
-fn a_partition_during_a_write_comes_before_a_much_later_kill() {
-    let input = input("kv", "read null; write 41; read null", &[(0, "n2", "leader", 1)]);
-    let check = &judge(&input, &CheckOptions::default()).unwrap().0.checks[0];
-    let cut = Injection { cut: vec![faults::Link::new(NodeId(1), NodeId(2))], ..partition(5) };
-    let injections = &[cut, kill(2, 130_000, 131_000)];
-    let facts = Facts { injections, ..Facts::of(&input.history) };
-    let mut origin = Origin::of(check);
-    origin.name_faults(check, Nanos(140_000_000_000), &facts, &[]);
-    assert_eq!(json!(origin)["starts"], json!([5_000_000, 130_000_000_000_u64]));
-}
-
-#[test]
-fn a_divergence_names_the_first_restarts_since_it_can_have_begun() {
+fn a_divergence_names_the_first_faults_since_it_can_have_begun() {
     let mut input = input("kv", "write 1; write 2", &[]);
     for (write, millis) in input.history.operations.iter_mut().zip([250, 450]) {
         write.invoked = Nanos(millis * 1_000_000);
@@ -567,12 +492,16 @@ fn a_divergence_names_the_first_restarts_since_it_can_have_begun() {
     let agreement = Observed::EqualReplicas { index: 1, nodes: 3 };
     let mut check = Check::new("replicas", Verdict::Invalid, "").at_nodes(&[2, 1, 3].map(NodeId));
     check.set_reason(Some(crate::verdicts::Reason::DifferentStates));
-    let injections = &[100, 200, 300, 400, 500].map(|start| kill(2, start, start + 10));
+    let injections = &[100, 200, 300, 400, 500, 520, 540].map(|start| kill(2, start, start + 10));
     for (case, seen, expected) in [
-        ("no bound", vec![], vec![500]),
-        ("an agreement", vec![agreement.clone()], vec![200, 300, 500]),
-        ("later writes", vec![agreement, holds(2, "1"), holds(1, "2")], vec![300, 400, 500]),
-        ("an unwritten value", vec![holds(2, "7"), holds(1, "2")], vec![500]),
+        ("no bound", vec![], vec![500, 520, 540]),
+        ("an agreement", vec![agreement.clone()], vec![200, 300, 500, 520, 540]),
+        (
+            "later writes",
+            vec![agreement, holds(2, "1"), holds(1, "2")],
+            vec![300, 400, 500, 520, 540],
+        ),
+        ("an unwritten value", vec![holds(2, "7"), holds(1, "2")], vec![500, 520, 540]),
     ] {
         let time = Nanos(150_000_000);
         let observations = &Vec::from_iter(seen.into_iter().map(|what| Observation { time, what }));

@@ -81,6 +81,7 @@ impl<'a> Explainer<'a> {
         let operations = self.shown.iter().map(|txn| self.table.operation(*txn).index).collect();
         let violation = direct_violation(rule.code(), operations, sentences.clone());
         let summary = AnomalySummary {
+            name: Some(self.cases[0].anomaly.name()),
             headline,
             culprit: None,
             contradicted: None,

@@ -149,6 +149,7 @@ impl Divergence {
         );
         let headline = format!("Two {fact}");
         verdict.summaries.push(AnomalySummary {
+            name: None,
             headline,
             culprit,
             contradicted: None,

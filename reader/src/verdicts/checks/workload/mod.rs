@@ -1,18 +1,20 @@
 //! Checks a history against the specification of its workload. Only this check proves violations with a counterexample.
 
 mod durability;
+mod failures;
 mod levels;
 mod models;
 mod wrong_answers;
 
 use super::coverage::overlapping;
 use crate::verdicts::evidence::facts::{Facts, completed};
-use crate::verdicts::explanation::{Recording, explain};
+use crate::verdicts::explanation::{self, AnswerKind, Recording, WrongAnswer, explain};
 use crate::verdicts::{
     Blocked, Check, CheckName, Earlier, EventPositions, OperationRow, OutcomeKind, Reason, Step,
     UnknownKey, Verdict, Violation, fact,
 };
 use checker::{CheckResult, Halt};
+use failures::Occurrence;
 use history::{History, Operation, Order, Outcome};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -47,9 +49,10 @@ pub(crate) fn workload(
     let (check, orders) = match judged? {
         Judged::Undecided(found) => (undecided(workload, found), Vec::new()),
         Judged::Decided(judgement, advice) => {
+            let rules =
+                failures::broken_rules(&judgement.violations, workload, facts.history, options);
             let (mut check, orders) = render(workload, facts, judgement, stop_reason);
-            let recording = Recording { advice: &advice, ..recording(workload, facts) };
-            has_lost_write = explain(&mut check, &recording);
+            has_lost_write = classify(&mut check, &rules, advice, workload, facts, options);
             (check, orders)
         }
         Judged::Isolation(verdict) => transactions(workload, facts, verdict, stop_reason),
@@ -60,6 +63,60 @@ pub(crate) fn workload(
     }
     let check = downgrade_if_weak(check, workload, facts);
     Ok((wrong_answers::invalidate_on_wrong_answer(check, workload, facts), orders))
+}
+
+/// Records the failures of a check, proves each kind of them, and explains the proofs. `rules` and `advice` belong to
+/// its violations. Returns whether a write is lost, or may be.
+fn classify(
+    check: &mut Check,
+    rules: &[Option<Rule>],
+    mut advice: Vec<usize>,
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    options: &JudgeOptions<'_>,
+) -> bool {
+    let recording = recording(workload, facts);
+    let object = workload.properties().object;
+    let answers = explanation::wrong_answers(&check.violations, object, facts.history, &recording);
+    let violations = check.violations.iter().zip(rules);
+    let mut occurrences = Vec::from_iter(
+        violations.map(|(violation, rule)| Occurrence::of_violation(violation, *rule, &answers)),
+    );
+    advice.resize(occurrences.len(), 0);
+    let mut unproven = Vec::new();
+    for examples in failures::unproven_kinds(&answers, &occurrences) {
+        let proof =
+            examples.iter().find_map(|answer| prove_answer(answer, workload, facts, options));
+        if let Some((violation, sentences)) = proof {
+            occurrences.push(Occurrence::of_violation(&violation, None, &answers));
+            check.violations.push(violation);
+            advice.push(sentences);
+        } else if facts.nodes > 0 && (facts.own_clients || examples[0].missed.is_some()) {
+            // Any other answer may only seem wrong, because of how it was recorded.
+            unproven.push(Occurrence::of_answer(examples[0], workload));
+        }
+    }
+    occurrences.append(&mut unproven);
+    failures::record(check, occurrences, &mut advice);
+    explain(check, &Recording { advice: &advice, answers: &answers, ..recording });
+    answers.iter().any(|answer| answer.is_loss() || answer.kind == AnswerKind::MissedWrite)
+}
+
+/// Seeks a counterexample for a wrong answer that is not the first of its key. Returns it with its [`Recording::advice`].
+fn prove_answer(
+    answer: &WrongAnswer<'_>,
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    options: &JudgeOptions<'_>,
+) -> Option<(Violation, usize)> {
+    let history = &failures::without_other_reads(answer, facts.history, workload)?;
+    let judge = || judge_with_notation(workload, &Facts { history, ..*facts }, options);
+    let Ok(Ok(Judged::Decided(judgement, advice))) = catch_unwind(AssertUnwindSafe(judge)) else {
+        return None;
+    };
+    let violation = judgement.violations.into_iter().next()?;
+    let has_answer = violation.operations.contains(&answer.operation.index);
+    has_answer.then(|| (prove(workload, facts, violation), advice.first().copied().unwrap_or(0)))
 }
 
 /// Judges a history, so that the way in which it was recorded neither causes nor hides a violation.
@@ -139,10 +196,14 @@ fn transactions(
     stopped: &dyn Fn() -> String,
 ) -> (Check, Vec<checker::Order>) {
     let judgement = std::mem::take(&mut verdict.isolation.judgement);
-    let summaries: Vec<_> =
+    let mut summaries: Vec<_> =
         judgement.violations.iter().map(|violation| verdict.summary(violation)).collect();
+    let anomalies = judgement.violations.iter().map(Rule::of).zip(&summaries);
+    let occurrences =
+        anomalies.map(|(rule, summary)| Occurrence::of_anomaly(rule, *summary)).collect();
     let (check, orders) = render(workload, facts, judgement, stopped);
     let mut check = durability::add(levels::add(check, &verdict.isolation), &verdict, facts);
+    failures::record(&mut check, occurrences, &mut summaries);
     explain(&mut check, &Recording { summaries: &summaries, ..recording(workload, facts) });
     if verdict.lost_writes == 0 && !verdict.is_durability_in_doubt {
         levels::advise(&mut check, facts);

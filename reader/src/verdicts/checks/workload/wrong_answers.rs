@@ -3,7 +3,8 @@
 //! The harness's own clients describe such an answer in the error of the operation. External client programs can write
 //! any error text, so the check `clients` reports their mistakes instead.
 
-use crate::verdicts::evidence::facts::Facts;
+use crate::verdicts::evidence::facts::{Facts, completed};
+use crate::verdicts::failures::DistinctFailure;
 use crate::verdicts::{Check, Reason, Verdict, fact};
 use history::{Operation, Outcome};
 use records::values::text::and_more;
@@ -23,10 +24,11 @@ pub(super) fn invalidate_on_wrong_answer(
         return check;
     }
     let operations = facts.history.operations.iter();
-    let mut wrong = operations.filter_map(|operation| describe(workload, operation));
-    let Some(first) = wrong.next() else { return check };
+    let mut wrong = operations
+        .filter_map(|operation| Some((completed(operation), describe(workload, operation)?)));
+    let Some((time, first)) = wrong.next() else { return check };
     let mut listed = vec![first.clone()];
-    listed.extend(wrong.by_ref().take(LISTED - 1));
+    listed.extend(wrong.by_ref().take(LISTED - 1).map(|(_, text)| text));
     let total = listed.len() + wrong.count();
     let message = and_more(&first, total - 1);
     // A counterexample explains more than a wrong answer, so its message and its reason stay first.
@@ -36,6 +38,11 @@ pub(super) fn invalidate_on_wrong_answer(
         check.message = message;
     }
     check.add_reason(Reason::WrongAnswer);
+    check.add_failure(DistinctFailure {
+        time,
+        headline: first,
+        ..DistinctFailure::of_reason(Reason::WrongAnswer)
+    });
     check.verdict = Verdict::Invalid;
     check.with(fact::WRONG_ANSWERS, listed)
 }

@@ -70,6 +70,7 @@ pub(super) fn violation(
         _ => None,
     };
     let summary = AnomalySummary {
+        name: None,
         headline,
         culprit,
         contradicted,

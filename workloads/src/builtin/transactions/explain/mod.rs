@@ -69,6 +69,7 @@ impl Explainer<'_> {
         let keys: BTreeSet<String> = focus.wrong.iter().map(|read| read.key.clone()).collect();
         let (operations, marked_reader) = self.descriptions(&anomaly.transactions, &focus);
         let summary = AnomalySummary {
+            name: Some(anomaly.name()),
             headline,
             culprit: if objection.is_empty() { None } else { marked_reader },
             contradicted: contradicted.and_then(self.operation).map(|operation| operation.index),

@@ -64,6 +64,7 @@ impl LossReport<'_> {
         };
         let (operations, culprit) = self.findings.explainer().descriptions(transactions, &focus);
         let summary = AnomalySummary {
+            name: None,
             headline: format!("The acknowledged {} is lost", self.write(loss)),
             culprit,
             contradicted: None,

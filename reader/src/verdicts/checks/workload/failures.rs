@@ -1,0 +1,214 @@
+//! Turns the violations of a workload into distinct failures.
+//!
+//! A loss makes many answers wrong. So beside a loss, only the failures are listed that it cannot explain.
+
+use crate::verdicts::evidence::facts::completed;
+use crate::verdicts::explanation::{AnswerKind, UNTOLD_KINDS, WrongAnswer};
+use crate::verdicts::failures::{DistinctFailure, Gravity, Signature};
+use crate::verdicts::{Check, OutcomeKind, Reason, Violation};
+use history::{History, Operation};
+use records::values::text::label;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use workloads::{AnomalySummary, JudgeOptions, Rule, Workload};
+
+/// On how many keys a counterexample is sought for a kind that has none.
+const PROOF_ATTEMPTS: usize = 3;
+
+/// One occurrence of a failure.
+pub(super) struct Occurrence {
+    failure: DistinctFailure,
+    may_follow_from_loss: bool,
+}
+
+impl Occurrence {
+    fn new(kind: &str, detail: &str, title: &str, may_follow_from_loss: bool) -> Self {
+        let failure =
+            DistinctFailure::new(Signature::new(kind, detail), Gravity::WrongAnswer, title);
+        Self { failure, may_follow_from_loss }
+    }
+
+    fn of_reason(reason: Option<Reason>) -> Self {
+        match reason {
+            None | Some(Reason::ContradictedChange | Reason::IllegalOrder) => {
+                let [_, kind] = UNTOLD_KINDS;
+                Self::new(kind, "", "a wrong answer whose kind cannot be told", true)
+            }
+            Some(reason) => {
+                Self { failure: DistinctFailure::of_reason(reason), may_follow_from_loss: false }
+            }
+        }
+    }
+
+    fn of_kind(kind: AnswerKind) -> Self {
+        match kind {
+            AnswerKind::LostWrite(_) => {
+                let mut loss = Self::of_reason(Some(Reason::Broken(Rule::LostWrite)));
+                loss.failure.title = "an acknowledged write is lost".to_owned();
+                loss
+            }
+            AnswerKind::MissedWrite => {
+                let [kind, _] = UNTOLD_KINDS;
+                Self::new(kind, "", "a write was missed; whether it is lost cannot be told", true)
+            }
+            AnswerKind::StaleRead { is_proven } => {
+                Self::new("stale-read", "", "a read returned a stale value", !is_proven)
+            }
+            AnswerKind::AppliedTwice => Self::new(
+                "applied-twice",
+                "",
+                "changes took effect more often than they were accepted",
+                false,
+            ),
+            AnswerKind::RefusedChange => Self::of_reason(Some(Reason::RefusedChange)),
+            AnswerKind::NeverWritten => Self::of_reason(Some(Reason::UnwrittenState)),
+        }
+    }
+
+    /// Classifies a violation by the rule that it breaks, or else by its wrong answer.
+    pub(super) fn of_violation(
+        violation: &Violation,
+        rule: Option<Rule>,
+        answers: &[WrongAnswer<'_>],
+    ) -> Self {
+        match (rule, WrongAnswer::of(violation, answers)) {
+            (Some(rule), _) => Self::of_reason(Some(Reason::Broken(rule))),
+            (None, Some(answer)) => Self::of_kind(answer.kind),
+            (None, None) => Self::of_reason(violation.order_reason()),
+        }
+    }
+
+    /// Classifies a violation among transactions. Those that forget a commit show cycles and lost updates.
+    pub(super) fn of_anomaly(rule: Option<Rule>, summary: Option<&AnomalySummary>) -> Self {
+        let Some(name) = summary.and_then(AnomalySummary::name) else {
+            return Self::of_reason(rule.map(Reason::Broken));
+        };
+        let may_follow_from_loss = rule == Some(Rule::DependencyCycle)
+            || name == checker::transactions::AnomalyKind::LostUpdate.name();
+        Self::new("anomaly", name, &workloads::anomaly_in_words(name), may_follow_from_loss)
+    }
+
+    /// Describes a wrong answer that has no counterexample.
+    pub(super) fn of_answer(answer: &WrongAnswer<'_>, workload: &dyn Workload) -> Self {
+        let Operation { node, key, .. } = answer.operation;
+        let node = node.map_or("The system".to_owned(), |node| node.to_string());
+        let key = key.as_ref().map_or(String::new(), |key| format!(" for {}", label(key, 36)));
+        let text = label(&workload.describe(answer.operation), 60);
+        let mut occurrence = Self::of_kind(answer.kind);
+        let failure = &mut occurrence.failure;
+        failure.headline = format!("{node} answered {text}{key}: {}", failure.title);
+        failure.time = completed(answer.operation);
+        occurrence
+    }
+
+    fn is_listed(&self, has_loss: bool) -> bool {
+        !(has_loss && self.may_follow_from_loss)
+    }
+}
+
+/// Returns, for each kind that no occurrence in `proven` has, its first answers on a few keys.
+pub(super) fn unproven_kinds<'a, 'h>(
+    answers: &'a [WrongAnswer<'h>],
+    proven: &[Occurrence],
+) -> Vec<Vec<&'a WrongAnswer<'h>>> {
+    let has_loss = answers.iter().any(WrongAnswer::is_loss);
+    let listed = proven.iter().filter(|occurrence| occurrence.is_listed(has_loss));
+    let known = BTreeSet::from_iter(listed.map(|occurrence| &occurrence.failure.signature));
+    let mut kinds: BTreeMap<Signature, Vec<&WrongAnswer<'_>>> = BTreeMap::new();
+    for answer in answers {
+        let occurrence = Occurrence::of_kind(answer.kind);
+        if !occurrence.is_listed(has_loss) || known.contains(&occurrence.failure.signature) {
+            continue;
+        }
+        let examples = kinds.entry(occurrence.failure.signature).or_default();
+        let is_new_key = examples.iter().all(|other| other.operation.key != answer.operation.key);
+        if is_new_key && examples.len() < PROOF_ATTEMPTS {
+            examples.push(answer);
+        }
+    }
+    kinds.into_values().collect()
+}
+
+/// Returns the history of an answer's key without the other reads, whose errors the checker would prove instead.
+/// Leaving out reads makes no legal history illegal.
+pub(super) fn without_other_reads(
+    answer: &WrongAnswer<'_>,
+    history: &History,
+    workload: &dyn Workload,
+) -> Option<History> {
+    let needed = [answer.operation.index, answer.missed.unwrap_or(answer.operation).index];
+    let reads = workload.properties().reads;
+    let only_reads = |operation: &Operation| match &operation.outcome {
+        history::Outcome::Fail { error, .. } => error.as_deref() == Some(workloads::MISMATCH),
+        _ => reads.contains(&operation.f.as_str()),
+    };
+    let on_key =
+        history.operations.iter().filter(|operation| operation.key == answer.operation.key);
+    let kept =
+        on_key.filter(|operation| needed.contains(&operation.index) || !only_reads(operation));
+    let mut part = History::from_events(history.header.clone(), Vec::new(), history.order).ok()?;
+    part.operations = kept.cloned().collect();
+    part.has_equal_times = history.has_equal_times;
+    part.initial_assumed = history.initial_assumed;
+    Some(part)
+}
+
+/// Returns the rule that each violation breaks. A linearizable queue also delivers exactly once, and the check of
+/// that promise tells what became of its items.
+pub(super) fn broken_rules(
+    violations: &[checker::Violation],
+    workload: &dyn Workload,
+    history: &History,
+    options: &JudgeOptions<'_>,
+) -> Vec<Option<Rule>> {
+    let mut of_keys = BTreeMap::new();
+    if violations.iter().any(|violation| Rule::of(violation).is_none())
+        && let Some(broker) = workload.for_model("exactly-once")
+        && let Ok(counted) = broker.judge(history, options)
+    {
+        of_keys.extend(
+            counted
+                .violations
+                .iter()
+                .filter_map(|found| Some((found.key.clone(), Rule::of(found)?))),
+        );
+    }
+    violations
+        .iter()
+        .map(|violation| Rule::of(violation).or(of_keys.get(&violation.key).copied()))
+        .collect()
+}
+
+/// Records the failures of a check. `occurrences` has one entry for each violation, and then those without a proof.
+///
+/// Only the first violations are explained, so one of each kind moves to the front, the gravest first. `companions`
+/// has an entry for each violation, and is reordered with them.
+pub(super) fn record<T>(check: &mut Check, mut occurrences: Vec<Occurrence>, companions: &mut [T]) {
+    let proofs = check.violations.len();
+    if proofs == 0 {
+        return;
+    }
+    let has_loss = occurrences.iter().any(|found| found.failure.gravity == Gravity::DataLoss);
+    let mut moved = BTreeSet::new();
+    for front in 0..proofs {
+        let rest = occurrences.iter().enumerate().take(proofs).skip(front);
+        let new = rest.filter(|(_, found)| {
+            found.is_listed(has_loss) && !moved.contains(&found.failure.signature)
+        });
+        let Some((place, found)) = new.min_by_key(|(_, found)| Reverse(found.failure.gravity))
+        else {
+            break;
+        };
+        moved.insert(found.failure.signature.clone());
+        occurrences[front..=place].rotate_right(1);
+        check.violations[front..=place].rotate_right(1);
+        companions[front..=place].rotate_right(1);
+    }
+    for (place, (found, violation)) in occurrences.iter_mut().zip(&check.violations).enumerate() {
+        let answered = violation.operations.iter().filter(|row| row.outcome != OutcomeKind::Info);
+        found.failure.time = answered.filter_map(|row| row.completed).max();
+        found.failure.violation = Some(place);
+    }
+    occurrences.retain(|found| found.is_listed(has_loss));
+    check.add_failures(occurrences.into_iter().map(|found| found.failure));
+}

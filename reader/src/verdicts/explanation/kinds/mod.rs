@@ -1,0 +1,113 @@
+//! Tells the kind of each wrong answer of registers, sets and counters.
+//!
+//! The checker proves only the first wrong answer of a key, and a stale read may come before a loss. So `scan` looks
+//! at all answers of the keys that have failed, and `loss` tells which of the missed changes are lost.
+
+mod loss;
+mod scan;
+#[cfg(test)]
+mod tests;
+
+use super::Recording;
+use crate::verdicts::{Reason, Violation};
+use history::{History, Operation};
+use scan::Scan;
+use std::collections::BTreeMap;
+use workloads::{Culprit, Object};
+
+/// The codes of the failures whose kind cannot be told. They may stand for any wrong answer, even for a loss.
+pub const UNTOLD_KINDS: [&str; 2] = ["missed-write", "illegal-order"];
+
+/// What is wrong with an answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AnswerKind {
+    /// The answer lacks a change that stayed away. The clause gives the evidence.
+    LostWrite(&'static str),
+    /// The answer lacks a change that may be lost.
+    MissedWrite,
+    /// The answer lacks a change. It is proven not to be lost if it showed again; otherwise nothing points to a loss.
+    StaleRead {
+        is_proven: bool,
+    },
+    AppliedTwice,
+    RefusedChange,
+    NeverWritten,
+}
+
+/// An answer that no linearizable system gives.
+pub(crate) struct WrongAnswer<'a> {
+    pub(crate) operation: &'a Operation,
+    pub(crate) kind: AnswerKind,
+    /// The operation that had made or shown the change which the answer lacks.
+    pub(crate) missed: Option<&'a Operation>,
+}
+
+/// Returns the wrong answers on the keys of `violations`, in the order of the history. The system must promise
+/// linearizability. Answers that only a search shows to be wrong may be missing.
+pub(crate) fn wrong_answers<'a>(
+    violations: &[Violation],
+    object: Object,
+    history: &'a History,
+    recording: &Recording<'a>,
+) -> Vec<WrongAnswer<'a>> {
+    if violations.is_empty() {
+        return Vec::new();
+    }
+    let mut keys = BTreeMap::new();
+    for violation in violations {
+        keys.entry(violation.key.as_deref()).or_insert((violation, Vec::new()));
+    }
+    for operation in &history.operations {
+        let says_nothing = history.null_reads_are_unknown
+            && super::proof::observed(operation).is_some_and(serde_json::Value::is_null);
+        if !says_nothing && let Some((_, operations)) = keys.get_mut(&operation.key.as_deref()) {
+            operations.push(operation);
+        }
+    }
+    let mut scan = Scan::default();
+    for (key, (violation, operations)) in keys {
+        let initial = history.header.initial_of(key);
+        let is_miss = violation.order_reason() == Some(Reason::ContradictedChange);
+        let culprit = super::culprit(violation, Culprit::Last, recording).filter(|_| is_miss);
+        match object {
+            Object::Register => scan.register(&operations, initial, culprit),
+            Object::Set => scan.set(&operations, initial),
+            Object::Counter => scan.counter(&operations, initial),
+            _ => return Vec::new(),
+        }
+    }
+    scan.attribute_to_refusals();
+    let mut answers = loss::classify(&scan, recording);
+    answers.append(&mut scan.impossible);
+    // A read of a set may be wrong in several ways. Its loss comes first.
+    answers.sort_by_key(|answer| (answer.operation.index, !answer.is_loss()));
+    answers
+}
+
+impl WrongAnswer<'_> {
+    pub(crate) fn is_loss(&self) -> bool {
+        matches!(self.kind, AnswerKind::LostWrite(_))
+    }
+
+    /// Finds the first wrong answer of a counterexample in the result of [`wrong_answers`].
+    pub(crate) fn of<'a>(violation: &Violation, answers: &'a [Self]) -> Option<&'a Self> {
+        let wrong = violation.operations.iter().filter_map(|row| {
+            let place = answers.partition_point(|answer| answer.operation.index < row.operation);
+            answers.get(place).filter(|answer| answer.operation.index == row.operation)
+        });
+        wrong.min_by_key(|answer| answer.operation.end)
+    }
+
+    /// Says what is known about a loss.
+    pub(super) fn remark(&self) -> Option<String> {
+        match self.kind {
+            AnswerKind::LostWrite(evidence) => {
+                Some(format!("{evidence}, and the change never showed again."))
+            }
+            AnswerKind::MissedWrite => {
+                Some("The change never showed again, so it may be lost.".to_owned())
+            }
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,347 @@
+//! Finds the wrong answers of a key by real time alone, without a search.
+//!
+//! Each value that a register shows was written within some period. An answer *misses* a change if that period had
+//! ended before the change began, and the change was known before the answer was asked for. Each element of a set is
+//! a register that holds true or false. A counter misses a change if it shows less than is known to have been added.
+
+use super::super::proof::{answer, has_failed, observed, written};
+use super::{AnswerKind, WrongAnswer};
+use history::{Operation, Outcome};
+use serde_json::Value;
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+/// The maximum number of a set's elements times its reads. Further elements are not examined.
+const SET_LIMIT: usize = 2_000_000;
+
+/// Values that become known over time, folded so that any prefix can be looked up.
+pub(super) struct Timeline<T>(Vec<(u64, T)>);
+
+impl<T: Copy> Timeline<T> {
+    pub(super) fn new(values: impl IntoIterator<Item = (u64, T)>, fold: fn(T, T) -> T) -> Self {
+        let mut values = Vec::from_iter(values);
+        values.sort_by_key(|(time, _)| *time);
+        for place in 1..values.len() {
+            values[place].1 = fold(values[place - 1].1, values[place].1);
+        }
+        Self(values)
+    }
+
+    pub(super) fn before(&self, time: u64) -> Option<T> {
+        let known = &self.0[..self.0.partition_point(|(at, _)| *at < time)];
+        known.last().map(|(_, value)| *value)
+    }
+
+    fn by_end_of(&self, operation: &Operation) -> Option<T> {
+        self.before(end(operation).saturating_add(1))
+    }
+}
+
+/// An operation that wrote or found a value, with the period in which that value was written.
+#[derive(Clone, Copy)]
+pub(super) struct Sighting<'a> {
+    pub(super) operation: &'a Operation,
+    pub(super) earliest: u64,
+    latest: u64,
+}
+
+/// A change, with the answers that lack it.
+pub(super) struct MissedChange<'a> {
+    /// The operation that last made or showed the change before it was missed.
+    pub(super) last_seen: &'a Operation,
+    pub(super) misses: Vec<&'a Operation>,
+    /// Whether the change showed again after these misses.
+    pub(super) has_returned: bool,
+    /// Whether a failed write explains the first miss, if it took effect.
+    follows_refusal: bool,
+}
+
+/// What the keys that were scanned have shown.
+#[derive(Default)]
+pub(super) struct Scan<'a> {
+    pub(super) missed: Vec<MissedChange<'a>>,
+    /// The answers that no older state explains.
+    pub(super) impossible: Vec<WrongAnswer<'a>>,
+    /// The answers that missed nothing.
+    pub(super) fresh: Vec<Sighting<'a>>,
+}
+
+/// An operation, with the value that it writes or has found.
+type Access<'a> = (&'a Operation, &'a Value);
+
+impl<'a> Scan<'a> {
+    /// Scans a register. The checker has shown that `culprit` contradicts other operations.
+    pub(super) fn register(
+        &mut self,
+        operations: &[&'a Operation],
+        initial: &'a Value,
+        culprit: Option<u64>,
+    ) {
+        let accesses = |value_of: fn(&Operation) -> Option<&Value>| {
+            Vec::from_iter(
+                operations.iter().filter_map(|&operation| Some((operation, value_of(operation)?))),
+            )
+        };
+        let culprit = operations.iter().copied().find(|operation| Some(operation.index) == culprit);
+        // A successful compare-and-set may instead conflict with another one.
+        let known_miss = culprit.filter(|culprit| culprit.f == "read" || has_failed(culprit));
+        self.cell(&accesses(written), &accesses(observed), initial, known_miss);
+    }
+
+    pub(super) fn set(&mut self, operations: &[&'a Operation], initial: &Value) {
+        let presence = |is_in| if is_in { &Value::Bool(true) } else { &Value::Bool(false) };
+        let mut elements: BTreeMap<String, (&Value, Vec<_>, Vec<_>)> = BTreeMap::new();
+        let mut whole_reads = Vec::new();
+        for &operation in operations {
+            let Operation { f, input, .. } = operation;
+            if *f == "read" {
+                let items = answer(operation).and_then(Value::as_array);
+                whole_reads
+                    .extend(items.map(|items| (operation, HashSet::<&Value>::from_iter(items))));
+                continue;
+            }
+            let (_, writes, reads) =
+                elements.entry(input.to_string()).or_insert((input, Vec::new(), Vec::new()));
+            match f.as_str() {
+                "contains" => reads.extend(answer(operation).map(|found| (operation, found))),
+                f => writes.push((operation, presence(f == "add"))),
+            }
+        }
+        let examined = SET_LIMIT / whole_reads.len().max(1);
+        for (element, writes, mut reads) in elements.into_values().take(examined) {
+            reads.extend(
+                whole_reads.iter().map(|(read, items)| (*read, presence(items.contains(element)))),
+            );
+            let is_initial = initial.as_array().is_some_and(|items| items.contains(element));
+            self.cell(&writes, &reads, presence(is_initial), None);
+        }
+    }
+
+    /// Scans a counter, unless it can decrease.
+    pub(super) fn counter(&mut self, operations: &[&'a Operation], initial: &Value) {
+        let number = |value: &Value| i128::from(value.as_i64().unwrap_or(0));
+        let (adds, mut reads): (Vec<&Operation>, Vec<_>) =
+            operations.iter().copied().partition(|operation| operation.f == "add");
+        if adds.iter().any(|add| number(&add.input) < 0) {
+            return;
+        }
+        reads.retain(|read| answer(read).is_some_and(|sum| sum.is_i64() || sum.is_null()));
+        let sums = |time: fn(&Operation) -> Option<u64>| {
+            let amounts = adds.iter().filter_map(|add| Some((time(add)?, number(&add.input))));
+            Timeline::new(amounts, i128::saturating_add)
+        };
+        let possible = sums(|add| (!has_failed(add)).then_some(add.start));
+        let begun = sums(|add| answer(add).map(|_| add.start));
+        let acknowledged = sums(|add| answer(add).and(add.end));
+        let shown = |read: &Operation| answer(read).map_or(0, number) - number(initial);
+        // What a read shows beyond the acknowledged adds comes from adds of unknown outcome, and must stay too.
+        let surplus = |read: &Operation| shown(read) - begun.by_end_of(read).unwrap_or(0);
+        let surpluses =
+            Timeline::new(reads.iter().map(|read| (end(read), surplus(read))), i128::max);
+        let highest = Timeline::new(reads.iter().map(|read| (end(read), shown(read))), i128::max);
+        let answered = operations.iter().filter(|operation| answer(operation).is_some());
+        let last_answers =
+            Timeline::new(answered.map(|&operation| (end(operation), operation)), |_, later| later);
+        // The time runs backwards here, so that a prefix holds the later reads.
+        let later_surpluses = Timeline::new(
+            reads.iter().map(|read| (u64::MAX - read.start, surplus(read))),
+            i128::max,
+        );
+        let mut missed = BTreeMap::new();
+        for read in reads {
+            let owed = surpluses.before(read.start).unwrap_or(0).max(0);
+            let least = acknowledged.before(read.start).unwrap_or(0) + owed;
+            if shown(read) > possible.by_end_of(read).unwrap_or(0) {
+                self.add_impossible(read, AnswerKind::AppliedTwice);
+            } else if shown(read) < least.max(highest.before(read.start).unwrap_or(0))
+                && let Some(last_seen) = last_answers.before(read.start)
+            {
+                let has_returned = later_surpluses.before(u64::MAX - end(read)) >= Some(owed);
+                let change = MissedChange {
+                    last_seen,
+                    misses: Vec::new(),
+                    has_returned,
+                    follows_refusal: false,
+                };
+                // A loss makes all later sums wrong, whereas each stale read stands alone.
+                missed
+                    .entry(has_returned.then_some(read.index))
+                    .or_insert(change)
+                    .misses
+                    .push(read);
+            }
+        }
+        self.missed.extend(missed.into_values());
+    }
+
+    /// If the system is seen to apply failed writes, lets them explain the misses that they can. A failed delete that
+    /// takes effect would otherwise look like a loss.
+    pub(super) fn attribute_to_refusals(&mut self) {
+        if self.impossible.iter().any(|answer| answer.kind == AnswerKind::RefusedChange) {
+            self.missed.retain(|change| change.has_returned || !change.follows_refusal);
+        }
+    }
+
+    fn add_impossible(&mut self, operation: &'a Operation, kind: AnswerKind) {
+        self.impossible.push(WrongAnswer { operation, kind, missed: None });
+    }
+
+    /// Scans one register, or one element of a set.
+    fn cell(
+        &mut self,
+        writes: &[Access<'a>],
+        reads: &[Access<'a>],
+        initial: &Value,
+        known_miss: Option<&'a Operation>,
+    ) {
+        let sources = Sources::new(writes, reads, initial);
+        let mut found = Vec::new();
+        for &(read, value) in reads {
+            match sources.sighting(read, value) {
+                Some(sighting) => found.push(sighting),
+                None if sources.last_refusal(read, value).is_some() => {
+                    self.add_impossible(read, AnswerKind::RefusedChange)
+                }
+                None => self.add_impossible(read, AnswerKind::NeverWritten),
+            }
+        }
+        // The value that a refused compare-and-set has found is unknown.
+        let refused = known_miss.filter(|miss| has_failed(miss));
+        found.extend(refused.map(|operation| Sighting { operation, earliest: 0, latest: 0 }));
+        let acknowledged = writes.iter().filter(|(write, _)| answer(write).is_some());
+        let made = acknowledged.map(|&(operation, _)| Sighting {
+            operation,
+            earliest: operation.start,
+            latest: end(operation),
+        });
+        let newest = Timeline::new(
+            made.chain(found.iter().copied()).map(|sighting| (end(sighting.operation), sighting)),
+            |a, b| std::cmp::max_by_key(a, b, |sighting| sighting.earliest),
+        );
+        let missed_by = |read: &Sighting<'_>| {
+            let is_known = known_miss.is_some_and(|miss| miss.index == read.operation.index);
+            newest
+                .before(read.operation.start)
+                .filter(|change| is_known || change.earliest > read.latest)
+        };
+        found.sort_by_key(|read| read.operation.start);
+        let fresh = Vec::from_iter(found.iter().copied().filter(|read| missed_by(read).is_none()));
+        let returns = Returns::new(&found, &fresh);
+        let values: HashMap<u64, &Value> =
+            reads.iter().map(|(read, value)| (read.index, *value)).collect();
+        let mut missed = BTreeMap::new();
+        for (read, change) in
+            found.iter().filter_map(|read| Some((read.operation, missed_by(read)?)))
+        {
+            let last_seen = change.operation;
+            let has_returned = returns.shows_again(change, read)
+                || values.get(&read.index).is_some_and(|old| is_refuted(old, read, writes));
+            let refusal =
+                values.get(&read.index).and_then(|value| sources.last_refusal(read, value));
+            let follows_refusal = refusal.is_some_and(|refused| refused >= change.earliest);
+            let change =
+                MissedChange { last_seen, misses: Vec::new(), has_returned, follows_refusal };
+            missed.entry((last_seen.index, has_returned)).or_insert(change).misses.push(read);
+        }
+        self.missed.extend(missed.into_values());
+        self.fresh.extend(fresh.into_iter().filter(|read| read.earliest > 0));
+    }
+}
+
+/// Knows when each value of a register can have been written.
+struct Sources<'a> {
+    /// For each value, the period of the writes that had begun by a time.
+    periods: HashMap<&'a Value, Timeline<(u64, u64)>>,
+    /// For each value, the last end of the failed writes that had begun by a time.
+    refusals: HashMap<&'a Value, Timeline<u64>>,
+}
+
+impl<'a> Sources<'a> {
+    fn new(writes: &[Access<'a>], reads: &[Access<'a>], initial: &'a Value) -> Self {
+        let mut periods = HashMap::from([(initial, vec![(0, (0, 0))])]);
+        let mut refusals: HashMap<_, Vec<_>> = HashMap::new();
+        for &(write, value) in writes {
+            if has_failed(write) {
+                refusals.entry(value).or_default().push((write.start, end(write)));
+            } else {
+                periods.entry(value).or_default().push((write.start, (write.start, end(write))));
+            }
+        }
+        // The only write of a value had taken effect when the value was first read.
+        for &(read, value) in reads {
+            if let Some([(_, (earliest, latest))]) = periods.get_mut(value).map(Vec::as_mut_slice) {
+                *latest = end(read).max(*earliest).min(*latest);
+            }
+        }
+        let widen = |a: (u64, u64), b: (u64, u64)| (a.0.min(b.0), a.1.max(b.1));
+        Self {
+            periods: periods
+                .into_iter()
+                .map(|(value, all)| (value, Timeline::new(all, widen)))
+                .collect(),
+            refusals: refusals
+                .into_iter()
+                .map(|(value, all)| (value, Timeline::new(all, u64::max)))
+                .collect(),
+        }
+    }
+
+    /// Returns `None` if no write explains that `read` has found `value`.
+    fn sighting<'h>(&self, read: &'h Operation, value: &Value) -> Option<Sighting<'h>> {
+        let (earliest, latest) = self.periods.get(value)?.by_end_of(read)?;
+        Some(Sighting { operation: read, earliest, latest })
+    }
+
+    fn last_refusal(&self, read: &Operation, value: &Value) -> Option<u64> {
+        self.refusals.get(value)?.by_end_of(read)
+    }
+}
+
+/// Knows what the reads of a register found after a miss.
+struct Returns {
+    /// The start of the last read of each value, by the period in which the value was written.
+    last_reads: HashMap<(u64, u64), u64>,
+    /// By when the oldest value of the fresh reads had been written. The time runs backwards.
+    oldest_fresh: Timeline<u64>,
+}
+
+impl Returns {
+    /// The `reads` are sorted by their starts.
+    fn new(reads: &[Sighting<'_>], fresh: &[Sighting<'_>]) -> Self {
+        let backwards = fresh.iter().map(|read| (u64::MAX - read.operation.start, read.latest));
+        Self {
+            last_reads: reads
+                .iter()
+                .map(|read| ((read.earliest, read.latest), read.operation.start))
+                .collect(),
+            oldest_fresh: Timeline::new(backwards, u64::min),
+        }
+    }
+
+    /// Returns whether a read after `miss` found the `change`, or another current value that is older than the miss.
+    fn shows_again(&self, change: Sighting<'_>, miss: &Operation) -> bool {
+        self.last_reads
+            .get(&(change.earliest, change.latest))
+            .is_some_and(|start| *start > end(miss))
+            || self
+                .oldest_fresh
+                .before(u64::MAX - end(miss))
+                .is_some_and(|written| written < miss.start)
+    }
+}
+
+/// Returns whether a compare-and-set found that `old` was gone again after `miss`, although nothing was written.
+fn is_refuted(old: &Value, miss: &Operation, writes: &[Access<'_>]) -> bool {
+    let (earlier, later) =
+        writes.split_at(writes.partition_point(|(write, _)| write.start <= end(miss)));
+    let Some(((next, _), rest)) = later.split_first() else { return false };
+    let is_mismatch = matches!(&next.outcome, Outcome::Fail { error, .. } if error.as_deref() == Some(workloads::MISMATCH));
+    is_mismatch
+        && next.input.get(0) == Some(old)
+        && rest.first().is_none_or(|(write, _)| write.start > end(next))
+        && earlier.iter().rev().all(|(write, _)| end(write) < miss.start)
+}
+
+/// An operation of unknown outcome never ends.
+pub(super) fn end(operation: &Operation) -> u64 {
+    operation.end.unwrap_or(u64::MAX)
+}
