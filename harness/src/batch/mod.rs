@@ -1,8 +1,7 @@
 //! Starts many runs and compares their failures, for `nights`, `runs` and `shrinking`.
 //!
-//! `command` is the command line of one run, `pool` executes such commands in child processes, and `symptom` describes
-//! a failure without the details that differ between two runs. `throttle` finds out how many runs the machine bears,
-//! and `rate` how many passes show that a failure has stopped.
+//! `command` is the command line of one run, and `pool` executes such commands in child processes.
+//! `throttle` finds out how many runs the machine bears, and `rate` how many passes show that a failure has stopped.
 //! For `shrink` and `retest`, `choice` finds the failure to follow, and `jobs` the number of runs at a time.
 //! For series and nights, `steering` chooses the classes of faults that a run leaves out.
 
@@ -12,7 +11,6 @@ mod jobs;
 mod pool;
 mod rate;
 mod steering;
-mod symptom;
 mod throttle;
 
 pub(crate) use choice::choose_failure;
@@ -21,5 +19,4 @@ pub(crate) use jobs::Jobs;
 pub(crate) use pool::{RunEnd, RunPool};
 pub(crate) use rate::FailureRate;
 pub(crate) use steering::{Steering, halts_faults};
-pub(crate) use symptom::{Symptom, failure_of, failure_time, failures, symptoms};
 pub(crate) use throttle::Throttle;
