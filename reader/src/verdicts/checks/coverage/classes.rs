@@ -9,7 +9,7 @@ use crate::verdicts::checks::shortfall::{Remedy, Shortfall};
 use crate::verdicts::fact::FactKey;
 use crate::verdicts::{Check, Verdict, VerdictDocument};
 use records::plan::{Omitted, PlanRecord};
-use records::{LEFT_TO_OTHER_SEEDS, UNAVAILABLE_HERE};
+use records::{EXCLUDED_BY_FLAG, LEFT_TO_OTHER_SEEDS, UNAVAILABLE_HERE};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -87,9 +87,11 @@ pub(crate) fn omitted_by_reason(plan: &PlanRecord) -> Vec<Omitted> {
         .collect()
 }
 
-/// Returns whether another seed or another machine would have tested the class.
+/// Returns whether another seed, another machine or plain `--faults all` would have tested the class.
 pub(crate) fn fits_system(omitted: &Omitted) -> bool {
-    omitted.reason.ends_with(LEFT_TO_OTHER_SEEDS) || omitted.reason.starts_with(UNAVAILABLE_HERE)
+    omitted.reason.ends_with(LEFT_TO_OTHER_SEEDS)
+        || omitted.reason.starts_with(UNAVAILABLE_HERE)
+        || omitted.reason == EXCLUDED_BY_FLAG
 }
 
 /// Returns a warning if the machine is the only reason for the omission.
