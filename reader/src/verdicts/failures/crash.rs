@@ -14,7 +14,7 @@ const FUNCTIONS: usize = 2;
 /// A long error is cut at a place that depends on its numbers, so only its first words count.
 const WORDS: usize = 24;
 /// Stands between the error and its functions.
-const BEFORE_FUNCTIONS: &str = " · in ";
+pub(super) const BEFORE_FUNCTIONS: &str = " · in ";
 
 impl DistinctFailure {
     /// Returns the crash that an excerpt of a log shows. `signal` is the signal that ended the process.

@@ -1,5 +1,6 @@
 //! Decides what a run says about the failure of another run: whether it has that failure too, or could have shown it.
 
+use super::crash::BEFORE_FUNCTIONS;
 use super::{DistinctFailure, Gravity, failures};
 use crate::verdicts::explanation::UNTOLD_KINDS;
 use crate::verdicts::{CheckName, Reason, Verdict, VerdictDocument};
@@ -22,7 +23,11 @@ impl DistinctFailure {
         match (wanted.gravity, self.gravity) {
             (Gravity::Stall, Gravity::Stall | Gravity::Crash) => true,
             // A function in the backtrace may only have been renamed.
-            (Gravity::Crash, Gravity::Crash) => self.title == wanted.title,
+            (Gravity::Crash, Gravity::Crash) => {
+                let [error, wanted_error] = [self, wanted]
+                    .map(|crash| crash.signature.detail.split(BEFORE_FUNCTIONS).next());
+                error == wanted_error
+            }
             _ => self.check == wanted.check && (is_untold(self) || is_untold(wanted)),
         }
     }
