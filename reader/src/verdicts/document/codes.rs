@@ -68,7 +68,8 @@ impl Reason {
         }
     }
 
-    pub(crate) fn from_code(code: &str) -> Option<Self> {
+    #[doc(hidden)]
+    pub fn from_code(code: &str) -> Option<Self> {
         let broken = Rule::from_code(code).map(Self::Broken);
         broken.or_else(|| Self::deserialize(json!(code)).ok())
     }
