@@ -7,7 +7,7 @@ use super::clock::Clock;
 use crate::output::exhibits::{self, Sources};
 use crate::output::{failure_lines, next_steps};
 use crate::verdicts::explanation::{Origin, Recording, Scene, explain, scene};
-use crate::verdicts::failures::failures;
+use crate::verdicts::failures::failures_of;
 use crate::verdicts::judging::{self, CheckInput, CheckOptions};
 use crate::verdicts::{self, Check, CheckName, Verdict, VerdictDocument};
 use faults::Receipt;
@@ -125,14 +125,13 @@ impl Inputs {
     }
 
     /// Returns the labelled lines under the headline: where the gravest failure showed, and the list of all failures.
-    pub(super) fn failure_lines(&self) -> Vec<(&'static str, String)> {
-        let Some(verdict) = &self.verdict else { return Vec::new() };
-        let mut lines = Origin::lines(&verdict.checks);
+    pub(super) fn failure_lines(&self, checks: &[Check]) -> Vec<(&'static str, String)> {
+        let mut lines = Origin::lines(checks);
         let causes = self.folder.as_ref().map(records::causes::read).unwrap_or_default();
         // `shrink` names the failures of an earlier release as `read_failures` does.
         let failures = match &self.folder {
             Some(folder) if !causes.is_empty() => judging::read_failures(folder),
-            _ => failures(verdict),
+            _ => failures_of(checks),
         };
         if self.folder.is_some() || failures.len() > 1 {
             lines.extend(failure_lines::labelled(&failures, &causes));

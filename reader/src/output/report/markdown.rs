@@ -35,7 +35,7 @@ fn first_screen(inputs: &Inputs, page: &Page) -> Vec<String> {
     if let Some(promise) = &page.promise {
         blocks.push(format!("**Broken promise:** {}", escape(promise)));
     }
-    let origin = inputs.failure_lines();
+    let origin = inputs.failure_lines(&page.checks);
     blocks.extend(origin.iter().map(|(name, text)| format!("**{name}:** {}", escape(text))));
     for exhibit in exhibits::stored(&page.checks) {
         blocks.push(format!("**{}**", escape(&exhibit.title)));

@@ -33,7 +33,7 @@ pub(super) fn first_screen(page: &Page, inputs: &Inputs) -> Markup {
             @if let Some(promise) = &page.promise {
                 p class="promise" { b { "Broken promise:" } " " (prose(promise)) }
             }
-            @for (name, text) in inputs.failure_lines() {
+            @for (name, text) in inputs.failure_lines(&page.checks) {
                 p class="origin" { b { (name) ":" } " " (prose(&text)) }
             }
             @if !exhibits.is_empty() { div class="exhibits" { @for shown in &exhibits { (exhibit(shown)) } } }
