@@ -21,11 +21,22 @@ pub(super) fn gravest(failures: &[DistinctFailure]) -> Option<String> {
 
 /// Describes a failure without its proof.
 pub(super) fn one_line(failure: &DistinctFailure) -> String {
-    let mut line = label(&failure.headline, HEADLINE_LIMIT);
+    let words = Vec::from_iter(failure.headline.split(' ').map(without_folders));
+    let mut line = label(&words.join(" "), HEADLINE_LIMIT);
     if let Some(repeated) = &failure.repeated_line {
         line += &format!(" · logged {repeated}");
     }
     format!("{line} · {}", failure.id())
+}
+
+/// Shortens a source location such as `(/usr/lib/json.py:3,` to its file.
+fn without_folders(word: &str) -> String {
+    match (word.split_once('/'), word.rsplit_once('/')) {
+        (Some((start @ ("" | "("), _)), Some((_, file))) if file.contains(':') => {
+            format!("{start}{file}")
+        }
+        _ => word.to_owned(),
+    }
 }
 
 /// Returns a labelled line for each failure, followed by one for what `shrink` has measured of it.
@@ -42,4 +53,28 @@ pub(super) fn labelled(
         lines.extend(cause.map(|cause| ("Measured cause", format!("{} {cause}", cause.id))));
     }
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::verdicts::Reason;
+
+    #[test]
+    fn each_further_failure_has_a_line_and_its_measured_cause() {
+        let [wrong, mut stall] =
+            [Reason::WrongData, Reason::NotServed].map(DistinctFailure::of_reason);
+        stall.headline = "stuck (/src/db.py:3)".to_owned();
+        stall.repeated_line = Some("9 times n1: no leader".to_owned());
+        let cause = MeasuredCause { id: stall.id(), ..MeasuredCause::default() };
+        let expected = [
+            ("Failure", format!("{}, the gravest of 2", wrong.id())),
+            (
+                "Also",
+                "stuck (db.py:3) · logged 9 times n1: no leader · not-served-bcd590".to_owned(),
+            ),
+            ("Measured cause", format!("not-served-bcd590 {cause}")),
+        ];
+        assert_eq!(labelled(&[wrong, stall], &[cause]), expected);
+    }
 }

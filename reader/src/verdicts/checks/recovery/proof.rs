@@ -141,7 +141,7 @@ pub(super) fn failures(
             (facts.recovery_claimed || is_final) && !stalls::follows_crash(facts, delay)
         });
         if let Some(Check { verdict, message, .. }) = judge(facts, period, &delays, &[]) {
-            let failure = stalls::failure(facts, reason, &delays, reads);
+            let failure = stalls::failure(facts, period, reason, &delays, reads);
             failures.push(DistinctFailure { verdict, headline: message, ..failure });
         }
     }

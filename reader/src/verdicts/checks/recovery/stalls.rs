@@ -4,13 +4,14 @@ use crate::verdicts::Reason;
 use crate::verdicts::evidence::facts::{Facts, completed};
 use crate::verdicts::failures::DistinctFailure;
 use history::{Nanos, Outcome};
-use records::recovery::{Access, Delay, Duty, Service, time_between};
+use records::recovery::{Access, CalmPeriod, Delay, Duty, Service, time_between};
 use records::{Observation, Observed};
+use std::collections::BTreeSet;
 
 /// What clients could not do. An earlier variant includes the later ones.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Outage<'a> {
-    Everything,
+    /// Reads may or may not work. After the work, they are only tried when a write has succeeded.
     Writes,
     Reads,
     SomeNodes,
@@ -20,16 +21,16 @@ enum Outage<'a> {
 /// Returns the failure that delays with one reason show. `reads` are the functions that only read.
 pub(super) fn failure(
     facts: &Facts<'_>,
+    period: CalmPeriod,
     reason: Reason,
     delays: &[Delay],
     reads: &[&str],
 ) -> DistinctFailure {
     let mut failure = DistinctFailure::of_reason(reason);
     failure.time = delays.iter().map(|delay| delay.wait.from).min();
-    let (detail, title) = match delays.iter().filter_map(|delay| outage(facts, delay, reads)).min()
-    {
-        None | Some(Outage::Everything) => return failure,
-        Some(Outage::Writes) => ("writes", "writes stopped working, but reads did not".to_owned()),
+    let outages = delays.iter().filter_map(|delay| outage(facts, period, delay, reads));
+    let (detail, title) = match outages.min() {
+        None | Some(Outage::Writes) => return failure,
         Some(Outage::Reads) => ("reads", "reads stopped working, but writes did not".to_owned()),
         Some(Outage::SomeNodes) => {
             ("node", "a node stopped serving, but others did not".to_owned())
@@ -40,35 +41,43 @@ pub(super) fn failure(
     DistinctFailure { title, ..failure }
 }
 
-/// Classifies a delay by what succeeded in its second half, when the stall was complete.
-///
-/// The other delays cannot tell: a run may end when the first of them reaches the limit.
-fn outage<'a>(facts: &Facts<'_>, delay: &'a Delay, reads: &[&str]) -> Option<Outage<'a>> {
-    let late_access = match &delay.duty {
-        Duty::Serve(Service::Through(_, access) | Service::Anywhere(access)) => Some(*access),
-        Duty::Serve(Service::Change | Service::ConditionalChange) => None,
-        Duty::Function { function, .. } => return Some(Outage::Function(&function.name)),
+/// Classifies a delay by what succeeded meanwhile. The other delays cannot tell, because a run may end when the first of
+/// them reaches the limit.
+fn outage<'a>(
+    facts: &Facts<'_>,
+    period: CalmPeriod,
+    delay: &'a Delay,
+    reads: &[&str],
+) -> Option<Outage<'a>> {
+    let from = match delay.duty {
+        Duty::Serve(_) => period.from,
+        Duty::Function { .. } => delay.wait.from,
         _ => return None,
     };
     // The last tenth is left out, because the nodes of a cluster that recovers do not all return at once.
-    let length = delay.wait.to.0.saturating_sub(delay.wait.from.0);
-    let window = Nanos(delay.wait.to.0 - length / 2)..Nanos(delay.wait.to.0 - length / 10);
-    let mut has_read = false;
-    let mut has_written = false;
+    let to = Nanos(delay.wait.to.0 - delay.wait.to.0.saturating_sub(delay.wait.from.0) / 10);
+    let mut served = BTreeSet::new();
     for operation in &facts.history.operations {
-        let is_inside = completed(operation).is_some_and(|end| window.contains(&end));
+        let is_inside =
+            from <= operation.invoked && completed(operation).is_some_and(|end| end < to);
         if is_inside && matches!(operation.outcome, Outcome::Ok { .. }) {
-            let is_read = reads.contains(&operation.f.as_str());
-            has_read |= is_read;
-            has_written |= !is_read;
+            served.insert(operation.f.as_str());
         }
     }
-    Some(match late_access {
-        _ if !has_read && !has_written => Outage::Everything,
-        Some(Access::Read) if !has_read => Outage::Reads,
-        Some(Access::Write) if !has_written => Outage::Writes,
-        Some(_) => Outage::SomeNodes,
-        None => Outage::Writes,
+    let has_read = served.iter().any(|f| reads.contains(f));
+    let has_written = served.iter().any(|f| !reads.contains(f));
+    Some(match &delay.duty {
+        _ if !has_written => Outage::Writes,
+        Duty::Serve(Service::Change | Service::ConditionalChange) => Outage::Writes,
+        Duty::Serve(Service::Through(_, Access::Read) | Service::Anywhere(Access::Read))
+            if !has_read =>
+        {
+            Outage::Reads
+        }
+        Duty::Function { function, .. } if !served.contains(function.name.as_str()) => {
+            Outage::Function(&function.name)
+        }
+        _ => Outage::SomeNodes,
     })
 }
 

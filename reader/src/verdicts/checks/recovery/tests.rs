@@ -454,7 +454,10 @@ fn without_writes() -> Run {
 fn a_stall_is_told_by_what_still_works() {
     assert_eq!(stalls(&without_writes()), ["invalid: the cluster stopped serving"]);
     let readable = without_writes().with(9..30, "read a ok");
-    assert_eq!(stalls(&readable), ["invalid: writes stopped working, but reads did not"]);
+    assert_eq!(stalls(&readable), stalls(&without_writes()));
+    let unreadable = Run { operations: vec![(9, "write a ok")], ..Run::new() }
+        .with(10..30, "read a info timeout");
+    assert_eq!(stalls(&unreadable), ["invalid: reads stopped working, but writes did not"]);
 }
 
 #[test]
