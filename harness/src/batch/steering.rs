@@ -1,7 +1,7 @@
 //! Chooses the classes of faults that the next run leaves out, so that one bug does not hide the others.
 //!
 //! The class that came last before a failure is left out of some of the following runs. That is only a guess, and is
-//! never shown as a cause. A wrong guess expires, while a class that keeps leading to a failure is left out again.
+//! never shown as a cause. A wrong guess expires, while a class that keeps leading to a failure stays out longer.
 
 use faults::{Fault, Receipt};
 use history::Nanos;
@@ -14,8 +14,8 @@ use std::collections::BTreeMap;
 
 /// One in so many runs has the faults that the user asked for.
 const UNSTEERED_EVERY: u64 = 4;
-/// How many runs leave out a class after a crash or a stall. After a wrong answer, which ends no faults, one run does.
-const RUNS_AFTER_HALT: u32 = 8;
+/// The most runs that leave out a class after one failure.
+const LONGEST_ABSENCE: u32 = 8;
 
 /// Steers the runs of one command line. The default never leaves out a class.
 #[derive(Clone, Debug, Default)]
@@ -24,6 +24,8 @@ pub(crate) struct Steering {
     drawn: Option<String>,
     /// For each class that the command may play, how many of the next steered runs leave it out.
     absences: BTreeMap<String, u32>,
+    /// How many crashes and stalls have followed each class.
+    halts: BTreeMap<String, u32>,
     started_runs: u64,
 }
 
@@ -45,7 +47,7 @@ impl Steering {
         // `--upgrade-to` asks for upgrades, whatever `--faults` says.
         let classes = classes.filter(|class| *class != faults::Upgrade.name());
         let absences = classes.map(|class| (class.to_owned(), 0)).collect();
-        Self { drawn, absences, started_runs: 0 }
+        Self { drawn, absences, ..Self::default() }
     }
 
     /// Learns from the `failures` of the finished run in `folder`.
@@ -56,14 +58,18 @@ impl Steering {
         }
     }
 
+    /// A wrong answer ends no faults, so it costs its class one run. Each crash or stall doubles the absence.
     fn avoid(&mut self, failure: &DistinctFailure, receipts: &[Receipt]) {
         let Some(last) = last_class(failure, receipts) else { return };
-        let is_halt = halts_faults(failure);
+        if !halts_faults(failure) {
+            self.absences.entry(last.to_owned()).and_modify(|absence| *absence = (*absence).max(1));
+            return;
+        }
+        *self.halts.entry(last.to_owned()).or_default() += 1;
         for (class, absence) in &mut self.absences {
-            if class == last && is_halt {
-                *absence = RUNS_AFTER_HALT;
-            } else if class == last || is_halt && are_alike(class, last) {
-                *absence = (*absence).max(1);
+            if class == last || are_alike(class, last) {
+                let halts = self.halts.get(class).copied().unwrap_or(0);
+                *absence = 2_u32.saturating_pow(halts).min(LONGEST_ABSENCE);
             }
         }
     }
@@ -124,8 +130,13 @@ mod tests {
     use super::*;
     use reader::verdicts::failures::Signature;
 
-    /// Returns `--faults` of the runs after one that had a partition, a kill and a pause, and failed at `time`.
-    fn next_runs(drawn: Option<&str>, classes: &str, gravity: Gravity, time: u64) -> Vec<String> {
+    /// Returns `--faults` of the runs after failures at `times`, among a partition, a kill and a pause.
+    fn next_runs(
+        drawn: Option<&str>,
+        classes: &str,
+        gravity: Gravity,
+        times: &[u64],
+    ) -> Vec<String> {
         let receipts = [("partition", 10), ("kill", 20), ("pause", 30)].map(|(class, start)| {
             let receipt = serde_json::json!({
                 "id": start, "fault": class, "target": "all", "nodes": [], "injected": start,
@@ -134,30 +145,34 @@ mod tests {
             serde_json::from_value(receipt).unwrap()
         });
         let mut failure = DistinctFailure::new(Signature::new("any", ""), gravity, "");
-        failure.time = Some(Nanos(time));
         let mut steering = Steering::of_classes(drawn.map(str::to_owned), classes.split(','));
         assert_eq!(steering.next_faults(), None);
-        steering.avoid(&failure, &receipts);
+        for time in times {
+            failure.time = Some(Nanos(*time));
+            steering.avoid(&failure, &receipts);
+        }
         (0..11).map(|_| steering.next_faults().unwrap_or_default()).collect()
     }
 
     #[test]
-    fn the_class_before_a_crash_is_left_out_of_most_runs_until_the_guess_expires() {
-        let runs = next_runs(Some("all"), "crash,kill,partition,pause", Gravity::Crash, 27);
+    fn the_class_before_a_crash_is_left_out_for_longer_each_time() {
+        let runs = next_runs(None, "kill,pause", Gravity::Crash, &[27]);
+        assert_eq!(runs[..3], ["pause", "pause", ""]);
+        let runs = next_runs(Some("all"), "crash,kill,partition,pause", Gravity::Crash, &[27; 5]);
         assert_eq!(runs[..4], ["all,-crash,-kill", "all,-kill", "all,-kill", ""]);
         assert_eq!(runs[9..], ["all,-kill", ""]);
     }
 
     #[test]
     fn the_class_before_a_wrong_answer_is_left_out_once() {
-        let runs = next_runs(None, "kill,partition,pause", Gravity::WrongAnswer, 12);
+        let runs = next_runs(None, "kill,partition,pause", Gravity::WrongAnswer, &[12; 5]);
         assert_eq!(runs[..2], ["kill,pause", ""]);
     }
 
     #[test]
     fn some_class_is_always_played_and_later_faults_are_not_avoided() {
-        assert_eq!(next_runs(None, "crash,kill", Gravity::Stall, 27)[0], "crash");
-        assert_eq!(next_runs(None, "kill", Gravity::Stall, 27).concat(), "");
-        assert_eq!(next_runs(None, "kill,partition", Gravity::Stall, 9).concat(), "");
+        assert_eq!(next_runs(None, "crash,kill", Gravity::Stall, &[27])[0], "crash");
+        assert_eq!(next_runs(None, "kill", Gravity::Stall, &[27]).concat(), "");
+        assert_eq!(next_runs(None, "kill,partition", Gravity::Stall, &[9]).concat(), "");
     }
 }
