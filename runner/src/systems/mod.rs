@@ -44,6 +44,7 @@ pub mod etcd;
 #[doc(hidden)]
 pub mod maelstrom;
 mod nodes;
+mod offer;
 #[cfg(feature = "postgres")]
 #[doc(hidden)]
 pub mod postgres;

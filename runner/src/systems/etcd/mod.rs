@@ -207,7 +207,8 @@ impl System for Etcd {
 }
 
 fn clients() -> ClientProfile {
-    ClientProfile { is_store: true, has_revisions: true, ..ClientProfile::default() }
+    let workloads = vec!["kv", "register", workloads::api::NAME];
+    ClientProfile { workloads, is_store: true, has_revisions: true, ..ClientProfile::default() }
 }
 
 fn profile(program: &Path) -> Profile {

@@ -157,6 +157,18 @@ impl Connection {
         }
     }
 
+    /// Executes statements that commit by themselves. An error leaves no transaction open.
+    pub(super) async fn autocommit(&mut self, statements: &str) -> Result<(), SqlError> {
+        let answer = self.exchange(statements).await;
+        if self.is_in_transaction {
+            self.rollback().await?;
+        }
+        match answer?.notices.into_iter().find(Report::doubts_commit) {
+            Some(warning) => Err(SqlError::InDoubt(warning.message)),
+            None => Ok(()),
+        }
+    }
+
     pub(super) async fn rollback(&mut self) -> Result<(), SqlError> {
         self.exchange("rollback").await.map(drop)
     }

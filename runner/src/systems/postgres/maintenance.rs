@@ -67,8 +67,15 @@ fn draw_statement(class: &str, random: &mut Random) -> String {
 
 /// Drops what an interrupted concurrent reindex has left behind, as the manual advises.
 async fn drop_invalid_indexes(sql: &mut Connection) -> Result<(), SqlError> {
-    for index in sql.query("select indexrelid::regclass from pg_index where not indisvalid").await?
-    {
+    // The workload `api` may be building an index on another table.
+    let tables = format!(
+        "select unnest(array[oid, reltoastrelid]) from pg_class where oid = any('{{{}}}'::regclass[])",
+        table_names()
+    );
+    let invalid = format!(
+        "select indexrelid::regclass from pg_index where not indisvalid and indrelid in ({tables})"
+    );
+    for index in sql.query(&invalid).await? {
         sql.query(&format!("drop index {index}")).await?;
     }
     Ok(())

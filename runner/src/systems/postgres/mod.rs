@@ -7,6 +7,7 @@
 //! | `answer`, `connection` | a connection to a server or a pooler, and what its answers say |
 //! | `probe` | a server's role and its position in the log |
 //! | `statements` | the tables, and the SQL of each operation |
+//! | `objects` | the requests of the workload `api`, and the state of a table |
 //! | `client` | which server gets a transaction, and what each error proves |
 //! | `maintenance` | checkpoints, vacuums, new indexes and small thresholds |
 //! | `containers`, `protocol` | lend the client to a compose file and to a system file |
@@ -27,6 +28,7 @@ mod containers;
 mod installation;
 mod maintenance;
 pub mod node;
+mod objects;
 mod probe;
 pub(super) mod protocol;
 mod sandbox;
@@ -193,13 +195,18 @@ impl System for Postgres {
     fn consistency(&self, workload: &dyn Workload, nodes: u16) -> Option<&'static str> {
         let is_weakened = nodes > 1 && self.isolation > Isolation::ReadCommitted;
         let level = if is_weakened { REPLICA_LEVEL } else { primary_level(self.isolation) };
-        (workload.name() != "bank").then_some(level)
+        has_levels(workload).then_some(level)
     }
+}
+
+/// Returns whether a workload is judged by an isolation level.
+fn has_levels(workload: &dyn Workload) -> bool {
+    !["bank", workloads::api::NAME].contains(&workload.name())
 }
 
 fn clients(isolation: Isolation) -> ClientProfile {
     ClientProfile {
-        workloads: vec!["append", "rw-register", "predicate", "bank"],
+        workloads: vec!["append", "rw-register", "predicate", "bank", workloads::api::NAME],
         default_workload: "append",
         isolation: Some(isolation),
         ..ClientProfile::default()

@@ -72,7 +72,7 @@ impl Protocol for PostgresProtocol {
     }
 
     fn consistency(&self, workload: &dyn Workload) -> Option<&'static str> {
-        (workload.name() != "bank").then_some(super::primary_level(self.isolation))
+        super::has_levels(workload).then_some(super::primary_level(self.isolation))
     }
 }
 

@@ -16,6 +16,8 @@
 //! Every answer about keys carries the revision of the whole store. The client records the revision in [`RevisionLog`],
 //! with timestamps taken just before and just after the successful attempt.
 
+mod messages;
+mod objects;
 mod store;
 mod watch;
 
@@ -28,13 +30,17 @@ use crate::recording::recorder::RevisionLog;
 use crate::systems::{ClientSettings, Connector, Route, ballast};
 use history::NodeId;
 use records::Revision;
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 use tonic::transport::Channel;
-use workloads::{BoxFuture, ClientError, ErrorClass, KvAnswer, KvClient, KvOperation, Store};
+use workloads::api::{OFFER, READ, REQUEST};
+use workloads::{
+    BoxFuture, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation, Store,
+};
 
 /// The initial backoff between attempts. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
@@ -287,6 +293,24 @@ impl KvClient for EtcdClient {
         let is_write = matches!(operation, KvOperation::Write { .. });
         let ballast = if is_write { self.take_ballast() } else { Vec::new() };
         Box::pin(self.perform(repeat, move |_, stub| send(stub, operation, ballast.clone())))
+    }
+
+    fn request<'a>(
+        &'a mut self,
+        invocation: &'a Invocation,
+        deadline: Duration,
+    ) -> BoxFuture<'a, Result<Value, ClientError>> {
+        self.deadline = Instant::now() + deadline;
+        let object = invocation.key.as_deref().unwrap_or_default();
+        let send = move |_, stub| objects::send(stub, object, &invocation.value);
+        Box::pin(async move {
+            match invocation.f {
+                OFFER => Ok(objects::offer()),
+                REQUEST => self.perform(Repeat::IfRefused, send).await,
+                READ => self.perform(Repeat::Always, |_, stub| objects::read(stub, object)).await,
+                f => Err(ClientError::definite("unsupported", format!("there is no {f} here"))),
+            }
+        })
     }
 
     fn store(&mut self, deadline: Duration) -> Option<&mut dyn Store> {

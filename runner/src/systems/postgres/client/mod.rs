@@ -9,9 +9,11 @@
 //!
 //! A pinned client reads on its own node. Replicas refuse writes, so the client sends writes to the primary, as a
 //! connection pool on that node would. Other clients use the primary alone. So do all clients of a system file, but a
-//! pinned one asks its own node first, and waits for that node while it is down.
+//! pinned one asks its own node first, and waits for that node while it is down. In the workload `api`, every pinned
+//! client reads on its own node.
 
 use super::connection::{Connection, Login, SqlError, within};
+use super::objects;
 use super::statements::{Transaction, store_ballast};
 use crate::systems::{ClientSettings, Isolation, Role, Route, ballast};
 use history::NodeId;
@@ -20,7 +22,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 use workloads::{
-    BoxFuture, CONFLICT, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation,
+    BoxFuture, CONFLICT, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation, api,
 };
 
 /// The code of an operation that found no server which accepts writes.
@@ -80,7 +82,7 @@ impl PostgresClient {
         let mut nodes = self.settings.addresses.keys().copied();
         let first = nodes.nth(self.settings.first % nodes.len().max(1));
         let primary = self.pinned().or(first).unwrap_or(self.primary);
-        Self { primary, reads_replicas: false, ..self }
+        Self { primary, reads_replicas: self.settings.workload == api::NAME, ..self }
     }
 
     pub(super) fn with_ballast(self, has_ballast: bool) -> Self {
@@ -130,6 +132,29 @@ impl PostgresClient {
             _ => {}
         }
         outcome
+    }
+
+    /// Performs an operation of the workload `api` by `end`.
+    async fn perform_on_table(
+        &mut self,
+        invocation: &Invocation,
+        end: Instant,
+    ) -> Result<Value, ClientError> {
+        let Some(table) = &invocation.key else { return Ok(objects::offer()) };
+        let time_left = || end.saturating_duration_since(Instant::now());
+        let writes = invocation.f == api::REQUEST;
+        let routed = within(time_left(), self.route(writes)).await;
+        let mut session = routed.map_err(|error| before_commit(&error))?;
+        let answer = if writes {
+            let command = invocation.value["command"].as_str().unwrap_or_default();
+            let sent = within(time_left(), objects::send(&mut session.sql, command)).await;
+            sent.map_err(|error| unconfirmed(&error))?
+        } else {
+            let read = within(time_left(), objects::read(&mut session.sql, table)).await;
+            read.map_err(|error| before_commit(&error))?
+        };
+        self.idle.insert(session.node, session);
+        Ok(answer)
     }
 
     /// Chooses the node for a transaction, and begins the transaction there.
@@ -208,6 +233,9 @@ impl KvClient for PostgresClient {
         invocation: &'a Invocation,
         deadline: Duration,
     ) -> BoxFuture<'a, Result<Value, ClientError>> {
+        if self.settings.workload == api::NAME {
+            return Box::pin(self.perform_on_table(invocation, Instant::now() + deadline));
+        }
         Box::pin(async move {
             let transaction = Transaction::from_invocation(self.settings.workload, invocation);
             self.perform(&transaction.ok_or_else(unsupported)?, Instant::now() + deadline).await
@@ -215,8 +243,9 @@ impl KvClient for PostgresClient {
     }
 
     fn destination(&self, invocation: &Invocation) -> Option<NodeId> {
-        let transaction = Transaction::from_invocation(self.settings.workload, invocation)?;
-        (self.reads_replicas && transaction.writes()).then_some(self.primary)
+        let transaction = Transaction::from_invocation(self.settings.workload, invocation);
+        let writes = transaction.map_or(invocation.f == api::REQUEST, |known| known.writes());
+        (self.reads_replicas && writes).then_some(self.primary)
     }
 
     /// A client that reads on its own node always reports that node, also for a write that went to the primary.

@@ -206,3 +206,19 @@ async fn a_user_needs_only_the_schema_and_leaves_nothing_in_the_session() {
         assert!(!set_up.contains(forbidden) && !transaction.contains(forbidden), "{forbidden}");
     }
 }
+
+#[tokio::test]
+async fn a_request_is_rejected_only_for_its_content() {
+    let request = Invocation::on_key("request", "o1", serde_json::json!({ "command": "vacuum" }));
+    for (answer, outcome) in [
+        ("C VACUUM", Ok(Value::Null)),
+        ("E C42P01|Mno table", Ok(api::rejected("no table"))),
+        ("E C57P01|Mshutdown", Err(ErrorClass::Indefinite)),
+        ("N RSyncRepWaitForLSN; C VACUUM", Err(ErrorClass::Indefinite)),
+    ] {
+        let server = Server::start().await;
+        server.answer("vacuum", answer);
+        let mut client = client("api", &[&server], Login::superuser(""));
+        assert_eq!(client.request(&request, PATIENCE).await.map_err(|error| error.class), outcome);
+    }
+}

@@ -3,8 +3,12 @@
 //! Each operation is one command, and only a master may answer it: a replica reads from its stale copy, and may keep
 //! a write to itself. A known replica gets no operation. A master may be demoted at any time, so a query of its role
 //! goes before each operation, in the same packet. `role` has these queries, and `wire` carries the commands.
+//!
+//! The workload `api` takes its commands from `offer`. Its reads, in `state`, are the only ones that a replica answers.
 
+mod offer;
 mod role;
+mod state;
 mod wire;
 
 use super::routing::{Call, Reply, RoutingClient, Transport, not_understood, unknown};
@@ -18,13 +22,14 @@ use parking_lot::Mutex;
 use redis_protocol::resp2::types::OwnedFrame as Frame;
 use role::{RoleQuery, ServerRole};
 use serde_json::Value;
+use state::ReadError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 use wire::{Command, Connection, command, error_of, value_of};
-use workloads::{BoxFuture, ClientError, KvClient};
+use workloads::{BoxFuture, ClientError, KvClient, api};
 
 /// A compare-and-set. Its only write comes last, so an error of the script means that nothing was written.
 const CAS: &str = "if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end \
@@ -42,6 +47,8 @@ const REFUSALS: [&str; 10] = [
     "oom",
     "tryagain",
 ];
+/// The errors with which a server rejects a request of the workload `api` for its content.
+const REJECTIONS: [&str; 4] = ["BUSYGROUP", "ERR", "NOGROUP", "WRONGTYPE"];
 /// The timeout of one attempt to log in before the first operation.
 const LOGIN_LIMIT: Duration = Duration::from_secs(5);
 const PREAMBLE: Preamble =
@@ -79,7 +86,15 @@ impl Protocol for Redis {
     fn clients(&self) -> ClientProfile {
         let commands = Arc::clone(&self.commands);
         ClientProfile {
-            workloads: vec!["kv", "register", "set", "counter", "queue", "unordered-queue"],
+            workloads: vec![
+                "kv",
+                "register",
+                "set",
+                "counter",
+                "queue",
+                "unordered-queue",
+                api::NAME,
+            ],
             set_up: Some(Arc::new(move |nodes| Box::pin(try_login(Arc::clone(&commands), nodes)))),
             connector: Some(self.commands.connector.clone()),
             ..ClientProfile::default()
@@ -163,6 +178,8 @@ struct KnownServers {
     queries: BTreeMap<SocketAddr, Option<RoleQuery>>,
     /// The servers without a query that answered their last write with `READONLY`.
     read_only: BTreeSet<SocketAddr>,
+    /// The requests of the workload `api`.
+    offer: Option<Value>,
 }
 
 /// Why no session was opened.
@@ -263,6 +280,18 @@ impl Commands {
         if read_only.contains(&address) { ServerRole::Replica(None) } else { ServerRole::Master }
     }
 
+    /// Returns the requests of the workload `api`. The first server that describes its commands decides.
+    async fn offer(&self, connection: &mut Connection) -> Result<Reply, String> {
+        if let Some(known) = self.servers.lock().offer.clone() {
+            return Ok(Reply::Done(known));
+        }
+        let Some(offer) = offer::fetch(connection).await? else {
+            let why = "the server does not describe its commands; that needs Redis 7 or later, and the right `+command`";
+            return Ok(Reply::Error(ClientError::definite("no-command-docs", why)));
+        };
+        Ok(Reply::Done(self.servers.lock().offer.get_or_insert(offer).clone()))
+    }
+
     /// Waits until the replicas have everything that the operation has written or seen. Returns `None` if they confirm
     /// it, and otherwise the operation's indefinite error. `Err` means that the connection failed.
     async fn await_replicas(
@@ -313,6 +342,11 @@ impl Transport for Commands {
     /// Sends an operation, or redirects it if the server is a known replica. If replicas must confirm operations, waits
     /// for them before it reports a result. `Err` means that the connection failed.
     async fn send(&self, session: &mut Session, call: &Call<'_>) -> Result<Reply, String> {
+        match (call.workload, call.f, call.key) {
+            (api::NAME, api::OFFER, _) => return self.offer(&mut session.connection).await,
+            (api::NAME, api::READ, Some(object)) => return read_state(session, object).await,
+            _ => {}
+        }
         let Some(operation) = operation(call) else {
             return Ok(Reply::Error(ClientError::definite("unsupported", "it has no command")));
         };
@@ -340,11 +374,22 @@ impl Transport for Commands {
     }
 }
 
+async fn read_state(session: &mut Session, object: &str) -> Result<Reply, String> {
+    match state::read(&mut session.connection, object).await {
+        Ok(state) => Ok(Reply::Done(state)),
+        Err(ReadError::Server(error)) => Ok(error_reply(&error, None)),
+        Err(ReadError::Connection(why)) => Err(why),
+    }
+}
+
 /// Returns the command of an operation.
 fn operation(call: &Call<'_>) -> Option<Command> {
     let key = call.key?;
     let value = &call.value.to_string();
     Some(match (call.workload, call.f) {
+        (_, api::REQUEST) => {
+            call.value["command"].as_str()?.split(' ').map(str::to_owned).collect()
+        }
         ("set", "read") => command(&["SMEMBERS", key]),
         ("set", "add") => command(&["SADD", key, value]),
         ("set", "remove") => command(&["SREM", key, value]),
@@ -378,11 +423,15 @@ fn reply(f: &str, role: &ServerRole, answer: &Frame) -> Reply {
     let is_replica = *role != ServerRole::Master;
     let master = if let ServerRole::Replica(master) = role { master.as_deref() } else { None };
     if let Some(error) = error_of(answer) {
+        if f == api::REQUEST && REJECTIONS.iter().any(|code| error.starts_with(code)) {
+            return Reply::Done(api::rejected(error));
+        }
         return error_reply(error, master);
     }
     match (f, answer) {
         _ if is_replica && has_only_read(f, answer) => redirect_to(master),
         _ if is_replica => Reply::Error(unknown("demoted", "a replica has executed it")),
+        (api::REQUEST, _) => Reply::Done(Value::Null),
         ("cas", Frame::Integer(0)) => Reply::Mismatch,
         ("read" | "contains" | "dequeue" | "drain", _) => Reply::Done(value_of(answer)),
         ("write", Frame::SimpleString(word)) if word == b"OK" => Reply::Done(Value::Null),

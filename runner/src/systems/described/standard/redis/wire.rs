@@ -5,14 +5,14 @@ use crate::recording::exchanges;
 use crate::systems::connector::{Connector, Stream};
 use redis_protocol::resp2::types::{OwnedFrame as Frame, Resp2Frame};
 use redis_protocol::resp2::{decode::decode, encode::encode};
-use serde_json::Value;
+use serde_json::{Map, Value};
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::task::{Context, Waker};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// The decoder calls itself for each nested list, so an answer with more lists could overflow the stack.
-const MAX_LISTS: usize = 64;
+/// The decoder calls itself for each nested list, so a deeper answer could overflow the stack.
+const MAX_DEPTH: usize = 64;
 /// How much is read at once.
 const READ_BYTES: usize = 16 << 10;
 
@@ -68,9 +68,7 @@ impl Connection {
     /// Reads the next answer.
     async fn read(&mut self) -> Result<Frame, String> {
         loop {
-            // A line that begins with `*` opens a list.
-            let lists = self.input.windows(2).filter(|pair| *pair == b"\n*").count();
-            if self.input.len() > ANSWER_LIMIT_BYTES || lists > MAX_LISTS {
+            if self.input.len() > ANSWER_LIMIT_BYTES || is_too_deep(&self.input) {
                 return Err("the answer is too large".to_owned());
             }
             let decoded = decode(&self.input).map_err(|_| "the answer is not RESP2".to_owned())?;
@@ -85,6 +83,29 @@ impl Connection {
             }
         }
     }
+}
+
+/// Returns whether the first answer in `input`, which may be incomplete, nests more than [`MAX_DEPTH`] lists.
+fn is_too_deep(mut input: &[u8]) -> bool {
+    // How many elements each open list still lacks.
+    let mut open = vec![1];
+    while let Some(lacking) = open.last_mut()
+        && let Some(end) = input.windows(2).position(|pair| pair == b"\r\n")
+    {
+        *lacking -= 1;
+        let (line, rest) = input.split_at(end + 2);
+        input = rest;
+        match (line[0], String::from_utf8_lossy(&line[1..]).trim().parse::<usize>()) {
+            (b'*', _) if open.len() > MAX_DEPTH => return true,
+            (b'*', Ok(length)) => open.push(length),
+            (b'$', Ok(length)) => input = rest.get(length.saturating_add(2)..).unwrap_or_default(),
+            _ => {}
+        }
+        while open.last() == Some(&0) {
+            open.pop();
+        }
+    }
+    false
 }
 
 /// Encodes each command as an array of bulk strings.
@@ -113,8 +134,24 @@ pub(super) fn value_of(frame: &Frame) -> Value {
         Frame::Array(items) => items.iter().map(value_of).collect(),
         Frame::Error(text) => text.as_str().into(),
         Frame::SimpleString(bytes) | Frame::BulkString(bytes) => {
-            let text = String::from_utf8_lossy(bytes);
-            text.parse::<i64>().map_or_else(|_| text.as_ref().into(), Value::from)
+            let Ok(text) = str::from_utf8(bytes) else {
+                return bytes.escape_ascii().to_string().into();
+            };
+            text.parse::<i64>().map_or_else(|_| text.into(), Value::from)
         }
     }
+}
+
+/// Returns the elements of a list. Any other value has none.
+pub(super) fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Reads a list in which names and values alternate.
+pub(super) fn fields(list: &Value) -> Map<String, Value> {
+    items(list).chunks_exact(2).map(|pair| (text_of(&pair[0]), pair[1].clone())).collect()
+}
+
+pub(super) fn text_of(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }

@@ -185,3 +185,20 @@ async fn a_connection_that_is_only_redirected_is_replaced() {
     }
     assert!(servers[0].take_requests().iter().filter(|command| *command == "PING").count() > 1);
 }
+
+#[tokio::test]
+async fn a_request_is_accepted_rejected_or_not_served() {
+    let deep = "*1\r\n".repeat(100).leak();
+    let wide = format!("*100{}", "\r\n*1\r\n$2\r\n*9".repeat(100)).leak();
+    for (answer, outcome) in [
+        ("-BUSYGROUP exists", r#"ok {"rejected":"BUSYGROUP exists"}"#),
+        ("-BUSY script", "fail busy"),
+        ("-IOERR disk", "info server-error"),
+        (wide, "ok null"),
+        (deep, "info connection"),
+    ] {
+        let servers = [Server::redis(&[("SPOP k", answer)])];
+        let request = json!({ "command": "SPOP k" });
+        assert_eq!(client(PLAIN, "api", &servers).perform("request", "o1", request).await, outcome);
+    }
+}
