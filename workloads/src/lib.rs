@@ -54,11 +54,15 @@ pub use analysis::observations::{
 };
 pub use analysis::planting::{PlantedCounts, plant_violations};
 pub use analysis::prefix_judge::online_judge;
+#[doc(hidden)]
+pub use builtin::api;
 pub use builtin::register::models::comparison::{ModelViolation, RegisterHistory, Staleness};
 pub use builtin::register::models::{register_model, weaker_register_promise};
 pub use builtin::transactions::{StreamedTransactions, anomaly_in_words, anomaly_phrase};
 pub use builtin::{all, by_name, why_model_does_not_fit};
 pub use checker::{SequentialSpec, Spec};
+#[doc(hidden)]
+pub use client::error::is_redirect;
 pub use client::error::{BoxFuture, ClientError, ErrorClass, WRONG_ANSWER};
 pub use client::store::{
     COMPACTED, CONFLICT, Committed, Guard, Store, StoreEntry, StoreFuture, StoreProgram, StoreStep,

@@ -66,6 +66,7 @@ rules! {
     MessageUnexpected "message-unexpected" "a message came out that had not been enqueued"
     MessageOvertaken "message-overtaken" "a message overtook an older one"
     OrderDisputed "order-disputed" "reads disagree about the order of messages"
+    StateDiffers "state-differs" "an object at rest does not stay the same"
 }
 
 impl Rule {

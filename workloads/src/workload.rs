@@ -3,14 +3,18 @@
 use crate::client::completion_of_error;
 use crate::generator::change_and_read;
 use crate::{
-    Completion, DecodeError, Generator, Invocation, IsolationResult, JudgeOptions, KvClient,
-    OnlineJudge, Properties, Settings, StoreProgram, TransactionVerdict, execute,
+    BoxFuture, Completion, DecodeError, Generator, Invocation, IsolationResult, JudgeOptions,
+    KvClient, OnlineJudge, Properties, Settings, StoreProgram, TransactionVerdict, execute,
 };
 use checker::{CheckResult, Limits};
 use history::{Header, History, Nanos, NodeId, Operation};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
+
+/// Performs an operation through a client, within a deadline.
+pub(crate) type ClientProgram =
+    for<'a> fn(&'a mut dyn KvClient, &'a Invocation, Duration) -> BoxFuture<'a, Completion>;
 
 /// The operations that clients invoke, and the specification that every history must satisfy.
 ///
@@ -76,6 +80,12 @@ pub trait Workload: Sync {
     /// Returns the program that performs the operations on any [`Store`](crate::Store). Systems
     /// that are not stores receive each invocation unchanged.
     fn on_store(&self) -> Option<StoreProgram> {
+        None
+    }
+
+    /// Returns the program that performs the operations on any client, if they do not go to it unchanged.
+    #[doc(hidden)]
+    fn on_client(&self) -> Option<ClientProgram> {
         None
     }
 
@@ -180,6 +190,9 @@ pub async fn perform(
 ) -> Completion {
     if workload.is_key_value() {
         return execute(client, invocation, deadline).await;
+    }
+    if let Some(program) = workload.on_client() {
+        return program(client, invocation, deadline).await;
     }
     // If the system is a store, the workload may have a program that carries out the invocation on
     // it. Otherwise the system gets the invocation unchanged.

@@ -38,6 +38,7 @@ macro_rules! declare {
                     relays: None,
                     programs: Programs::default(),
                     pacing: Pacing::default(),
+                    scripts: Vec::new(),
                     strikes: Vec::new(),
                     strike_sources: Vec::new(),
                     shares: Default::default(),

@@ -75,6 +75,9 @@ pub struct PlanRecord {
     /// The user's own programs that the command line names.
     #[serde(default, skip_serializing_if = "Programs::is_empty")]
     pub programs: Programs,
+    /// The requests that the objects of the workload `api` get in turn. Empty if they are drawn.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scripts: Vec<workloads::api::Script>,
     /// The subset of the workload's operations that the system supports. Empty if it supports all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub operations: Vec<String>,

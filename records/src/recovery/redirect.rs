@@ -1,40 +1,11 @@
 //! Recognizes refusals, and those by which a healthy node sends its clients to another node.
 
 use serde_json::Value;
+pub use workloads::is_redirect;
 use workloads::{CONFLICT, MISMATCH};
 
 /// Stands for an `ok` with which a system declined a change that its model allowed.
 pub(super) const DECLINED: &str = "ok, but no change";
-
-/// Parts of such errors, in lower case and without punctuation.
-const WORDS: [&str; 14] = [
-    "redirect",
-    "notleader",
-    "notaleader",
-    "nottheleader",
-    "wrongleader",
-    "notprimary",
-    "notmaster",
-    "notwritable",
-    "readonly",
-    "secondary",
-    "follower",
-    "standby",
-    "wrongnode",
-    "wrongshard",
-];
-
-/// Parts that show that the node has no role, or knows of no node in charge.
-const OUTAGE_WORDS: [&str; 3] = ["orsecondary", "noleader", "noquorum"];
-
-/// Returns whether `error` says that another node is in charge. An error such as `no-leader` does not, because it says
-/// that no node is.
-pub fn is_redirect(error: &str) -> bool {
-    let letters = error.chars().filter(char::is_ascii_alphabetic);
-    let letters = letters.collect::<String>().to_ascii_lowercase();
-    let has = |word: &&str| letters.contains(word);
-    (letters.starts_with("moved") || WORDS.iter().any(has)) && !OUTAGE_WORDS.iter().any(has)
-}
 
 /// Returns whether a failed operation was refused, as opposed to executed with a negative result.
 pub fn is_refusal(error: &str) -> bool {

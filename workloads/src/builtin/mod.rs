@@ -3,14 +3,16 @@
 //!
 //! A new workload needs its own file and one line here.
 
+pub mod api;
+
 use crate::Workload;
 
-/// Declares each module, and lists its workloads in `ALL`.
+/// Declares each module, and lists its workloads in `ALL`. Only `api` is declared apart, because other crates use it.
 macro_rules! register {
     ($($module:ident: $($workload:path),+;)+) => {
         $(pub(crate) mod $module;)+
 
-        static ALL: &[&dyn Workload] = &[$($({ use $module::*; &$workload },)+)+];
+        static ALL: &[&dyn Workload] = &[$($({ use $module::*; &$workload },)+)+ &api::Api];
     };
 }
 
@@ -97,6 +99,7 @@ mod tests {
                 let invocation = generator.next(&caller);
                 let ok = crate::Completion::Ok(match invocation.f {
                     "poll" => serde_json::json!({"1": [[3, 1]]}),
+                    "offer" => serde_json::json!({"key": {"requests": {"touch": {}}}}),
                     _ => serde_json::json!(3),
                 });
                 generator.complete(&caller, &invocation, &ok);

@@ -43,3 +43,34 @@ impl ClientError {
         Self { class: ErrorClass::Indefinite, code: WRONG_ANSWER, message: description.into() }
     }
 }
+
+/// Parts of the errors that send a client to another node, in lower case and without punctuation.
+const REDIRECT_WORDS: [&str; 14] = [
+    "redirect",
+    "notleader",
+    "notaleader",
+    "nottheleader",
+    "wrongleader",
+    "notprimary",
+    "notmaster",
+    "notwritable",
+    "readonly",
+    "secondary",
+    "follower",
+    "standby",
+    "wrongnode",
+    "wrongshard",
+];
+
+/// Parts that show that the node has no role, or knows of no node in charge.
+const OUTAGE_WORDS: [&str; 3] = ["orsecondary", "noleader", "noquorum"];
+
+/// Returns whether `error` says that another node is in charge. An error such as `no-leader` does not, because it says
+/// that no node is.
+pub fn is_redirect(error: &str) -> bool {
+    let letters = error.chars().filter(char::is_ascii_alphabetic);
+    let letters = letters.collect::<String>().to_ascii_lowercase();
+    let has = |word: &&str| letters.contains(word);
+    (letters.starts_with("moved") || REDIRECT_WORDS.iter().any(has))
+        && !OUTAGE_WORDS.iter().any(has)
+}

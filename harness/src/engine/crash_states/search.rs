@@ -152,7 +152,7 @@ impl<'a> Search<'a> {
             sandbox,
             links,
             history,
-            past: Past::new(settings.asks_clients().then(|| settings.workload.properties())),
+            past: Past::new(settings.judges_answers().then(|| settings.workload.properties())),
             random: Random::new(settings.plan.seed.derive("crash states"), 0),
             origin_ns: origins.min().unwrap_or(0),
             baselines: BTreeMap::new(),

@@ -60,6 +60,11 @@ impl TrialSettings {
         self.plan.nodes == 1 && !self.plan.has_only_programs()
     }
 
+    /// The workload `api` proves a difference only by waiting, for which a trial has no time.
+    pub(super) fn judges_answers(&self) -> bool {
+        self.asks_clients() && self.workload.name() != workloads::api::NAME
+    }
+
     pub(super) fn has_weak_registers(&self) -> bool {
         workloads::register_model(self.workload, self.plan.consistency.as_deref()).is_some()
     }

@@ -13,7 +13,9 @@ use super::context::RunContext;
 use super::monitors::dead_cluster;
 use super::promises::{self, Program};
 use super::replicas::Breaks;
-use super::worker::{Pace, Worker, WorkerContext, makes_single_attempts, roles, suspects};
+use super::worker::{
+    Inspector, Pace, Worker, WorkerContext, makes_single_attempts, roles, suspects,
+};
 use first_operations::first_operations;
 use reader::verdicts::coverage::needs_surviving_writes;
 use records::event::{Event, WorkProgress};
@@ -23,7 +25,7 @@ use std::cell::Cell;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
-use workloads::{Generator, Settings};
+use workloads::{Generator, Settings, api};
 
 /// How long the final reads may take.
 const FINAL_READS_LIMIT: Duration = Duration::from_secs(30);
@@ -128,7 +130,7 @@ impl Load for ClientLoad {
         let pace = Pace::new(f64::from(plan.rate_per_second), plan.seed.stream("pace"));
         let pace = Arc::new(if plan.has_brief_rounds() { pace.in_bursts() } else { pace });
         let serving = run.deployment.serving(run.nodes.clone());
-        let roles = roles(plan.clients, &serving);
+        let mut roles = roles(plan.clients, &serving);
         let context = &run.worker_context;
         // If the system claims to recover, the nemesis gets a context in which to try keys that may be stuck.
         let prober = (!plan.recovery_unclaimed).then(|| context.clone());
@@ -139,6 +141,13 @@ impl Load for ClientLoad {
         let breaks =
             if takes_breaks { Breaks::new(&run.observer.kinds[0], nodes, journal) } else { None };
         run.nemesis_hooks.set_clients(roles.clone(), Arc::clone(&pace), prober, breaks);
+        if run.workload.name() == api::NAME {
+            let pace = Arc::clone(&pace);
+            let inspector = Inspector::new(plan, &run.header, &serving, context.clone(), pace);
+            run.nemesis_hooks.set_inspector(inspector);
+            // The inspector brings its own readers.
+            roles.retain(|role| !role.reads_only());
+        }
         let workers = roles.into_iter().enumerate().map(|(number, role)| Worker {
             number,
             role,
@@ -247,6 +256,13 @@ impl Load for ClientLoad {
             if ok < asked && !self.has_late_nodes.get() {
                 run.warn(format!("{} of {asked} final reads got no answer", asked - ok));
             }
+            // Nodes need not agree unless the cluster is whole again.
+            if let Some(inspector) = run.nemesis_hooks.inspector()
+                && !self.has_late_nodes.get()
+                && !run.nemesis_hooks.has_unhealed()
+            {
+                inspector.conclude(&live).await?;
+            }
             if ok == asked
                 && let Some(patience) = patience
             {
@@ -287,6 +303,9 @@ fn generator(run: &RunContext<'_>) -> Result<SharedGenerator, Failure> {
         let name = run.workload.name();
         Failure::usage(format!("histories of workload `{name}` can only be judged"))
     })?;
+    if run.workload.name() == api::NAME {
+        generator = api::generator(settings.seed, plan.scripts.clone());
+    }
     let asked = plan.functions(run.workload);
     for f in run.workload.functions().iter().filter(|f| !asked.contains(f)) {
         generator.exclude(f);

@@ -8,7 +8,7 @@ mod signs;
 use crate::engine::observer::groups::Groups;
 use crate::engine::observer::{ClusterView, KindView};
 use crate::engine::replicas::Breaks;
-use crate::engine::worker::{ClientRole, Pace, WorkerContext, suspects};
+use crate::engine::worker::{ClientRole, Inspector, Pace, WorkerContext, suspects};
 use faults::{BoxFuture, LoadChange, NodeKind, Receipt, Shards};
 use history::{Nanos, NodeId};
 use parking_lot::Mutex;
@@ -85,6 +85,7 @@ struct HookState {
     clients: Vec<ClientRole>,
     pace: Option<Arc<Pace>>,
     breaks: Option<Arc<Breaks>>,
+    inspector: Option<Arc<Inspector>>,
     /// The means to try keys that may be stuck, if the system claims that none stays so.
     prober: Option<WorkerContext>,
     /// Whether several nodes of the main kind claimed to lead before the first round.
@@ -186,6 +187,15 @@ impl NemesisHooks {
         state.clients = clients;
         state.pace = Some(pace);
         state.prober = prober;
+    }
+
+    /// Makes each round wait for the readers of the workload `api`.
+    pub(super) fn set_inspector(&self, inspector: Inspector) {
+        self.state.lock().inspector = Some(Arc::new(inspector));
+    }
+
+    pub(super) fn inspector(&self) -> Option<Arc<Inspector>> {
+        self.state.lock().inspector.clone()
     }
 
     /// Says that no client of the harness works. Only a probe can then show a failover, and nothing shows a recovery.
@@ -424,6 +434,10 @@ impl RunObserver for NemesisHooks {
                 && breaks.take(&pace).await
             {
                 self.await_first_writes(FIRST_LOOK).await;
+            }
+            if let Some(inspector) = self.inspector() {
+                let is_first = self.state.lock().rounds == 1;
+                inspector.prepare_round(is_first).await;
             }
         })
     }

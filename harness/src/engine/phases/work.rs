@@ -119,6 +119,11 @@ fn spawn_workers(
     let plan = run.plan;
     let mut workers: JoinSet<_> =
         ready.into_iter().map(|worker| worker.run(stopped.clone())).collect();
+    if let Some(inspector) = run.nemesis_hooks.inspector() {
+        for node in run.deployment.serving(run.nodes.clone()) {
+            workers.spawn(Arc::clone(&inspector).read_at(node, stopped.clone()));
+        }
+    }
     if plan.has_brief_rounds() && run.workload.is_key_value() && plan.tuning().follows_handovers {
         let context = WorkerContext { deadline: plan.attempt, ..run.worker_context.clone() };
         let repeats_values = plan.workload == "register" && plan.consistency.is_none();

@@ -1,5 +1,6 @@
 //! Tests the final phases and `--fail-fast` with scripted clients. `runs` tests whole runs in a `simulation`.
 
+mod api;
 mod coverage;
 mod damage;
 mod explanations;

@@ -11,6 +11,7 @@
 pub(crate) mod affinity;
 mod clients;
 pub(crate) mod handover;
+mod inspector;
 mod pace;
 pub(crate) mod renewals;
 mod reuse;
@@ -19,6 +20,7 @@ mod session;
 pub(crate) mod suspects;
 
 pub use clients::Clients;
+pub(crate) use inspector::Inspector;
 pub use pace::Pace;
 pub(crate) use reuse::with_reuse;
 pub use role::{ClientRole, makes_single_attempts, roles};

@@ -120,7 +120,7 @@ impl Pace {
     }
 
     /// Returns whether the clients rest now. Rest and work alternate every `rest_ms`, beginning with a rest.
-    fn is_resting(&self) -> bool {
+    pub(super) fn is_resting(&self) -> bool {
         let state = self.state.lock();
         let rest_ms = state.load.rest_ms.unwrap_or(0);
         let period = state.first_rest.elapsed().as_millis().checked_div(rest_ms.into());

@@ -289,6 +289,12 @@ fn write_counterexample_of(
     let operations = violation.operations.iter().map(|row| row.operation).collect();
     let workload = workload.or_else(|| workloads::by_name(&history.header.workload));
     if let Some(part) = workload.and_then(|workload| workload.excerpt(history, &operations)) {
+        // A difference rests on more than the operations that are shown, such as the times of faults.
+        if part.header.workload == workloads::api::NAME {
+            let mut writer = history::Writer::new(file, &part.header)?;
+            part.events().iter().try_for_each(|event| writer.append(event))?;
+            return writer.flush();
+        }
         return history::write_counterexample(file, &part, &operations).map(drop);
     }
     let Some(earlier) = &violation.earlier else {

@@ -99,6 +99,7 @@ impl Plan {
             shared_network,
             workload: workload.name().to_owned(),
             programs: programs::of(request),
+            scripts: Vec::new(),
             operations: find_operations(workload, system, consistency.as_deref()),
             isolation: profile.clients.isolation,
             consistency,
@@ -209,8 +210,12 @@ impl Plan {
             Failure::usage(format!("cannot use the schedule {}: {why}", path.display()))
                 .hint("`harness help schedules` shows how one is written; a run's plan holds one under `schedule`")
         };
-        let WrittenSchedule { schedule, repeats, .. } =
+        let WrittenSchedule { schedule, repeats, scripts, .. } =
             schedule_file::read(path).map_err(refuse)?;
+        if !scripts.is_empty() && self.workload != workloads::api::NAME {
+            return Err(refuse("its `scripts` need `--workload api`".to_owned()));
+        }
+        self.scripts = scripts;
         self.faults = schedule.classes().into_iter().map(str::to_owned).collect();
         self.faults.sort_unstable();
         self.omitted.clear();

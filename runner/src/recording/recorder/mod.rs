@@ -85,6 +85,8 @@ pub struct Recorder {
     state: Mutex<RecorderState>,
 }
 
+type Listener = Box<dyn FnMut(&Event) + Send>;
+
 struct RecorderState {
     writer: Writer<File>,
     /// The last timestamp, in nanoseconds; `None` before the first event.
@@ -96,6 +98,7 @@ struct RecorderState {
     recorded: u64,
     /// All events, if [`Recorder::keep_events`] was called.
     events: Option<Vec<Event>>,
+    listener: Option<Listener>,
     keys: BTreeSet<String>,
     failing_keys: FailingKeys,
     /// Whether the system gave a malformed answer to an operation.
@@ -189,6 +192,7 @@ impl Recorder {
                 retired: BTreeSet::new(),
                 recorded: 0,
                 events: None,
+                listener: None,
                 keys: BTreeSet::new(),
                 failing_keys: FailingKeys::default(),
                 has_wrong_answer: false,
@@ -233,6 +237,12 @@ impl Recorder {
     pub fn keep_events(self) -> Self {
         self.lock().events.get_or_insert_default();
         self
+    }
+
+    /// Passes each further event to `listener`, which must not use the recorder.
+    #[doc(hidden)]
+    pub fn set_listener(&self, listener: Listener) {
+        self.lock().listener = Some(listener);
     }
 
     /// Returns the time since the start of the run, for waits and for files other than the history. Events get their
@@ -493,6 +503,9 @@ impl RecorderState {
         self.recorded += 1;
         if let Some(key) = event.key.as_ref().filter(|key| !self.keys.contains(*key)) {
             self.keys.insert(key.clone());
+        }
+        if let Some(listener) = &mut self.listener {
+            listener(&event);
         }
         if let Some(events) = &mut self.events {
             events.push(event);

@@ -263,7 +263,8 @@ mod tests {
 
     #[test]
     fn the_documented_answers_of_every_workload_have_the_expected_form() {
-        for workload in all() {
+        // The answers of `api` may have any form.
+        for workload in all().iter().filter(|workload| workload.name() != "api") {
             let history = history(workload.name(), &documented(workload.name()));
             let expected = super::ExpectedForms::new(*workload, &history);
             let worst =

@@ -9,12 +9,14 @@ use runner::systems::{
     ClientObservers, ClientSettings, NodeCommand, NodeSpec, NodeStatus, Probe, Profile, Recovery,
     ReplicaState, Role, Route, SharedSystem, System, is_file,
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::future::ready;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
-use workloads::{BoxFuture, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation};
+use workloads::{
+    BoxFuture, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation, api,
+};
 
 /// The classes of faults that the model reacts to.
 const CLASSES: [&str; 5] = ["partition", "slow", "kill", "crash", "pause"];
@@ -118,6 +120,24 @@ impl FakeClient {
         }
     }
 
+    /// Serves the workload `api`, whose objects are registers.
+    async fn api(&mut self, asked: &Invocation, deadline: Duration) -> Result<Value, ClientError> {
+        let Some(key) = asked.key.clone() else {
+            return Ok(json!({"cell": {"requests": {"set": {"args": {"to": [1, 2, 3]}}}}}));
+        };
+        let operation = match asked.value["args"]["to"].as_i64() {
+            Some(value) if asked.f == api::REQUEST => KvOperation::Write { key, value },
+            _ => KvOperation::Read { key },
+        };
+        let KvAnswer::Value(Some(value)) = self.call(&operation, deadline).await? else {
+            return Ok(Value::Null);
+        };
+        let mut state = self.cluster.lock();
+        let seconds = state.started.elapsed().as_secs();
+        let has_diverged = state.node(self.asked.unwrap()).has_diverged;
+        Ok(json!({"value": value, "seconds": seconds, "has_diverged": has_diverged}))
+    }
+
     async fn perform(&mut self, operation: &KvOperation) -> Result<KvAnswer, ClientError> {
         loop {
             let node = match self.route {
@@ -148,12 +168,15 @@ impl KvClient for FakeClient {
         )
     }
 
-    /// Serves the workload `g-set`. A node reads its own copy, and has its own order of the elements.
+    /// Serves the workloads `api` and `g-set`. In a `g-set`, a node reads its own copy, and has its own order of the elements.
     fn request<'a>(
         &'a mut self,
         invocation: &'a Invocation,
         deadline: Duration,
     ) -> BoxFuture<'a, Result<Value, ClientError>> {
+        if invocation.f == api::OFFER || invocation.value.is_object() {
+            return Box::pin(self.api(invocation, deadline));
+        }
         Box::pin(async move {
             let key = invocation.value.to_string();
             if let Some(value) = invocation.value.as_i64() {

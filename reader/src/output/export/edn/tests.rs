@@ -169,7 +169,8 @@ fn read_again(text: &str, independent: bool) -> History {
 
 #[test]
 fn every_workload_keeps_its_verdict() {
-    for workload in workloads::all() {
+    // A history of `api` is valid only with faults, which these rows cannot have.
+    for workload in workloads::all().iter().filter(|workload| workload.name() != "api") {
         assert!(HISTORIES.iter().any(|row| row.0 == workload.name()), "{}", workload.name());
     }
     let clocks: [fn(usize) -> usize; 3] = [|at| at + 1, |at| at / 3, |_| 0];

@@ -1,0 +1,42 @@
+//! Tests the workload `api` in simulated time.
+
+use super::simulation::{Reply, Simulation};
+use history::NodeId;
+use records::values::exit::Exit;
+use serde_json::json;
+use std::time::Duration;
+
+const SECOND: Duration = Duration::from_secs(1);
+const FLAGS: &str = "--workload api --faults kill,partition --time 30s";
+
+fn system() -> Simulation {
+    Simulation::of_file("workloads = ['api']\nrecovery_limit = '3s'").replying(|_| Reply::Stale)
+}
+
+#[test]
+fn a_replica_that_falls_far_behind_and_a_clock_in_the_state_are_no_violation() {
+    let run = system()
+        .at(SECOND * 8, |cluster| cluster.set_lagging(NodeId(3), true))
+        .at(SECOND * 20, |cluster| cluster.set_lagging(NodeId(3), false))
+        .run(FLAGS)
+        .expect(Exit::Valid);
+    assert_eq!(run.check("stable").facts["self_changing"], json!(["cell /seconds"]));
+}
+
+#[test]
+fn the_faults_wait_until_a_passing_difference_is_proved() {
+    let run = system()
+        .at(SECOND * 8, |cluster| cluster.set_diverged(NodeId(2), true))
+        .at(SECOND * 22, |cluster| cluster.set_diverged(NodeId(2), false))
+        .run(FLAGS)
+        .expect(Exit::Invalid);
+    assert_eq!(run.check("stable").facts["differences"], json!(["cell /has_diverged"]));
+}
+
+#[test]
+fn a_loss_on_all_nodes_has_a_counterexample_that_stands_alone() {
+    let run = system().losing_writes().fail_fast().run(FLAGS).expect(Exit::Invalid);
+    let text = std::fs::read(run.folder.root().join("counterexample.jsonl")).unwrap();
+    let found = workloads::api::differences(&history::read_jsonl(&text[..]).unwrap());
+    assert!(found[0].sentence.contains("to null"), "{found:?}");
+}

@@ -1,0 +1,141 @@
+//! The readers of the workload `api`, one for each node.
+//!
+//! They follow the workload's [`Agenda`] and not the pace of the run, so an object is read as soon as it rests. The next
+//! fault may repair a difference, so a round waits until the nodes agree or the difference is proved.
+
+use super::{ClientRole, Pace, Session, WorkerContext};
+use history::{Header, NodeId};
+use parking_lot::Mutex;
+use runner::plans::Plan;
+use runner::recording::recorder::RecordError;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+use workloads::Completion;
+use workloads::api::Agenda;
+
+const POLL: Duration = Duration::from_millis(10);
+/// A reader that has had nothing to do for this long reads any object. That also shows whether its node serves.
+const IDLE_TIME: Duration = Duration::from_millis(100);
+/// The time between two reads before the first fault, in which a field that counts seconds must change.
+const TICK: Duration = Duration::from_millis(1100);
+/// How long a round waits for the readers, and for an object to come to rest.
+const STEP_LIMIT: Duration = Duration::from_secs(2);
+
+pub(crate) struct Inspector {
+    agenda: Arc<Mutex<Agenda>>,
+    context: WorkerContext,
+    pace: Arc<Pace>,
+    /// How long the nodes may take to agree.
+    limit: Duration,
+    /// The disputed objects that a round has waited for in vain.
+    given_up: Mutex<BTreeSet<usize>>,
+}
+
+impl Inspector {
+    /// Creates an inspector that follows the history from now on.
+    pub(crate) fn new(
+        plan: &Plan,
+        header: &Header,
+        nodes: &[NodeId],
+        context: WorkerContext,
+        pace: Arc<Pace>,
+    ) -> Self {
+        let limit = plan.recovery_limit;
+        let agenda = Agenda::new(header, nodes, limit, plan.seed.derive("reads"));
+        let agenda = Arc::new(Mutex::new(agenda));
+        let listener = Arc::clone(&agenda);
+        // The recorder is locked during this call, so it must never be used while the agenda is locked.
+        context.recorder.set_listener(Box::new(move |event| listener.lock().add(event)));
+        Self { agenda, context, pace, limit, given_up: Mutex::default() }
+    }
+
+    /// Reads objects at `node` until `end` becomes true.
+    pub(crate) async fn read_at(
+        self: Arc<Self>,
+        node: NodeId,
+        end: watch::Receiver<bool>,
+    ) -> Result<(), RecordError> {
+        let recorder = &self.context.recorder;
+        let mut session = Session::of(self.context.clone(), ClientRole::Reader(node));
+        let mut last_read = Instant::now();
+        while !*end.borrow() {
+            session.ready().await;
+            let now = recorder.now();
+            let mut read = self.agenda.lock().due_read(node, now);
+            if read.is_none() && last_read.elapsed() >= IDLE_TIME && !self.pace.is_resting() {
+                read = self.agenda.lock().random_read(node, now);
+            }
+            let Some(mut read) = read else {
+                sleep(POLL).await;
+                continue;
+            };
+            if recorder.has_expired(read.disputed_for, self.limit) {
+                read.mark_final();
+            }
+            if !matches!(session.perform(&read.invocation).await?, Completion::Ok(_)) {
+                sleep(POLL).await;
+            }
+            last_read = Instant::now();
+        }
+        Ok(())
+    }
+
+    /// Compares the recent objects. Returns just after a further one has come to rest, so that the next fault may come
+    /// before the server's next checkpoint.
+    pub(crate) async fn prepare_round(&self, is_first: bool) {
+        if is_first {
+            self.await_new_object().await;
+            sleep(TICK).await;
+        }
+        self.agenda.lock().revisit_recent();
+        self.wait(STEP_LIMIT, |agenda| !agenda.has_unread()).await;
+        let disputed = self.agenda.lock().disputed();
+        let mut awaited = &disputed - &*self.given_up.lock();
+        self.wait(self.patience(), |agenda| {
+            awaited = &awaited & &agenda.disputed();
+            awaited.is_empty()
+        })
+        .await;
+        self.given_up.lock().extend(awaited);
+        self.await_new_object().await;
+    }
+
+    /// Reads what the final reads left in dispute, until `nodes` agree or the differences are proved.
+    pub(crate) async fn conclude(self: &Arc<Self>, nodes: &[NodeId]) -> Result<(), RecordError> {
+        let now = self.context.recorder.now();
+        self.agenda.lock().end_work(now);
+        let (end, ended) = watch::channel(false);
+        let readers = nodes.iter().map(|node| Arc::clone(self).read_at(*node, ended.clone()));
+        let readers = JoinSet::from_iter(readers);
+        self.wait(self.patience(), |agenda| agenda.disputed().is_empty()).await;
+        end.send_replace(true);
+        let ended = readers.join_all().await;
+        self.context.clients.close_idle();
+        ended.into_iter().collect()
+    }
+
+    /// A node may take the limit to catch up, and what it then shows must last for the limit again.
+    fn patience(&self) -> Duration {
+        self.limit * 2 + STEP_LIMIT
+    }
+
+    async fn await_new_object(&self) {
+        let count = self.agenda.lock().resting_count();
+        self.wait(STEP_LIMIT, |agenda| agenda.resting_count() > count && !agenda.has_unread())
+            .await;
+    }
+
+    async fn wait(&self, limit: Duration, mut is_done: impl FnMut(&Agenda) -> bool) {
+        let start = Instant::now();
+        while !self.context.recorder.has_expired(start.elapsed(), limit) {
+            if is_done(&self.agenda.lock()) {
+                return;
+            }
+            sleep(POLL).await;
+        }
+    }
+}

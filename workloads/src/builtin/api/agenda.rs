@@ -1,0 +1,180 @@
+//! Chooses which object a run reads next at each node.
+//!
+//! An object is read when it comes to rest, after the next faults, and now and then at random. A disputed object is read
+//! at doubling intervals. So the number of reads grows with the number of objects, and not with its square.
+
+use super::ledger::Ledger;
+use super::offer;
+use crate::Invocation;
+use crate::generator::random::Random;
+use crate::promise::FINAL;
+use history::{Event, Header, Nanos, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// How many of the newest objects are read again after a round of faults.
+const RECENT: usize = 40;
+/// The shortest time between two reads of a disputed object at one node.
+const LEAST_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A read that should be made now.
+#[derive(Debug)]
+pub struct DueRead {
+    /// The read.
+    pub invocation: Invocation,
+    /// For how long the object has looked the same, if it is disputed and no backlog can explain that.
+    pub disputed_for: Duration,
+}
+
+impl DueRead {
+    /// Says that the nodes have had all the time that they may take to agree.
+    pub fn mark_final(&mut self) {
+        self.invocation.value[FINAL] = true.into();
+    }
+}
+
+#[derive(Debug, Default)]
+struct NodeAgenda {
+    unread: BTreeSet<usize>,
+    last_asked: BTreeMap<usize, Nanos>,
+    /// Whether the reader has taken an unread object, and has not yet come back for the next.
+    is_reading: bool,
+}
+
+/// The reads that a run owes.
+#[derive(Debug)]
+pub struct Agenda {
+    ledger: Ledger,
+    limit: Duration,
+    random: Random,
+    nodes: BTreeMap<NodeId, NodeAgenda>,
+    /// The objects in the order in which they came to rest.
+    resting: Vec<usize>,
+    /// When the clients stopped sending requests.
+    work_ended: Option<Nanos>,
+}
+
+impl Agenda {
+    /// Creates the agenda for `nodes`, which may take `limit` to agree.
+    #[must_use]
+    pub fn new(header: &Header, nodes: &[NodeId], limit: Duration, seed: u64) -> Self {
+        Self {
+            ledger: Ledger::new(header),
+            limit,
+            random: Random::new(seed, 0),
+            nodes: nodes.iter().map(|node| (*node, NodeAgenda::default())).collect(),
+            resting: Vec::new(),
+            work_ended: None,
+        }
+    }
+
+    /// Adds the next event of the history.
+    pub fn add(&mut self, event: &Event) {
+        if let Some(position) = self.ledger.add(event) {
+            self.resting.push(position);
+            self.read_everywhere(position);
+        }
+    }
+
+    /// Says that no further requests follow.
+    pub fn end_work(&mut self, now: Nanos) {
+        self.work_ended = Some(now);
+    }
+
+    /// Asks for the newest objects to be read again.
+    pub fn revisit_recent(&mut self) {
+        for node in self.nodes.values_mut() {
+            node.unread.extend(self.resting.iter().rev().take(RECENT));
+        }
+    }
+
+    /// Returns a read of any resting object at `node`. If no fault is active, the other nodes will be asked too.
+    pub fn random_read(&mut self, node: NodeId, now: Nanos) -> Option<DueRead> {
+        let position = *self.resting.get(self.random.below(self.resting.len() as u64) as usize)?;
+        if self.ledger.is_calm() {
+            self.read_everywhere(position);
+        }
+        Some(self.take(node, position, now))
+    }
+
+    /// Returns the most urgent read at `node`: of a disputed object, or else of the newest unread one.
+    pub fn due_read(&mut self, node: NodeId, now: Nanos) -> Option<DueRead> {
+        let own = self.nodes.get_mut(&node)?;
+        own.is_reading = false;
+        if !self.ledger.is_calm() {
+            return None;
+        }
+        let is_due = |position: &&usize| {
+            let Some(&asked) = own.last_asked.get(position) else { return true };
+            let age = between(self.ledger.objects[**position].still_since, asked);
+            let until_limit = self.limit.checked_sub(age).unwrap_or(self.limit / 8);
+            between(asked, now) >= age.min(until_limit).max(LEAST_INTERVAL)
+        };
+        let due = self.ledger.disputed.keys().filter(is_due);
+        let longest_due = due.min_by_key(|position| own.last_asked.get(position));
+        let position = *longest_due.or(own.unread.last())?;
+        Some(self.take(node, position, now))
+    }
+
+    /// Returns how many objects have come to rest.
+    #[must_use]
+    pub fn resting_count(&self) -> usize {
+        self.resting.len()
+    }
+
+    /// Returns whether some node has yet to answer for an object.
+    #[must_use]
+    pub fn has_unread(&self) -> bool {
+        self.nodes.values().any(|node| !node.unread.is_empty() || node.is_reading)
+    }
+
+    /// Returns the objects whose disputes are worth waiting for. During the work, a shorter proof is not.
+    #[must_use]
+    pub fn disputed(&self) -> BTreeSet<usize> {
+        let is_new = |signature: &String| !self.ledger.proofs.contains_key(signature);
+        let disputed =
+            self.ledger.disputed.iter().filter(|(_, signatures)| {
+                self.work_ended.is_some() || signatures.iter().any(is_new)
+            });
+        disputed.map(|(position, _)| *position).collect()
+    }
+
+    fn read_everywhere(&mut self, position: usize) {
+        for node in self.nodes.values_mut() {
+            node.unread.insert(position);
+        }
+    }
+
+    fn take(&mut self, node: NodeId, position: usize, now: Nanos) -> DueRead {
+        let own = self.nodes.entry(node).or_default();
+        if self.ledger.is_calm() {
+            own.is_reading = own.unread.remove(&position);
+            own.last_asked.insert(position, now);
+        }
+        let object = &self.ledger.objects[position];
+        let disputed_for = between(self.disputed_since(position).unwrap_or(now), now);
+        DueRead { invocation: offer::read(&object.kind, &object.name), disputed_for }
+    }
+
+    /// Under load, a correct replica may fall behind without bound. So the time of a dispute counts only if each node
+    /// shows an object that was begun during it, or else from the end of the work.
+    fn disputed_since(&self, position: usize) -> Option<Nanos> {
+        let Ledger { objects, disputed, newest_shown, period, .. } = &self.ledger;
+        let object = &objects[position];
+        if !disputed.contains_key(&position) || object.read_in != *period {
+            return None;
+        }
+        let shows_later_object = |node: &NodeId| {
+            let newest = newest_shown.get(node).map(|newest| &objects[*newest]);
+            newest.is_some_and(|newest| newest.begun > object.still_since)
+        };
+        if object.latest.keys().all(shows_later_object) {
+            return Some(object.still_since);
+        }
+        self.work_ended.map(|ended| ended.max(object.still_since))
+    }
+}
+
+fn between(from: Nanos, to: Nanos) -> Duration {
+    Duration::from_nanos(to.0.saturating_sub(from.0))
+}

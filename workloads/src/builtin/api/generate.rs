@@ -1,0 +1,130 @@
+//! Draws a script for each object, and hands its requests to the clients, one at a time.
+
+use super::offer::{self, CREATE, DROP, LAST, OFFER, Offer, REQUEST, Script, Step, Template};
+use crate::generator::random::Random;
+use crate::{Caller, Completion, Generator, Invocation};
+use std::collections::{BTreeMap, VecDeque};
+use std::num::NonZeroU16;
+
+/// The bounds on the length of a script. Short scripts make short proofs, and long ones reach deep states.
+const LENGTHS: [u64; 5] = [5, 10, 20, 40, 80];
+/// How often a request is tried that certainly was not served. Its client may be pinned to a follower.
+const ATTEMPTS: u32 = 8;
+
+/// Creates the generator of a run. If there are `scripts`, the objects play them in turn.
+#[must_use]
+pub fn generator(seed: u64, mut scripts: Vec<Script>) -> Box<dyn Generator> {
+    scripts.retain(|script| !script.steps.is_empty());
+    Box::new(ApiGenerator {
+        random: Random::new(seed, 0),
+        scripts,
+        offer: None,
+        waiting: Vec::new(),
+        in_flight: BTreeMap::new(),
+        reads: Vec::new(),
+    })
+}
+
+struct ApiGenerator {
+    random: Random,
+    scripts: Vec<Script>,
+    offer: Option<Offer>,
+    waiting: Vec<BusyObject>,
+    /// The objects with an open request, by worker.
+    in_flight: BTreeMap<usize, BusyObject>,
+    /// A read for each object so far.
+    reads: Vec<Invocation>,
+}
+
+/// An object that has requests left.
+struct BusyObject {
+    name: String,
+    kind: String,
+    steps: VecDeque<Step>,
+    failures: u32,
+}
+
+impl Generator for ApiGenerator {
+    fn next(&mut self, caller: &Caller) -> Invocation {
+        let Some(offer) = &self.offer else { return offer::invocation() };
+        if caller.reads_only {
+            return self.reads.last().cloned().unwrap_or_else(offer::invocation);
+        }
+        let object = self.waiting.pop().unwrap_or_else(|| {
+            let Script { kind, steps } = match self.reads.len().checked_rem(self.scripts.len()) {
+                Some(turn) => self.scripts[turn].clone(),
+                None => draw_script(offer, &mut self.random),
+            };
+            let name = format!("o{}", self.reads.len() + 1);
+            self.reads.push(offer::read(&kind, &name));
+            BusyObject { name, kind, steps: steps.into(), failures: 0 }
+        });
+        let mut value = offer.request(&object.kind, &object.name, &object.steps[0]);
+        if object.steps.len() == 1 {
+            value[LAST] = true.into();
+        }
+        let invocation = Invocation::on_key(REQUEST, &object.name, value);
+        self.in_flight.insert(caller.worker, object);
+        invocation
+    }
+
+    fn complete(&mut self, caller: &Caller, invocation: &Invocation, completion: &Completion) {
+        if let (OFFER, Completion::Ok(answer), None) = (invocation.f, completion, &self.offer) {
+            self.offer = Offer::parse(answer).ok();
+        }
+        let Some(mut object) = self.in_flight.remove(&caller.worker) else { return };
+        match completion {
+            // Less can be proved about this object now, so further requests go to others.
+            Completion::Info { .. } => return,
+            Completion::Fail { .. } if object.failures + 1 < ATTEMPTS => object.failures += 1,
+            _ => {
+                object.failures = 0;
+                object.steps.pop_front();
+            }
+        }
+        if !object.steps.is_empty() {
+            self.waiting.push(object);
+        }
+    }
+
+    /// The newest objects come first, because they have been read least.
+    fn final_reads(&self) -> Vec<Invocation> {
+        self.reads.iter().rev().cloned().collect()
+    }
+}
+
+/// Draws a script from a subset of one kind's requests. If all took part, some would always undo the others.
+fn draw_script(offer: &Offer, random: &mut Random) -> Script {
+    let kinds = Vec::from_iter(&offer.0);
+    let (name, kind) = kinds[random.weighted(kinds.iter().map(|(_, kind)| weight(kind.weight)))];
+    let quarters = 1 + random.below(3);
+    let mut subset = Vec::new();
+    while subset.is_empty() {
+        subset.extend(&kind.requests);
+        subset.retain(|(_, request)| weight(request.weight) > 1 || random.below(4) < quarters);
+    }
+    let bound = LENGTHS[random.below(LENGTHS.len() as u64) as usize];
+    let length = bound - random.below(bound / 2 + 1);
+    let create = kind.create.as_ref().map(|template| (CREATE, template));
+    let mut templates: Vec<(&str, &Template)> = Vec::from_iter(create);
+    // A third of the objects are dropped after some request. Unless that is their last, they are created again.
+    let dropped_after = 1 + random.below(length * 3);
+    for number in 1..=length {
+        let weights = subset.iter().map(|(_, request)| weight(request.weight));
+        let (name, request) = subset[random.weighted(weights)];
+        templates.push((name, request));
+        if let Some(drop) = &kind.drop
+            && number == dropped_after
+        {
+            templates.push((DROP, drop));
+            templates.extend(if number < length { create } else { None });
+        }
+    }
+    let mut choose = |size: usize| random.below(size as u64) as usize;
+    let steps = templates.iter().map(|(name, template)| template.step(name, &mut choose));
+    Script { kind: name.clone(), steps: steps.collect() }
+}
+
+fn weight(stated: Option<NonZeroU16>) -> u64 {
+    stated.map_or(1, |weight| weight.get().into())
+}

@@ -1,0 +1,152 @@
+//! `api`: what a server shows of an object that nobody changes must stay the same, on every node and after every fault.
+//!
+//! A client describes its requests in an `offer`, from which `generate` draws a script for each object. The object then
+//! rests, and is only read. `paths` compares two states, and `object` decides what the reads of one object prove. The
+//! `ledger` follows all objects through a history. During a run, the `agenda` chooses the next reads from the ledger.
+//! Afterwards, `judge` turns it into a verdict.
+//!
+//! There is no model: answers to requests are not judged, nor is a state that is equally wrong everywhere from the start.
+
+mod agenda;
+mod generate;
+mod judge;
+mod ledger;
+mod object;
+mod offer;
+mod paths;
+#[cfg(test)]
+mod tests;
+
+pub use agenda::{Agenda, DueRead};
+pub use generate::generator;
+pub use judge::{Difference, differences};
+pub use offer::{
+    NOT_JSON, OFFER, Offer, READ, REQUEST, STATE_LIMIT_BYTES, Script, Step, TOO_LARGE, rejected,
+};
+
+use crate::client::completion_of_error;
+use crate::promise::{answer_and_end, find, select, shortened};
+use crate::properties::{Culprit, Properties};
+use crate::workload::ClientProgram;
+use crate::{
+    Completion, DecodeError, Generator, Invocation, JudgeOptions, KvClient, OnlineJudge, Settings,
+    Workload,
+};
+use checker::{CheckResult, Limits};
+use history::{Header, History, NodeId, Operation, value_text};
+use ledger::Ledger;
+use offer::{FUNCTIONS, UNREADABLE};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// The name of the workload.
+pub const NAME: &str = "api";
+/// The error of a client program whose answer cannot be parsed.
+const MALFORMED: &str = "client-answer";
+
+/// The workload `api`.
+pub(crate) struct Api;
+
+impl Workload for Api {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn about(&self) -> &'static str {
+        "any requests that the client offers; an object at rest must stay the same"
+    }
+
+    fn check(&self) -> &'static str {
+        "stable"
+    }
+
+    fn functions(&self) -> &'static [&'static str] {
+        FUNCTIONS
+    }
+
+    fn properties(&self) -> Properties {
+        Properties {
+            promise: Some(
+                "An object that nobody changes stays the same, on every node and after every fault.",
+            ),
+            culprit: Culprit::Last,
+            shows_written_values: false,
+            blind_writes: &[OFFER, REQUEST],
+            reads: &[OFFER, READ],
+            needed_answers: &[],
+            violations: &[],
+            ..Properties::DEFAULT
+        }
+    }
+
+    fn generator(&self, settings: &Settings) -> Option<Box<dyn Generator>> {
+        Some(generator(settings.seed, Vec::new()))
+    }
+
+    /// The values are null, because only the client knows its requests. [`perform`] fills them in.
+    fn recovery(&self, node: NodeId, _: u64) -> Vec<Invocation> {
+        [REQUEST, READ].map(|f| Invocation::on_key(f, format!("o0{node}"), Value::Null)).into()
+    }
+
+    fn on_client(&self) -> Option<ClientProgram> {
+        Some(|client, invocation, deadline| Box::pin(perform(client, invocation, deadline)))
+    }
+
+    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
+        judge::judge(history)
+    }
+
+    fn facts(&self, history: &History, _: &JudgeOptions<'_>) -> Vec<(&'static str, Value)> {
+        judge::facts(history)
+    }
+
+    /// A difference rests on the offer, on all reads of its object, and on the times of the faults.
+    fn excerpt(&self, history: &History, operations: &BTreeSet<u64>) -> Option<History> {
+        let key = &find(history, *operations.last()?)?.key;
+        let mut part = select(history, |operation| operation.key == *key || operation.f == OFFER);
+        part.nemesis.clone_from(&history.nemesis);
+        Some(part)
+    }
+
+    fn online(&self, header: &Header, _: Limits) -> Option<Box<dyn OnlineJudge>> {
+        Some(Box::new(Ledger::new(header)))
+    }
+
+    fn describe(&self, operation: &Operation) -> String {
+        match answer_and_end(operation) {
+            Some((state, _)) if operation.f == READ => format!("read → {}", shortened(state)),
+            _ => judge::command(operation).to_owned(),
+        }
+    }
+}
+
+/// Performs an operation. A state that cannot be compared is recorded as an answer, because its node has served.
+async fn perform(
+    client: &mut dyn KvClient,
+    invocation: &Invocation,
+    deadline: Duration,
+) -> Completion {
+    let mut invocation = invocation.clone();
+    let is_recovery = invocation.f != OFFER && invocation.value.is_null();
+    if is_recovery {
+        match client.request(&offer::invocation(), deadline).await.map(|json| Offer::parse(&json)) {
+            Ok(Ok(offer)) => invocation.value = offer.plainest_request(invocation.key_text()),
+            Ok(Err(why)) => return Completion::Fail { error: why },
+            Err(error) => return completion_of_error(error),
+        }
+    }
+    let is_read = invocation.f == READ;
+    let unreadable = |code: &str| Completion::Ok(json!({ UNREADABLE: code }));
+    match client.request(&invocation, deadline).await {
+        Ok(state) if is_read && value_text(&state).len() > STATE_LIMIT_BYTES => {
+            unreadable(TOO_LARGE)
+        }
+        Ok(answer) => Completion::Ok(answer),
+        Err(error) if is_read && [NOT_JSON, TOO_LARGE].contains(&error.code) => {
+            unreadable(error.code)
+        }
+        Err(error) if is_read && error.code == MALFORMED && !is_recovery => unreadable(NOT_JSON),
+        Err(error) => completion_of_error(error),
+    }
+}

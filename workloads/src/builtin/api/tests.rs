@@ -1,0 +1,203 @@
+//! Tests the rules on short histories, and the whole workload on a simulated store.
+
+use super::*;
+use crate::Caller;
+use crate::generator::random::Random;
+use checker::Verdict::{Invalid, Unknown, Valid};
+use history::{Event, Kind, Nanos, Order, Process};
+use std::collections::BTreeMap;
+
+const TICK: Duration = Duration::from_millis(50);
+const NODES: [NodeId; 2] = [NodeId(1), NodeId(2)];
+
+fn offered() -> Value {
+    let add = json!({"command": "ADD {object} {item}", "args": {"item": ["a", "b"]}});
+    json!({"bag": {"create": {}, "drop": {}, "requests": {"add": add, "sort": {}}, "ignore": ["/**/seen"]}})
+}
+
+#[derive(Default)]
+struct Recording {
+    events: Vec<Event>,
+    now: Nanos,
+}
+
+impl Recording {
+    fn push(&mut self, process: Process, kind: Kind, node: NodeId, invocation: Invocation) {
+        self.now.0 += 1;
+        let Invocation { f, key, value } = invocation;
+        let index = self.events.len() as u64;
+        let error = (kind == Kind::Fail).then(|| "redirect".to_owned());
+        let f = f.to_owned();
+        let node = Some(node);
+        self.events.push(Event {
+            index,
+            time: self.now,
+            process,
+            kind,
+            f,
+            key,
+            value,
+            node,
+            error,
+        });
+    }
+
+    fn call(&mut self, node: NodeId, invocation: &Invocation, kind: Kind, value: Value) {
+        let process = Process::Client(self.events.len() as u64);
+        self.push(process, Kind::Invoke, node, invocation.clone());
+        self.push(process, kind, node, Invocation { value, ..invocation.clone() });
+    }
+
+    fn fault(&mut self, phase: &str) {
+        let value = json!({"phase": phase, "nodes": ["n1"]});
+        self.push(
+            Process::Nemesis,
+            Kind::Info,
+            NODES[0],
+            Invocation { f: "kill", key: None, value },
+        );
+    }
+
+    fn history(self) -> History {
+        History::from_events(Header::new(NAME), self.events, Order::Time).unwrap()
+    }
+}
+
+/// Makes a history of one object. `n1=5` is a read, `n1!5` a read and then a final one, and `n1=` a redirect.
+fn history(words: &str) -> History {
+    let mut recording = Recording::default();
+    recording.call(NODES[0], &offer::invocation(), Kind::Ok, offered());
+    let add = Invocation::on_key(REQUEST, "o1", json!({"kind": "bag", "name": "add"}));
+    for word in words.replace("kill", "start end").split(' ') {
+        match word {
+            "add" => recording.call(NODES[0], &add, Kind::Ok, Value::Null),
+            "add?" => recording.call(NODES[0], &add, Kind::Info, Value::Null),
+            "start" | "end" => recording.fault(word),
+            _ => {
+                let node = word[..2].parse().unwrap();
+                let state: Value = word[3..].parse().unwrap_or_default();
+                let kind = if word.ends_with('=') { Kind::Fail } else { Kind::Ok };
+                let mut read = offer::read("bag", "o1");
+                recording.call(node, &read, kind, state.clone());
+                if word.contains('!') {
+                    read.value["final"] = true.into();
+                    recording.call(node, &read, kind, state);
+                }
+            }
+        }
+    }
+    recording.history()
+}
+
+#[test]
+fn only_a_lasting_difference_from_a_certain_state_is_a_violation() {
+    for (words, verdict, text) in [
+        ("add n1=2 kill n1=2", Valid, "never accepted: bag create, bag drop, bag sort"),
+        (r#"add n1={"n":2} kill n1!{"n":3}"#, Invalid, "(kill n1), `/n` went from 2 to 3 on n1"),
+        ("add n1=2 kill n1=3", Unknown, "was not seen to stay so"),
+        ("add n1=2 kill n1=1 n1=2.0", Valid, ""),
+        ("add n1=2 n1=2", Unknown, "before a fault and compared after it"),
+        ("add n1=2 start n1!3", Unknown, "before a fault"),
+        ("add n1=null kill n1=null", Unknown, "before a fault"),
+        ("add? add n1=2 kill n1!3", Unknown, "before a fault"),
+        ("add kill n1=2 kill n1!3", Unknown, "before a fault"),
+        ("add n2=1 kill n1=2 n2!2 n1!2", Unknown, "before a fault"),
+        ("add n1=2 n2=1 kill n1=2 n2!2 n1!2", Valid, ""),
+        ("add n1=2 n2= kill n1= n2!1", Invalid, "went from 2 to 1 on n2"),
+        ("add? n1=2 n2!1 n1!2", Invalid, "its state is 2 on n1, but 1 on n2"),
+        ("add? n1!2 n2!3", Unknown, "was not seen to stay so"),
+        ("add n1=[1,5] n1=[2,5] kill n1![3,5]", Unknown, "changing by itself: bag /*"),
+        (r#"add n1={"t":1,"n":1} n1={"t":2,"n":1} kill n1!{"n":1}"#, Valid, "itself: bag /t"),
+        (r#"add n1=[{"seen":1},2] kill n1![{"seen":2},2]"#, Valid, ""),
+        (r#"add n1!{"must_agree":{"g":{"x":[1],"y":[]}}}"#, Invalid, "`/must_agree/g/y` is []"),
+        (r#"add n1=2 kill n1=2 n1={"$unreadable":"state-too-large"}"#, Unknown, "64 KiB"),
+    ] {
+        let result = judge::judge(&history(words)).unwrap();
+        assert_eq!(result.ruling, verdict, "{words}: {}", result.message);
+        assert!(result.message.contains(text), "{words}: {}", result.message);
+    }
+}
+
+#[test]
+fn a_weak_promise_allows_a_loss_on_all_nodes() {
+    let mut history = history("add n1=2 n2=2 kill n1=1 n2!1 n1!1");
+    assert_eq!(judge::judge(&history).unwrap().ruling, Invalid);
+    history.header.consistency = Some("eventual".to_owned());
+    assert_eq!(judge::judge(&history).unwrap().ruling, Valid);
+}
+
+#[test]
+fn each_field_has_one_signature() {
+    let history = history(r#"add n1={"m":{"a":1,"c7":1},"n":[1]} kill n1!{"m":{},"n":[2,1]}"#);
+    let signatures = differences(&history).into_iter().map(|found| found.signature);
+    assert_eq!(Vec::from_iter(signatures), ["bag /m/*", "bag /n"]);
+}
+
+/// Runs a store that counts the requests of each object. Some take effect late, and n2 lags by `lag` ticks.
+/// It never applies the request `skipped`.
+fn simulate(seed: u64, lag: u64, skipped: &str) -> History {
+    let limit = TICK * 20;
+    let mut random = Random::new(seed, 1);
+    let mut generator = generator(seed, Vec::new());
+    let mut agenda = Agenda::new(&Header::new(NAME), &NODES, limit, seed);
+    let mut recording = Recording::default();
+    let mut applied_at = BTreeMap::<_, Vec<u64>>::new();
+    for tick in 1..600 {
+        let seen = recording.events.len();
+        recording.now.0 += TICK.as_nanos() as u64;
+        match tick % 200 {
+            150 => recording.fault("start"),
+            160 => recording.fault("end"),
+            _ => {}
+        }
+        if tick < 500 {
+            let caller = Caller { worker: 0, reads_only: false };
+            let request = generator.next(&caller);
+            let delay = if tick > 1 && random.below(50) == 0 { random.below(40) } else { 0 };
+            let answer = if request.f == OFFER { offered() } else { Value::Null };
+            generator.complete(&caller, &request, &Completion::Ok(answer.clone()));
+            recording.call(
+                NODES[0],
+                &request,
+                if delay > 0 { Kind::Info } else { Kind::Ok },
+                answer,
+            );
+            let lag = if request.value["name"] == skipped { 1000 } else { lag };
+            for (node, lag) in NODES.into_iter().zip([0, lag]) {
+                applied_at.entry((node, request.key.clone())).or_default().push(tick + delay + lag);
+            }
+        }
+        for node in NODES {
+            let due = agenda.due_read(node, recording.now);
+            let Some(mut read) = due.or_else(|| agenda.random_read(node, recording.now)) else {
+                continue;
+            };
+            if read.disputed_for >= limit {
+                read.mark_final();
+            }
+            let times = &applied_at[&(node, read.invocation.key.clone())];
+            let count = times.iter().filter(|time| **time <= tick).count();
+            let state = (count > 0).then(|| json!({"count": count, "now": tick}));
+            recording.call(node, &read.invocation, Kind::Ok, json!(state));
+        }
+        recording.events[seen..].iter().for_each(|event| agenda.add(event));
+    }
+    recording.history()
+}
+
+#[test]
+fn late_requests_and_a_backlog_beyond_the_limit_are_no_violation() {
+    for seed in 0..20 {
+        let result = judge::judge(&simulate(seed, seed * 2, "")).unwrap();
+        assert_eq!(result.ruling, Valid, "seed {seed}: {}", result.message);
+    }
+}
+
+#[test]
+fn a_request_that_is_not_replicated_is_found_with_its_commands() {
+    for seed in 0..5 {
+        let [found] = &differences(&simulate(seed, seed, "add"))[..] else { panic!("seed {seed}") };
+        assert_eq!(found.signature, "bag /count");
+        assert!(found.commands.iter().any(|command| command.starts_with("ADD o")), "{found:?}");
+    }
+}
