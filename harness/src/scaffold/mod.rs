@@ -23,11 +23,13 @@ macro_rules! embedded {
 
 /// The real servers and the other examples, each with its files. The system file comes first.
 const EXAMPLES: &[(&str, &[File])] = &[
+    ("api", embedded!("init": "api.toml", "api_stand_in.py")),
     ("galera", embedded!("servers": "galera.toml", "galera_client.py", "protocol.py")),
     ("mariadb", embedded!("servers": "mariadb.toml", "mariadb_client.py", "protocol.py")),
     ("model", embedded!("booking": "system.toml", "model.py", "client.py", "service.py")),
     ("mongodb", embedded!("servers": "mongodb.toml", "mongodb_client.py", "protocol.py")),
     ("nats", embedded!("servers": "nats.toml", "nats_client.py", "protocol.py")),
+    ("nats-api", embedded!("servers": "nats-api.toml", "nats_api_client.py", "protocol.py")),
     ("nats-queue", embedded!("servers": "nats-queue.toml", "nats_queue_client.py", "protocol.py")),
     ("patroni", embedded!("servers": "patroni.toml")),
     ("rabbitmq", embedded!("servers": "rabbitmq.toml", "rabbitmq_client.py", "protocol.py")),
@@ -55,7 +57,7 @@ pub(crate) struct Args {
     /// The language of the client, or the protocol of a built-in one
     #[arg(long, value_name = "LANGUAGE", default_value = "python")]
     client: Language,
-    /// Write the files for a real server instead: galera, mariadb, mongodb, nats, nats-queue, patroni, rabbitmq, redis-cluster, redis-lock, redis-replicas or zookeeper; `tls` for mutual TLS and a token; or `model` for a service with operations of its own
+    /// Write the files for a real server instead: galera, mariadb, mongodb, nats, nats-api, nats-queue, patroni, rabbitmq, redis-cluster, redis-lock, redis-replicas or zookeeper; `tls` for mutual TLS and a token; `api` for many requests without a model; or `model` for a service with operations of its own
     #[arg(long, value_name = "NAME", conflicts_with = "client")]
     example: Option<String>,
     /// Write the system file for the containers of this compose file
@@ -144,6 +146,7 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
     let needs_client = outline.as_ref().is_none_or(|outline| outline.built_in.is_none());
     let (mut files, help_page): (Vec<(&str, &str)>, _) = match (&args.example, &outline) {
         (Some(name), _) if name == "model" => (example(name)?.to_vec(), "own-model"),
+        (Some(name), _) if name.ends_with("api") => (example(name)?.to_vec(), "api"),
         (Some(name), _) if name == "tls" => (example(name)?.to_vec(), "protocols"),
         (Some(name), _) => (example(name)?.to_vec(), "system-file"),
         (None, Some(_)) if needs_client => (client.files.clone(), "compose"),

@@ -46,6 +46,19 @@ fn each_protocol_has_a_start_that_runs() {
 }
 
 #[test]
+fn the_api_example_loses_a_request_that_is_not_logged() {
+    let Some(place) = place_to_run() else { return };
+    assert_eq!(place.harness("init new --example api").code, 0);
+    let left = place.harness(
+        "run --system new/api.toml --faults kill --clients 3 --rate 200 --time 2m --fail-fast -- bug=yes",
+    );
+    assert_eq!(left.code, 1, "{} {}", left.stdout, left.stderr);
+    for part in ["`/items", "/reverse"] {
+        assert!(left.stdout.contains(part), "{}", left.stdout);
+    }
+}
+
+#[test]
 fn the_example_with_mutual_tls_runs_and_keeps_its_keys_private() {
     let Some(place) = place_to_run() else { return };
     assert_eq!(place.harness("init new --example tls").code, 0);

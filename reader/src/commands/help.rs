@@ -53,6 +53,7 @@ const FOLDERS: &[Folder] = folders! {
         "clients": "the client and the probe of a system of your own";
         "protocols": "built-in clients for Redis, PostgreSQL, etcd and HTTP; TLS";
         "own-model": "operations of your own, checked by a small program in any language";
+        "api": "many requests without a model: an object at rest must stay the same";
         "assertions" or "promises": "your own programs and assertions as the workload";
         "upgrades": "restart the nodes as another version, under load and faults";
         "own-faults": "commands as faults, changes of members, a lost data folder";

@@ -30,7 +30,7 @@ mod workload;
 
 pub use ranges::check_range;
 pub use request::Request;
-pub use schedule_file::writing::schedule_text;
+pub use schedule_file::writing::{schedule_text, scripts_text};
 pub use subject::Subject;
 pub use workload::model::load_model;
 

@@ -33,6 +33,7 @@ use serde::Deserialize;
 use std::path::Path;
 use std::time::Duration;
 use toml::Spanned;
+use workloads::api::Script;
 
 /// The default for `until` and `within`: how long an entry waits for its event or its moment.
 const DEFAULT_WAIT: Duration = Duration::from_secs(5);
@@ -53,6 +54,9 @@ struct ScheduleFile {
     #[serde(default)]
     entry: Vec<Spanned<toml::Table>>,
     faults: Option<Spanned<String>>,
+    /// Each script is a text of JSON, because TOML has no null.
+    #[serde(default)]
+    scripts: Vec<Spanned<String>>,
 }
 
 /// An entry as it is written in the file.
@@ -89,6 +93,8 @@ pub(super) struct WrittenSchedule {
     pub(super) repeats: bool,
     /// Whether the file says that it has no faults on purpose.
     pub(super) wants_no_faults: bool,
+    /// The requests that the objects of the workload `api` get in place of drawn ones.
+    pub(super) scripts: Vec<Script>,
 }
 
 /// Reads a schedule in TOML or JSON. Refuses it if it has too many entries, or none without saying so.
@@ -97,7 +103,7 @@ pub(super) fn read(path: &Path) -> Result<WrittenSchedule, String> {
     // A hand-written schedule is TOML, which never starts with a brace.
     let written = if text.trim_start().starts_with('{') {
         let schedule = serde_json::from_str(&text).map_err(|e| e.to_string())?;
-        WrittenSchedule { schedule, repeats: false, wants_no_faults: false }
+        WrittenSchedule { schedule, repeats: false, wants_no_faults: false, scripts: Vec::new() }
     } else {
         parse(&text)?
     };
@@ -165,6 +171,14 @@ pub(super) fn parse(text: &str) -> Result<WrittenSchedule, String> {
         schedule: Schedule { entries },
         repeats,
         wants_no_faults: file.faults.is_some(),
+        scripts: file.scripts.iter().map(|json| script(text, json)).collect::<Result<_, _>>()?,
+    })
+}
+
+fn script(text: &str, json: &Spanned<String>) -> Result<Script, String> {
+    serde_json::from_str(json.get_ref()).map_err(|error| {
+        let line = line_of(text, json.span().start);
+        format!("line {line}: this is no script: {error}; `harness help api` shows one")
     })
 }
 

@@ -4,6 +4,7 @@ use super::NO_FAULTS;
 use faults::{Entry, Trigger};
 use records::values::duration::text;
 use serde_json::{Value, json};
+use workloads::api::Script;
 
 /// Returns the contents of the file. Entry ids must be numbered from 1.
 pub fn schedule_text(entries: &[Entry]) -> String {
@@ -12,6 +13,20 @@ pub fn schedule_text(entries: &[Entry]) -> String {
     }
     let lines: String = entries.iter().map(|entry| format!("  {},\n", line(entry))).collect();
     format!("entry = [\n{lines}]\n")
+}
+
+/// Returns the lines that follow the entries if the run has scripts.
+pub fn scripts_text(scripts: &[Script]) -> String {
+    if scripts.is_empty() {
+        return String::new();
+    }
+    let mut lines = String::new();
+    for script in scripts {
+        // A literal string of TOML cannot hold these two characters.
+        let json = json!(script).to_string().replace('\'', r"\u0027").replace('\x7f', r"\u007f");
+        lines += &format!("  '{json}',\n");
+    }
+    format!("scripts = [\n{lines}]\n")
 }
 
 /// Formats an entry as an inline table.
@@ -68,6 +83,14 @@ mod tests {
     #[test]
     fn a_schedule_without_faults_says_so() {
         assert!(parse(&schedule_text(&[])).unwrap().wants_no_faults);
+    }
+
+    #[test]
+    fn scripts_are_read_back() {
+        let step = json!({"name": "it's", "args": {"a": null, "b": "\"\\'\n\x7f"}});
+        let scripts = [serde_json::from_value(json!({"kind": "k", "steps": [step]})).unwrap()];
+        let written = schedule_text(&[]) + &scripts_text(&scripts);
+        assert_eq!(parse(&written).unwrap().scripts, scripts);
     }
 
     #[test]

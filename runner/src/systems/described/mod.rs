@@ -15,6 +15,7 @@
 //! | `request` | the operations that a client is asked for, and their results |
 //! | `client` | a client that runs as a separate process |
 //! | `standard` | the built-in clients of standard protocols |
+//! | `ignoring` | adds the file's `api.ignore` to either kind of client |
 //! | `probe` | reads a node's role by running a command |
 //!
 //! Each node runs in its own network namespace and uses the same ports as the other nodes. Where
@@ -28,6 +29,7 @@ mod certificates;
 mod client;
 mod command;
 mod file;
+mod ignoring;
 mod lifecycle;
 mod probe;
 mod request;
@@ -55,6 +57,7 @@ use faults::Budget;
 use faults::netns::NamespaceHandle;
 use file::client::ClientKey;
 use file::{Description, Version};
+use ignoring::IgnoringClient;
 use probe::{Answers, CommandProbe};
 use records::values::exit::Failure;
 use records::values::secrets::excerpt;
@@ -365,10 +368,14 @@ impl System for DescribedSystem {
         settings: &ClientSettings,
         observers: &ClientObservers,
     ) -> Box<dyn KvClient> {
-        if let Some(protocol) = &self.protocol {
-            return protocol.client(settings, observers);
+        let client = match &self.protocol {
+            Some(protocol) => protocol.client(settings, observers),
+            None => self.program_client(host, &self.lifecycle.client_values(), settings, observers),
+        };
+        if settings.workload != workloads::api::NAME {
+            return client;
         }
-        self.program_client(host, &self.lifecycle.client_values(), settings, observers)
+        Box::new(IgnoringClient { client, paths: self.description.ignored_paths.clone() })
     }
 
     fn isolated_client(

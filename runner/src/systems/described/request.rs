@@ -81,6 +81,7 @@ impl Request for Invocation {
     fn ok(&self, value: Option<&Value>) -> Result<Value, String> {
         match value {
             _ if has_no_result(self.f) => Ok(self.value.clone()),
+            None if self.f == workloads::api::REQUEST => Ok(Value::Null),
             None => Err(format!("has no `value`, and a {} was asked", self.f)),
             // The client builds this list, so a mistake in it says nothing about the system.
             Some(steps) if self.f == "txn" && without_reads(steps) != self.value => {

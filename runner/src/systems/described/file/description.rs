@@ -42,6 +42,8 @@ pub(in crate::systems) struct Description {
     pub(in super::super) lists_workloads: bool,
     /// The operations that the client supports, or `None` if it supports all.
     pub(in super::super) operations: Option<Vec<&'static str>>,
+    /// The fields that the workload `api` does not compare.
+    pub(in super::super) ignored_paths: Vec<String>,
     /// The consistency model that the system promises.
     pub(in super::super) consistency: Option<&'static str>,
     pub(in super::super) crashes: Vec<String>,

@@ -93,6 +93,10 @@ pub(super) static KEYS: &[Key] = &[
         .example(r#"consistency = "serializable""#)
         .rules(&[NeedsOwnClient])
         .meaning("the promised [consistency model](consistency.md), [delivery](consistency.md#queues) or isolation level; by default the workload's"),
+    Key::of_system("api", workloads::api)
+        .example(r#"api.ignore = ["/uptime", "/consumers/*/idle"]"#)
+        .rules(&[MayNameVariable, NeedsOwnClient])
+        .meaning("`ignore`: the [fields](../test/api.md#fields-that-may-change) that the workload `api` does not compare"),
     Key::of_kind("nodes", kinds::count)
         .example("nodes = 1")
         .meaning("the default of `--nodes`, otherwise 5. With 1, the default faults kill and pause that node, and it must keep its data"),

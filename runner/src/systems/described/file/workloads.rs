@@ -1,7 +1,8 @@
-//! The keys of a system's file that say what its client does: `workloads`, `operations` and `consistency`.
+//! The keys of a system's file that say what its client does: `workloads`, `operations`, `consistency` and `api`.
 
 use super::Description;
 use super::entry::{Entry, Parsed};
+use serde::Deserialize;
 
 /// The default of the key `workloads`.
 pub(in super::super) const DEFAULT_WORKLOADS: [&str; 2] = ["kv", "register"];
@@ -59,6 +60,21 @@ fn functions(names: &[&str]) -> Vec<&'static str> {
         std::iter::once(workload).chain(variants).flat_map(|variant| variant.functions())
     });
     all.copied().filter(|f| seen.insert(*f)).collect()
+}
+
+/// Parses the settings of the workload `api`.
+pub(super) fn api(entry: &Entry<'_>, file: &mut Description) -> Parsed {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Table {
+        ignore: Vec<String>,
+    }
+    let Table { ignore } = entry.parse()?;
+    if let Some(path) = ignore.iter().find(|path| !path.starts_with('/')) {
+        return Err(entry.wrong(&format!("`{path}` is no JSON pointer; begin it with `/`")));
+    }
+    file.ignored_paths = ignore;
+    Ok(())
 }
 
 /// Parses the name of a consistency model.

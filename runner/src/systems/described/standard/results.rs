@@ -21,7 +21,7 @@ pub(super) fn of_value(workload: &str, f: &str, value: &Value) -> Option<Value> 
     // Sets and counters also accept an object with this field.
     let content = value.get("value").unwrap_or(value);
     match (workload, f) {
-        (ExternalModel::NAME | "porcupine-kv", _) => Some(value.clone()),
+        (ExternalModel::NAME | workloads::api::NAME | "porcupine-kv", _) => Some(value.clone()),
         (_, "contains") if *value == 0 || *value == 1 => Some((*value == 1).into()),
         (_, "contains") => value.as_bool().map(Value::from),
         _ if value.is_null() => Some(of_missing_key(workload, f)),

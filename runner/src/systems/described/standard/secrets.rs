@@ -46,12 +46,10 @@ fn of_login(settings: &ProtocolSettings<'_>) -> Vec<Secret> {
 }
 
 /// Returns the general headers, and the headers, path and body of each operation.
-fn request_keys(client: &ClientKey) -> Vec<&ClientKey> {
-    let mut keys = Vec::new();
-    for table in client.children.iter().chain([client]) {
-        keys.extend(table.get("headers").into_iter().flat_map(|headers| &headers.children));
-        keys.extend(REQUEST_TEXTS.iter().filter_map(|name| table.get(name)));
-    }
+fn request_keys(table: &ClientKey) -> Vec<&ClientKey> {
+    let mut keys = Vec::from_iter(table.children.iter().flat_map(request_keys));
+    keys.extend(table.get("headers").into_iter().flat_map(|headers| &headers.children));
+    keys.extend(REQUEST_TEXTS.iter().filter_map(|name| table.get(name)));
     keys
 }
 

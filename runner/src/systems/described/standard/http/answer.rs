@@ -14,6 +14,8 @@ pub(super) const KEYS: &[&str] =
     &["ok", "missing", "mismatch", "refused", "redirect", "value", "decode"];
 /// The default of `ok`. It lacks 202, which only says that a request was received.
 const OK_STATUSES: [u16; 3] = [200, 201, 204];
+/// The statuses by which a server says that it has understood a request of the workload `api`, and rejects it.
+const REJECTING_STATUSES: [u16; 6] = [400, 404, 405, 409, 412, 422];
 /// The operations that cannot find their key missing, because they create it.
 const CREATING: [&str; 3] = ["write", "add", "enqueue"];
 /// The other operations whose answer has no value.
@@ -195,6 +197,14 @@ impl AnswerRules {
         }
     }
 
+    /// Interprets the answer to a request of the workload `api`, which has no value. A rejection is a mismatch.
+    pub(super) fn reply_to_change(&self, answer: &Answer) -> Reply {
+        if self.deciding_rule(answer).is_none() && REJECTING_STATUSES.contains(&answer.status) {
+            return Reply::Mismatch;
+        }
+        self.reply("write", answer)
+    }
+
     /// Returns the meaning of the rule that decides, if the answer certainly has that meaning.
     fn meaning(&self, answer: &Answer) -> Option<Meaning> {
         let meaning = self.deciding_rule(answer)?.meaning;
@@ -314,6 +324,7 @@ fn parse_rules(table: &ClientKey, general: &ClientKey) -> Result<Vec<Rule>, Stri
         (table.get("refused"), Meaning::Refused),
         (table.get("missing"), Meaning::Missing),
         (table.get("mismatch"), Meaning::Mismatch),
+        (table.get("rejected"), Meaning::Mismatch),
         (general.get("redirect"), Meaning::Redirect),
         (general.get("refused"), Meaning::Refused),
         (table.get("ok"), Meaning::Ok),

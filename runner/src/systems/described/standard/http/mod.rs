@@ -2,9 +2,10 @@
 //!
 //! `request` builds a request from its templates, `response` reads an answer, and `answer` says what it means. hyper
 //! only carries one request over one connection here: it has no pool, never retries, and follows no redirect.
-//! `versions` keeps what a `cas` needs from earlier answers.
+//! `versions` keeps what a `cas` needs from earlier answers. `api` has the requests of the workload of that name.
 
 mod answer;
+mod api;
 mod request;
 mod response;
 mod versions;
@@ -18,6 +19,7 @@ use crate::recording::exchanges;
 use crate::systems::connector::{Connector, Preamble};
 use crate::systems::{ClientObservers, ClientProfile, ClientSettings};
 use answer::AnswerRules;
+use api::Api;
 use http_body_util::{BodyExt, Limited};
 use hyper::client::conn::http1;
 use hyper::header::{HOST, HeaderName, IF_MATCH};
@@ -47,11 +49,27 @@ pub(in crate::systems) fn create(
     settings: &ProtocolSettings<'_>,
 ) -> Result<Box<dyn Protocol>, String> {
     let table = settings.table;
-    let mut operations = BTreeMap::new();
     let versions = Versions::parse(table)?;
+    let by_name = parse_operations(settings)?;
+    let api = api::table(table).map(|api| Api::parse(api, settings)).transpose()?;
+    let workloads = workloads(table, settings.workloads, &Vec::from_iter(by_name.keys().copied()))?;
+    let connector = settings.connector(Preamble::default())?;
+    let operations = Arc::new(Operations::new(by_name, api, versions, connector));
+    let hosts = Arc::clone(&settings.hosts);
+    Ok(Box::new(Http { operations, workloads, hosts }))
+}
+
+fn parse_operations(
+    settings: &ProtocolSettings<'_>,
+) -> Result<BTreeMap<&'static str, (RequestTemplate, AnswerRules)>, String> {
+    let table = settings.table;
+    let mut operations = BTreeMap::new();
     let known = [&GENERAL_KEYS[..], &KV_OPERATIONS].concat();
     let own_keys = table.children.iter().filter(|key| !known.contains(&key.name.as_str())).count();
-    for key in table.children.iter().filter(|key| !GENERAL_KEYS.contains(&key.name.as_str())) {
+    for key in &table.children {
+        if GENERAL_KEYS.contains(&key.name.as_str()) || Some(key) == api::table(table) {
+            continue;
+        }
         // The functions of a model may resemble any key, as `refund` resembles `refused`.
         // So a request counts as a typo only if at most one key is unknown, and it resembles a missing
         // `read` or `write`. An unknown key without `method` and `path` is no request.
@@ -75,12 +93,7 @@ pub(in crate::systems) fn create(
         // A profile names its operations for as long as the process runs.
         operations.insert(&*key.name.clone().leak(), described);
     }
-    let workloads =
-        workloads(table, settings.workloads, &Vec::from_iter(operations.keys().copied()))?;
-    let connector = settings.connector(Preamble::default())?;
-    let operations = Arc::new(Operations::new(operations, versions, connector));
-    let hosts = Arc::clone(&settings.hosts);
-    Ok(Box::new(Http { operations, workloads, hosts }))
+    Ok(operations)
 }
 
 /// Returns the built-in workloads of a file, and checks that it describes their operations.
@@ -89,12 +102,17 @@ fn workloads(
     listed: Option<&[&'static str]>,
     described: &[&str],
 ) -> Result<Vec<&'static str>, String> {
-    let workloads = listed.unwrap_or(&DEFAULT_WORKLOADS);
-    let has_own_operations = described.iter().any(|f| !KV_OPERATIONS.contains(f));
-    match missing_operation(workloads, described) {
-        None => Ok(workloads.to_vec()),
-        // Such a file describes the operations of a model, and needs no built-in workload.
-        Some(_) if listed.is_none() && has_own_operations => Ok(Vec::new()),
+    let mut workloads = listed.unwrap_or(&DEFAULT_WORKLOADS).to_vec();
+    let api = api::table(table).map(|_| workloads::api::NAME);
+    if api.is_none() && workloads.contains(&workloads::api::NAME) {
+        return Err(table.wrong("there is no table `api`; `harness help api` shows one"));
+    }
+    workloads.retain(|name| *name != workloads::api::NAME);
+    let has_own_operations = api.is_some() || described.iter().any(|f| !KV_OPERATIONS.contains(f));
+    match missing_operation(&workloads, described) {
+        None => Ok(workloads.into_iter().chain(api).collect()),
+        // Such a file needs none of the default workloads.
+        Some(_) if listed.is_none() && has_own_operations => Ok(Vec::from_iter(api)),
         Some(f) => Err(table.wrong(&format!(
             "there is no `{f}`; write it like {f} = {{ method = \"…\", path = \"/kv/{{key}}\" }}"
         ))),
@@ -109,11 +127,23 @@ struct Http {
 
 impl Protocol for Http {
     fn clients(&self) -> ClientProfile {
-        let operations = Some(self.operations.by_name.keys().copied().collect());
-        let workloads = self.workloads.clone();
-        let described = operations.clone();
-        let connector = Some(self.operations.connector.clone());
-        ClientProfile { workloads, operations, described, connector, ..ClientProfile::default() }
+        let described = Vec::from_iter(self.operations.by_name.keys().copied());
+        let mut operations = described.clone();
+        if self.operations.api.is_some() {
+            operations.extend([
+                workloads::api::OFFER,
+                workloads::api::REQUEST,
+                workloads::api::READ,
+            ]);
+        }
+        ClientProfile {
+            workloads: self.workloads.clone(),
+            default_workload: super::super::default_workload(&self.workloads),
+            operations: Some(operations),
+            described: Some(described),
+            connector: Some(self.operations.connector.clone()),
+            ..ClientProfile::default()
+        }
     }
 
     fn client(&self, settings: &ClientSettings, observers: &ClientObservers) -> Box<dyn KvClient> {
@@ -134,6 +164,7 @@ impl Protocol for Http {
 struct Connection {
     sender: http1::SendRequest<String>,
     driver: AbortHandle,
+    address: SocketAddr,
     /// The default of the header `Host`.
     host: String,
 }
@@ -146,6 +177,7 @@ impl Connection {
         Ok(Self {
             sender,
             driver: tokio::spawn(driver).abort_handle(),
+            address,
             host: connector.host(address),
         })
     }
@@ -159,10 +191,7 @@ impl Connection {
         let host = self.host.parse().map_err(|_| "no valid host".to_owned())?;
         request.headers_mut().entry(HOST).or_insert(host);
         let is_head = request.method() == Method::HEAD;
-        exchanges::sent(|| {
-            let headers = describe_headers(request.headers(), shown);
-            format!("{} {} {headers}{}", request.method(), request.uri(), request.body())
-        });
+        exchanges::sent(|| describe_request(&request, shown));
         let answered = self.sender.send_request(request).await;
         let (head, body) = answered.map_err(|error| error.to_string())?.into_parts();
         let body = Limited::new(body, ANSWER_LIMIT_BYTES).collect().await;
@@ -182,6 +211,11 @@ impl Drop for Connection {
     }
 }
 
+fn describe_request(request: &Request<String>, shown: &[HeaderName]) -> String {
+    let headers = describe_headers(request.headers(), shown);
+    format!("{} {} {headers}{}", request.method(), request.uri(), request.body())
+}
+
 fn describe_headers(headers: &HeaderMap, shown: &[HeaderName]) -> String {
     let mut parts = Vec::new();
     for (name, value) in headers.iter().filter(|(name, _)| shown.contains(name)) {
@@ -194,6 +228,7 @@ fn describe_headers(headers: &HeaderMap, shown: &[HeaderName]) -> String {
 /// The operations of a file.
 struct Operations {
     by_name: BTreeMap<&'static str, (RequestTemplate, AnswerRules)>,
+    api: Option<Api>,
     versions: Option<Versions>,
     connector: Connector,
     /// The headers that a proof shows.
@@ -205,6 +240,7 @@ struct Operations {
 impl Operations {
     fn new(
         by_name: BTreeMap<&'static str, (RequestTemplate, AnswerRules)>,
+        api: Option<Api>,
         versions: Option<Versions>,
         connector: Connector,
     ) -> Self {
@@ -214,7 +250,7 @@ impl Operations {
         let has_if_match =
             by_name.get("cas").is_some_and(|(cas, _)| cas.shown_headers().contains(&IF_MATCH));
         let open_writes = has_if_match.then(OpenWrites::default);
-        Self { by_name, versions, connector, shown, open_writes }
+        Self { by_name, api, versions, connector, shown, open_writes }
     }
 
     /// Returns a request without an effect that may precede `call`. A function of a model may have any effect.
@@ -266,6 +302,11 @@ impl Transport for Operations {
     /// Builds the request of an operation, sends it, and interprets the answer. If the store compares versions, a read
     /// remembers the version, and a `cas` sends it. `Err` means that the connection failed.
     async fn send(&self, connection: &mut Connection, call: &Call<'_>) -> Result<Reply, String> {
+        if let Some(api) = &self.api
+            && call.workload == workloads::api::NAME
+        {
+            return api.send(connection, &self.connector, call).await;
+        }
         let not_sent = |code, why| Ok(Reply::Error(ClientError::definite(code, why)));
         let Some((template, rules)) = self.by_name.get(call.f) else {
             return not_sent("unsupported", "the file does not describe it".to_owned());

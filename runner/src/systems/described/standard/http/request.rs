@@ -123,8 +123,11 @@ impl Template {
         self.0.iter().map(fill).collect()
     }
 
-    fn has_field(&self, wanted: &str) -> bool {
-        self.0.iter().any(|part| matches!(part, Part::Field { name, .. } if name == wanted))
+    fn fields(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().filter_map(|part| match part {
+            Part::Field { name, .. } => Some(name.as_str()),
+            Part::Text(_) => None,
+        })
     }
 
     /// Checks the text with a number for each placeholder.
@@ -155,9 +158,8 @@ fn placeholder(
     };
     let field = Part::Field { name: name.to_owned(), is_base64, escape };
     let known_fields = fields.unwrap_or(&["key", "value"]);
-    let is_version_part =
-        operation.get(versions::KEY).is_some_and(|parts| parts.get(name).is_some());
-    if known_fields.contains(&name) || is_version_part {
+    let is_under = |table: &str| operation.value[table].get(name).is_some();
+    if known_fields.contains(&name) || is_under(versions::KEY) || is_under("args") {
         return Ok(field);
     }
     if let Some(text) = login {
@@ -258,8 +260,7 @@ impl RequestTemplate {
     fn check_sends_version(&self, table: &ClientKey) -> Result<(), String> {
         let Some(version) = table.get(versions::KEY) else { return Ok(()) };
         for part in &version.children {
-            let mut templates = self.headers.values().chain(&self.body).chain([&self.path]);
-            if !templates.any(|template| template.has_field(&part.name)) {
+            if !self.fields().any(|name| name == part.name) {
                 let remedy = format!("put `{{{}}}` into its path, a header or its body", part.name);
                 return Err(part.wrong(&format!("the request does not send it; {remedy}")));
             }
@@ -267,11 +268,16 @@ impl RequestTemplate {
         Ok(())
     }
 
+    /// Returns the names of the placeholders that are filled for each request.
+    pub(super) fn fields(&self) -> impl Iterator<Item = &str> {
+        self.headers.values().chain(&self.body).chain([&self.path]).flat_map(Template::fields)
+    }
+
     /// Returns the headers that hold a condition or a part of the operation. Others may hold unknown secrets.
     pub(super) fn shown_headers(&self) -> Vec<HeaderName> {
         let mut shown = Vec::new();
         for (name, value) in &self.headers {
-            let has_field = value.0.iter().any(|part| matches!(part, Part::Field { .. }));
+            let has_field = value.fields().next().is_some();
             let is_login = [AUTHORIZATION, COOKIE].contains(name);
             if name.as_str().starts_with("if-") || has_field && !is_login {
                 shown.push(name.clone());

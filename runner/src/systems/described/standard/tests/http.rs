@@ -260,3 +260,32 @@ async fn a_general_refusal_wins_unless_the_result_may_be_an_exception_to_it() {
         }
     }
 }
+
+const LISTS: &str = r#"api.ignore = ["/age"]
+client = { protocol = "http", refused = { status = 409, contains = "busy" }, api.list = {
+    read.items = { method = "GET", path = "/{object}", missing = 404, sort = true },
+    read.first = { method = "GET", path = "/{object}", missing = 404, value = "/0" },
+    delete = { method = "POST", path = "/{object}?token=abcd1234efgh", json = "{item}", args.item = ["a"], rejected = 507 },
+} }"#;
+
+#[tokio::test]
+async fn a_described_api_is_offered_requested_and_read() {
+    let system = load(LISTS, &[]).unwrap();
+    let offer = r#"{"ignore":["/age"],"requests":{"delete":{"args":{"item":["a"]}}}}"#;
+    for (f, answer, outcome) in [
+        ("offer", answer(500, ""), offer),
+        ("request", answer(204, ""), r#"ok {"command":"POST /o1?token=[masked token] \"o1.a\""}"#),
+        ("request", answer(409, ""), r#""rejected":"status-409""#),
+        ("request", answer(507, ""), r#""rejected":"status-507""#),
+        ("request", answer(409, "busy"), "fail status-409"),
+        ("request", answer(202, ""), "info status-202"),
+        ("read", answer(200, r#"["2", "1"]"#), r#"ok {"first":"2","items":["1","2"]}"#),
+        ("read", answer(404, ""), "ok null"),
+        ("read", answer(200, "<html>"), "info not-json"),
+    ] {
+        let server = Server::http(&answer);
+        let value = json!({"kind": "list", "name": "delete", "args": {"item": "{object}.a"}});
+        let told = TestClient::new(&system, "api", &[server.address]).perform(f, "o1", value).await;
+        assert!(told.contains(outcome), "{f}: {told}");
+    }
+}

@@ -1,0 +1,221 @@
+//! The table `client.api`: for each kind of object, the requests of the workload `api` and the reads of its state.
+
+use super::super::super::file::client::ClientKey;
+use super::super::ProtocolSettings;
+use super::super::routing::{Call, Reply, unknown};
+use super::Connection;
+use super::answer::AnswerRules;
+use super::request::{self, RequestTemplate};
+use crate::systems::connector::Connector;
+use history::value_text;
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+use workloads::{ClientError, WRONG_ANSWER, api};
+
+/// The keys of a request and of a read, beside those that say what is sent.
+const REQUEST_KEYS: &[&str] = &["args", "weight", "ok", "rejected", "refused", "redirect"];
+const READ_KEYS: &[&str] = &["value", "sort", "ok", "missing", "refused", "redirect"];
+/// The placeholder for the name of the object.
+const OBJECT: &str = "object";
+
+/// Returns the table `client.api`. With a `method`, that table is the function `api` of a model.
+pub(super) fn table(client: &ClientKey) -> Option<&ClientKey> {
+    client.get(api::NAME).filter(|table| table.get("method").is_none())
+}
+
+/// The kinds of object that a file describes.
+pub(super) struct Api {
+    offer: Value,
+    kinds: BTreeMap<String, Kind>,
+}
+
+impl Api {
+    pub(super) fn parse(
+        table: &ClientKey,
+        settings: &ProtocolSettings<'_>,
+    ) -> Result<Self, String> {
+        let mut offer = json!({});
+        let mut kinds = BTreeMap::new();
+        for kind in &table.children {
+            kinds.insert(kind.name.clone(), Kind::parse(kind, settings)?);
+            offer[&kind.name] = offer_of_kind(kind);
+        }
+        api::Offer::parse(&offer).map_err(|why| table.wrong(&why))?;
+        Ok(Self { offer, kinds })
+    }
+
+    /// Performs an operation. `Err` means that the connection failed.
+    pub(super) async fn send(
+        &self,
+        connection: &mut Connection,
+        connector: &Connector,
+        call: &Call<'_>,
+    ) -> Result<Reply, String> {
+        let text = |field: &str| call.value[field].as_str().unwrap_or_default();
+        let kind = self.kinds.get(text("kind"));
+        let request = kind.and_then(|kind| kind.requests.get(text("name")));
+        match (call.f, kind, request) {
+            (api::OFFER, ..) => Ok(Reply::Done(self.offer.clone())),
+            (api::READ, Some(kind), _) => kind.read(connection, connector, call).await,
+            (api::REQUEST, _, Some(request)) => request.change(connection, call).await,
+            _ => Ok(Reply::Error(ClientError::definite("unsupported", "the file lacks it"))),
+        }
+    }
+}
+
+fn requests(kind: &ClientKey) -> impl Iterator<Item = &ClientKey> {
+    kind.children.iter().filter(|key| key.name != api::READ)
+}
+
+fn offer_of_kind(kind: &ClientKey) -> Value {
+    let mut offer = json!({ "requests": {} });
+    for request in requests(kind) {
+        let mut offered = request.value.as_object().cloned().unwrap_or_default();
+        offered.retain(|key, _| key == "args" || key == "weight");
+        match request.name.as_str() {
+            name @ ("create" | "drop") => offer[name] = offered.into(),
+            name => offer["requests"][name] = offered.into(),
+        }
+    }
+    offer
+}
+
+struct Kind {
+    requests: BTreeMap<String, Endpoint>,
+    /// Each read with the field of the state that it fills. A read without a field is the whole state.
+    reads: Vec<(Option<String>, Endpoint)>,
+}
+
+impl Kind {
+    fn parse(table: &ClientKey, settings: &ProtocolSettings<'_>) -> Result<Self, String> {
+        let example = r#"{ method = "GET", path = "/lists/{object}", missing = 404 }"#;
+        let read = table.require(api::READ, example)?;
+        let mut kind = Self { requests: BTreeMap::new(), reads: Vec::new() };
+        if read.children.iter().any(|part| part.get("method").is_some()) {
+            for part in &read.children {
+                let endpoint = Endpoint::parse(part, READ_KEYS, settings)?;
+                kind.reads.push((Some(part.name.clone()), endpoint));
+            }
+        } else {
+            kind.reads.push((None, Endpoint::parse(read, READ_KEYS, settings)?));
+        }
+        for key in requests(table) {
+            kind.requests.insert(key.name.clone(), Endpoint::parse(key, REQUEST_KEYS, settings)?);
+        }
+        Ok(kind)
+    }
+
+    async fn read(
+        &self,
+        connection: &mut Connection,
+        connector: &Connector,
+        call: &Call<'_>,
+    ) -> Result<Reply, String> {
+        let mut state = Value::Null;
+        for (field, endpoint) in &self.reads {
+            // A server may close the connection after each answer.
+            if connection.sender.ready().await.is_err() {
+                *connection = Connection::open(connector, connection.address).await?;
+            }
+            match (endpoint.read(connection, call).await?, field) {
+                (Reply::Missing, _) => {}
+                (Reply::Done(part), Some(field)) => state[field] = part,
+                (reply, _) => return Ok(reply),
+            }
+        }
+        Ok(Reply::Done(state))
+    }
+}
+
+/// A request or a read, with the meanings of its answers.
+struct Endpoint {
+    template: RequestTemplate,
+    rules: AnswerRules,
+    /// Whether the lists in the answer have no order.
+    needs_sorting: bool,
+}
+
+impl Endpoint {
+    fn parse(
+        table: &ClientKey,
+        keys: &[&str],
+        settings: &ProtocolSettings<'_>,
+    ) -> Result<Self, String> {
+        table.allow(&[request::KEYS, keys].concat())?;
+        // A name such as `delete` does not have the meaning that it has in other workloads.
+        let mut table = table.clone();
+        table.name.clear();
+        let template = RequestTemplate::parse(&table, settings)?;
+        let is_known = |name: &str| name == OBJECT || table.value["args"].get(name).is_some();
+        if let Some(name) = template.fields().find(|name| !is_known(name)) {
+            let known = "there are {object}, the names under `args`, the login and the variables";
+            return Err(table.wrong(&format!("unknown name `{{{name}}}`; {known}")));
+        }
+        let pools = table.value["args"].to_string();
+        if !template.fields().any(|name| name == OBJECT) && !pools.contains("{object}") {
+            return Err(
+                table.wrong("it must concern one object; put `{object}` into its path or body")
+            );
+        }
+        let needs_sorting = match table.get("sort") {
+            Some(key) => key.value.as_bool().ok_or_else(|| key.wrong("expected true or false"))?,
+            None => false,
+        };
+        Ok(Self { template, rules: AnswerRules::parse(&table, settings.table)?, needs_sorting })
+    }
+
+    fn fill(&self, call: &Call<'_>) -> Result<hyper::Request<String>, String> {
+        let object = call.key.unwrap_or_default();
+        let args = call.value["args"].to_string().replace("{object}", object);
+        let mut fields: Map<String, Value> = serde_json::from_str(&args).unwrap_or_default();
+        fields.insert(OBJECT.to_owned(), object.into());
+        self.template.fill(call, &fields)
+    }
+
+    async fn change(&self, connection: &mut Connection, call: &Call<'_>) -> Result<Reply, String> {
+        let request = match self.fill(call) {
+            Ok(request) => request,
+            Err(why) => return Ok(Reply::Error(ClientError::definite("not-sent", why))),
+        };
+        let shown = self.template.shown_headers();
+        let command = super::describe_request(&request, &shown);
+        let answer = connection.ask(request, &shown).await?;
+        let mut result = match self.rules.reply_to_change(&answer) {
+            Reply::Done(_) => json!({}),
+            Reply::Mismatch => api::rejected(answer.code()),
+            other => return Ok(other),
+        };
+        result["command"] = json!(records::values::secrets::masked(command.trim_end()));
+        Ok(Reply::Done(result))
+    }
+
+    async fn read(&self, connection: &mut Connection, call: &Call<'_>) -> Result<Reply, String> {
+        let answer = connection.ask(self.fill(call)?, &self.template.shown_headers()).await?;
+        let not_json = || Reply::Error(unknown(api::NOT_JSON, answer.quoted()));
+        // As a `read`, a state would have its texts turned into numbers.
+        Ok(match self.rules.reply("state", &answer) {
+            Reply::Done(mut state) if answer.json.is_some() => {
+                if self.needs_sorting {
+                    sort_lists(&mut state);
+                }
+                Reply::Done(state)
+            }
+            Reply::Done(_) | Reply::Empty => not_json(),
+            Reply::Error(error) if error.code == WRONG_ANSWER && answer.json.is_none() => {
+                not_json()
+            }
+            other => other,
+        })
+    }
+}
+
+fn sort_lists(value: &mut Value) {
+    match value {
+        Value::Array(items) => {
+            items.iter_mut().for_each(sort_lists);
+            items.sort_by_cached_key(value_text);
+        }
+        Value::Object(fields) => fields.values_mut().for_each(sort_lists),
+        _ => {}
+    }
+}
