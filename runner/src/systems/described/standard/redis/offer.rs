@@ -4,13 +4,14 @@
 //! dangerous nor as internal. Arguments that block, select a database or match other keys are never sent.
 
 use super::state::{IGNORED, keys};
-use super::wire::{Command, Connection, command, fields, items, value_of};
+use super::wire::{Command, Connection, command, fields, items, text_of, value_of};
 use faults::Random;
 use serde_json::{Map, Value, json};
 
 /// The groups of commands that are kinds of object. Each has its weight, and the commands that create what the others
 /// work on. A stream weighs most, because it also holds groups, consumers and pending entries.
-const KINDS: [(&str, u64, &[&str]); 9] = [
+const KINDS: [(&str, u64, &[&str]); 10] = [
+    ("array", 2, &["ARSET"]),
     ("bitmap", 1, &["SETBIT"]),
     ("geo", 1, &["GEOADD"]),
     ("hash", 4, &["HSET"]),
@@ -88,7 +89,7 @@ impl Usage {
     fn parse(name: &str, doc: &Value) -> Option<Self> {
         let doc = Value::Object(fields(doc));
         let arguments = Argument::parse_all(&doc["arguments"])?;
-        let is_internal = items(&doc["doc_flags"]).contains(&json!("syscmd"));
+        let is_internal = text_of(&doc["summary"]).contains("internal");
         if is_internal || !arguments.iter().any(Argument::has_key) {
             return None;
         }
@@ -168,7 +169,7 @@ impl Argument {
     /// Draws the words of the argument. Every list in it has `length` elements.
     fn draw(&self, usage: &Usage, length: usize, random: &mut Random) -> Command {
         let mut words = Vec::new();
-        if self.has_flag("optional") && random.chance(65) {
+        if self.has_flag("optional") && random.chance(70) {
             return words;
         }
         let repeats = if self.has_flag("multiple") { length } else { 1 };
@@ -180,7 +181,7 @@ impl Argument {
             match self.kind.as_str() {
                 "pure-token" | "block" => {}
                 "oneof" => parts = Vec::from_iter(pick(&self.parts, random)),
-                "key" => words.push(keys("{object}")[usize::from(random.chance(15))].clone()),
+                "key" => words.push(keys("{object}")[usize::from(random.chance(10))].clone()),
                 _ if self.is_count() => words.push(length.to_string()),
                 _ => words.extend(pick(self.values(usage), random).map(ToString::to_string)),
             }
@@ -203,6 +204,7 @@ impl Argument {
             _ if self.kind == "integer" => &["-1", "0", "1", "1", "2", "3"],
             _ if self.kind == "double" => &["-1", "0", "0.1", "1", "2"],
             "id" if usage.name == "XREADGROUP" => &[">", ">", "0"],
+            "id" if usage.name == "XADD" => &["1", "2", "3"],
             _ if usage.group == "stream" => &["0", "1", "2", "3"],
             "encoding" => &["u2", "i8"],
             "min" | "max" => &["0", "(2", "-", "+", "[1"],
@@ -228,7 +230,7 @@ mod tests {
             ("move", json!(["group", "list", "arguments", [key, ["name", "db"]]])),
             ("blpop", json!(["group", "list", "arguments", [key, ["name", "timeout"]]])),
             ("keyless", json!(["group", "list"])),
-            ("internal", json!(["group", "list", "arguments", [key], "doc_flags", ["syscmd"]])),
+            ("internal", json!(["group", "list", "arguments", [key], "summary", "internal"])),
             ("eval", json!(["group", "scripting", "arguments", [key]])),
         ];
         let offer =

@@ -5,9 +5,15 @@
 use super::wire::{Connection, command, error_of, fields, items, text_of, value_of};
 use serde_json::{Value, json};
 
-/// The fields of a stream that come from the node's own clock or memory layout.
-pub(super) const IGNORED: [&str; 4] =
-    ["/**/seen-time", "/**/active-time", "/**/radix-tree-keys", "/**/radix-tree-nodes"];
+/// The fields of a stream that depend on the node's own clock or memory layout.
+pub(super) const IGNORED: [&str; 6] = [
+    "/**/seen-time",
+    "/**/active-time",
+    "/**/radix-tree-keys",
+    "/**/radix-tree-nodes",
+    "/**/pids-tracked",
+    "/**/iids-tracked",
+];
 
 /// Returns the keys of an object. The braces put both into one slot of a cluster.
 pub(super) fn keys(object: &str) -> [String; 2] {
@@ -44,6 +50,10 @@ async fn ask(connection: &mut Connection, words: &[&str]) -> Result<Value, ReadE
 
 async fn content(connection: &mut Connection, key: &str, kind: &str) -> Result<Value, ReadError> {
     Ok(match kind {
+        "array" => json!({
+            "elements": ask(connection, &["ARSCAN", key, "0", "1000000"]).await?,
+            "next": ask(connection, &["ARNEXT", key]).await?,
+        }),
         "hash" => hash(connection, key).await?,
         "list" => ask(connection, &["LRANGE", key, "0", "-1"]).await?,
         "set" => {
