@@ -8,7 +8,6 @@ use history::{Header, NodeId};
 use parking_lot::Mutex;
 use runner::plans::Plan;
 use runner::recording::recorder::RecordError;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -24,6 +23,8 @@ const IDLE_TIME: Duration = Duration::from_millis(100);
 const TICK: Duration = Duration::from_millis(1100);
 /// How long a round waits for the readers, and for an object to come to rest.
 const STEP_LIMIT: Duration = Duration::from_secs(2);
+/// Proofs take one of so many parts of the work, so that harmless differences leave time for the faults.
+const PROOF_PARTS: u32 = 4;
 
 pub(crate) struct Inspector {
     agenda: Arc<Mutex<Agenda>>,
@@ -31,8 +32,8 @@ pub(crate) struct Inspector {
     pace: Arc<Pace>,
     /// How long the nodes may take to agree.
     limit: Duration,
-    /// The disputed objects that a round has waited for in vain.
-    given_up: Mutex<BTreeSet<usize>>,
+    /// How much longer rounds may wait for proofs. Other disputes are decided after the work.
+    time_for_proofs: Mutex<Duration>,
 }
 
 impl Inspector {
@@ -50,7 +51,7 @@ impl Inspector {
         let listener = Arc::clone(&agenda);
         // The recorder is locked during this call, so it must never be used while the agenda is locked.
         context.recorder.set_listener(Box::new(move |event| listener.lock().add(event)));
-        Self { agenda, context, pace, limit, given_up: Mutex::default() }
+        Self { agenda, context, pace, limit, time_for_proofs: Mutex::new(plan.time / PROOF_PARTS) }
     }
 
     /// Reads objects at `node` until `end` becomes true.
@@ -93,15 +94,27 @@ impl Inspector {
         }
         self.agenda.lock().revisit_recent();
         self.wait(STEP_LIMIT, |agenda| !agenda.has_unread()).await;
-        let disputed = self.agenda.lock().disputed();
-        let mut awaited = &disputed - &*self.given_up.lock();
+        self.await_disputes().await;
+        self.await_new_object().await;
+    }
+
+    /// Waits until the present disputes are over or proved, if the run has time left for a proof.
+    async fn await_disputes(&self) {
+        let time_left = *self.time_for_proofs.lock();
+        if time_left < self.limit {
+            return;
+        }
+        let start = Instant::now();
+        let mut awaited = self.agenda.lock().disputed();
         self.wait(self.patience(), |agenda| {
             awaited = &awaited & &agenda.disputed();
             awaited.is_empty()
         })
         .await;
-        self.given_up.lock().extend(awaited);
-        self.await_new_object().await;
+        // A shorter wait was for a replica to catch up.
+        if start.elapsed() >= self.limit / 2 {
+            *self.time_for_proofs.lock() = time_left.saturating_sub(start.elapsed());
+        }
     }
 
     /// Reads what the final reads left in dispute, until `nodes` agree or the differences are proved.

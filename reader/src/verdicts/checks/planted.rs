@@ -15,6 +15,10 @@ const GOOD_PERCENT: u64 = 90;
 /// Plants violations into copies of a valid history, and judges how many of them the workload's check catches.
 #[must_use]
 pub fn planted(workload: &dyn Workload, history: &History, options: &JudgeOptions<'_>) -> Check {
+    if workload.name() == workloads::api::NAME {
+        let message = "no violations can be planted in the workload `api`; leave out `--prove`";
+        return Check::of(CheckName::Planted, Verdict::Unknown, message);
+    }
     let counts = workloads::plant_violations(workload, history, options);
     let unknown_outcomes = history
         .operations

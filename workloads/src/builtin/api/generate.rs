@@ -77,6 +77,7 @@ impl Generator for ApiGenerator {
             // Less can be proved about this object now, so further requests go to others.
             Completion::Info { .. } => return,
             Completion::Fail { .. } if object.failures + 1 < ATTEMPTS => object.failures += 1,
+            Completion::Fail { .. } if object.steps[0].name == CREATE => return,
             _ => {
                 object.failures = 0;
                 object.steps.pop_front();

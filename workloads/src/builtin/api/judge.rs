@@ -174,7 +174,7 @@ fn difference(signature: &str, proof: &Proof, ledger: &Ledger, history: &History
         pluralized(requests.len(), "request"),
         object.kind,
         object.name,
-        faults(proof, history),
+        faults(proof, object.first_sign(&proof.dispute, &ledger.rules[&object.kind]), history),
         contrast(&proof.dispute),
     );
     let Dispute { readings, since, .. } = &proof.dispute;
@@ -204,10 +204,10 @@ pub(super) fn command(request: &Operation) -> &str {
     answered.or(request.input["command"].as_str()).unwrap_or(request.f.as_str())
 }
 
-/// Names the faults that ended between the first request and the proof: ` and a fault (kill n1)`.
-fn faults(proof: &Proof, history: &History) -> String {
+/// Names the faults that ended between the first request and the `first_sign`: ` and a fault (kill n1)`.
+fn faults(proof: &Proof, first_sign: u64, history: &History) -> String {
     let from = proof.requests.first().copied().unwrap_or_default();
-    let span = from..proof.dispute.readings[1].operation;
+    let span = from..first_sign;
     let is_end = |event: &&Event| span.contains(&event.index) && event.value["phase"] != "start";
     match Vec::from_iter(history.nemesis.iter().filter(is_end))[..] {
         [] => String::new(),

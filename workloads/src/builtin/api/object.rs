@@ -140,6 +140,20 @@ impl ObjectRecord {
         changed.map(|(pattern, _)| pattern.clone()).collect()
     }
 
+    /// Returns the read that completed a dispute, or that of the baseline if it showed the same already.
+    pub(super) fn first_sign(&self, dispute: &Dispute, rules: &PathRules) -> u64 {
+        let [first, second] = [0, 1].map(|side| {
+            let reading = &dispute.readings[side];
+            match self.baseline.get(&reading.node) {
+                Some(Some(before)) if agree_at(&dispute.paths[side], before, reading, rules) => {
+                    before.operation
+                }
+                _ => reading.operation,
+            }
+        });
+        first.max(second)
+    }
+
     /// Returns what the latest reads disagree about, with the clearest disputes first.
     pub(super) fn disputes(&self, rules: &PathRules, uses_baseline: bool) -> Vec<Dispute> {
         let mut disputes = Vec::new();

@@ -105,6 +105,7 @@ fn only_a_lasting_difference_from_a_certain_state_is_a_violation() {
         ("add n1=2 n2=1 kill n1=2 n2!2 n1!2", Valid, ""),
         ("add n1=2 n2= kill n1= n2!1", Invalid, "went from 2 to 1 on n2"),
         ("add? n1=2 n2!1 n1!2", Invalid, "its state is 2 on n1, but 1 on n2"),
+        ("add n1=2 n2=1 kill n1=2 n2!1 n1!2", Invalid, "to bag o1, its state is 2 on n1"),
         ("add? n1!2 n2!3", Unknown, "was not seen to stay so"),
         ("add n1=[1,5] n1=[2,5] kill n1![3,5]", Unknown, "changing by itself: bag /*"),
         (r#"add n1={"t":1,"n":1} n1={"t":2,"n":1} kill n1!{"n":1}"#, Valid, "itself: bag /t"),
