@@ -88,10 +88,10 @@ impl Agenda {
         }
     }
 
-    /// Returns a read of any resting object at `node`. If no fault is active, the other nodes will be asked too.
+    /// Returns a read of any resting object at `node`. If no fault is active and all readers are idle, they read it too.
     pub fn random_read(&mut self, node: NodeId, now: Nanos) -> Option<DueRead> {
         let position = *self.resting.get(self.random.below(self.resting.len() as u64) as usize)?;
-        if self.ledger.is_calm() {
+        if self.ledger.is_calm() && !self.has_unread() {
             self.read_everywhere(position);
         }
         Some(self.take(node, position, now))

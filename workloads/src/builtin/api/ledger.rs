@@ -193,14 +193,15 @@ impl Ledger {
     fn count(&mut self, position: usize, node: NodeId) {
         let object = &self.objects[position];
         let reading = &object.latest[&node];
-        if !self.rules[&object.kind].has_content("", &reading.state) {
+        let rules = &self.rules[&object.kind];
+        if !rules.has_content("", &reading.state) {
             return;
         }
         let newest = self.newest_shown.entry(node).or_default();
         *newest = position.max(*newest);
         let is_compared = match self.allows_losses {
             true => object.latest.len() > 1,
-            false => object.has_baseline(self.nodes.len()),
+            false => object.has_baseline(self.nodes.len()) && object.is_baseline_agreed(rules),
         };
         if is_compared && object.written_in.is_some_and(|period| period < self.period) {
             self.compared.insert(position, reading.clone());

@@ -25,7 +25,7 @@ pub use offer::{
 };
 
 use crate::client::completion_of_error;
-use crate::promise::{answer_and_end, find, select, shortened};
+use crate::promise::{find, select};
 use crate::properties::{Culprit, Properties};
 use crate::workload::ClientProgram;
 use crate::{
@@ -113,11 +113,9 @@ impl Workload for Api {
         Some(Box::new(Ledger::new(header)))
     }
 
+    /// A state is too long for a line, so only the sentence of a violation quotes the part that differs.
     fn describe(&self, operation: &Operation) -> String {
-        match answer_and_end(operation) {
-            Some((state, _)) if operation.f == READ => format!("read → {}", shortened(state)),
-            _ => judge::command(operation).to_owned(),
-        }
+        judge::command(operation).to_owned()
     }
 }
 

@@ -127,6 +127,12 @@ impl ObjectRecord {
             && self.baseline.values().any(Option::is_some)
     }
 
+    /// Returns whether all nodes showed the same in the baseline, so that a change of any field would count.
+    pub(super) fn is_baseline_agreed(&self, rules: &PathRules) -> bool {
+        let baseline = Vec::from_iter(self.baseline.values().flatten());
+        baseline.windows(2).all(|pair| agree_at("", pair[0], pair[1], rules))
+    }
+
     /// Returns the patterns that have changed on all nodes, and so also on the one that was up to date.
     pub(super) fn self_changing(&self, nodes: usize) -> Vec<String> {
         if !self.has_baseline(nodes) {

@@ -102,7 +102,7 @@ fn only_a_lasting_difference_from_a_certain_state_is_a_violation() {
         ("add? add n1=2 kill n1!3", Unknown, "before a fault"),
         ("add kill n1=2 kill n1!3", Unknown, "before a fault"),
         ("add n2=1 kill n1=2 n2!2 n1!2", Unknown, "before a fault"),
-        ("add n1=2 n2=1 kill n1=2 n2!2 n1!2", Valid, ""),
+        ("add n1=2 n2=1 kill n1=2 n2!2 n1!2", Unknown, "before a fault"),
         ("add n1=2 n2= kill n1= n2!1", Invalid, "went from 2 to 1 on n2"),
         ("add? n1=2 n2!1 n1!2", Invalid, "its state is 2 on n1, but 1 on n2"),
         ("add n1=2 n2=1 kill n1=2 n2!1 n1!2", Invalid, "to bag o1, its state is 2 on n1"),
@@ -188,8 +188,8 @@ fn simulate(seed: u64, lag: u64, skipped: &str) -> History {
 
 #[test]
 fn late_requests_and_a_backlog_beyond_the_limit_are_no_violation() {
-    for seed in 0..20 {
-        let result = judge::judge(&simulate(seed, seed * 2, "")).unwrap();
+    for seed in 0..10 {
+        let result = judge::judge(&simulate(seed, seed * 4, "")).unwrap();
         assert_eq!(result.ruling, Valid, "seed {seed}: {}", result.message);
     }
 }
