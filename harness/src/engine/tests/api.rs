@@ -2,8 +2,8 @@
 
 use super::simulation::{Reply, Simulation};
 use history::NodeId;
+use reader::verdicts::failures::failures;
 use records::values::exit::Exit;
-use serde_json::json;
 use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -20,7 +20,7 @@ fn a_replica_that_falls_far_behind_and_a_clock_in_the_state_are_no_violation() {
         .at(SECOND * 20, |cluster| cluster.set_lagging(NodeId(3), false))
         .run(FLAGS)
         .expect(Exit::Valid);
-    assert_eq!(run.check("stable").facts["self_changing"], json!(["cell /seconds"]));
+    assert!(run.check("stable").warnings[0].ends_with("left out: cell /seconds"));
 }
 
 #[test]
@@ -30,7 +30,7 @@ fn the_faults_wait_until_a_passing_difference_is_proved() {
         .at(SECOND * 22, |cluster| cluster.set_diverged(NodeId(2), false))
         .run(FLAGS)
         .expect(Exit::Invalid);
-    assert_eq!(run.check("stable").facts["differences"], json!(["cell /has_diverged"]));
+    assert_eq!(failures(run.verdict())[0].signature.detail, "cell /has_diverged");
 }
 
 #[test]

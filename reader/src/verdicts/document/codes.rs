@@ -13,6 +13,7 @@ pub enum CheckName {
     Linearizable,
     Isolation,
     Watches,
+    Stable,
     Assertions,
     Programs,
     Crashes,

@@ -271,8 +271,10 @@ fn culprit(violation: &Violation, rule: Culprit, recording: &Recording<'_>) -> O
 /// Chooses the headline of a violation that no module recognises.
 fn general(check: &Check, number: usize, proof: Option<&Proof<'_>>) -> Diagnosis {
     let violation = &check.violations[number];
-    // A check's message describes only its first violation. For transactions, the message just names the anomaly.
-    let has_message = number == 0 && !check.is(CheckName::Isolation);
+    // A check's message describes only its first violation. For transactions, the message just names the anomaly,
+    // and for states their paths.
+    let has_message =
+        number == 0 && !check.is(CheckName::Isolation) && !check.is(CheckName::Stable);
     let headline = if has_message && check.is(CheckName::Watches) {
         capitalized(&check.message)
     } else if let [only] = &violation.sentences[..] {

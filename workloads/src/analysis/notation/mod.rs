@@ -72,7 +72,8 @@ pub fn notation(workload: &dyn Workload, history: &History) -> Option<Notation> 
 #[must_use]
 pub fn client_notation(workload: &dyn Workload, history: &History) -> Option<Notation> {
     // A model or workload of the user has forms of its own, even if its functions have familiar names.
-    crate::by_name(workload.name())?;
+    // So have the states of `api`.
+    crate::by_name(workload.name()).filter(|workload| workload.name() != crate::api::NAME)?;
     let expected = ExpectedForms::new(workload, history);
     let Finding { what, example, remainder } =
         for_nothing(history).or_else(|| in_answers(history, &expected))?;

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// How many items of a list a message names. The facts have them all.
-const NAMED: usize = 6;
+const NAMED: usize = 12;
 
 /// A difference that a history proves.
 #[derive(Clone, Debug)]
@@ -62,27 +62,26 @@ pub(super) fn judge(history: &History) -> Result<CheckResult, DecodeError> {
     }
     let ledger = ledger(history);
     let differences = differences_in(&ledger, history);
-    let Some(first) = differences.first() else {
-        return Ok(verdict_without_proof(&ledger, history).into());
-    };
-    let message = first.sentence.replacen("After", "after", 1).trim_end_matches('.').to_owned();
+    if differences.is_empty() {
+        return Ok(verdict_without_proof(&ledger).into());
+    }
+    let signatures = Vec::from_iter(ledger.proofs.into_keys());
+    let message = format!("states differ at {}", listed(&signatures));
     let violations = differences.into_iter().map(|difference| difference.violation).collect();
     Ok(CheckResult { message, violations, ..WorkloadVerdict::Invalid(Vec::new()).into() })
 }
 
 pub(super) fn facts(history: &History) -> Vec<(&'static str, Value)> {
     let ledger = ledger(history);
-    let differences = differences_in(&ledger, history);
     vec![
         ("objects", json!(ledger.objects.len())),
         ("compared_after_fault", json!(compared_count(&ledger))),
         ("never_accepted", json!(never_accepted(&ledger, history))),
         ("self_changing", json!(self_changing(&ledger))),
-        ("differences", differences.into_iter().map(|found| found.signature).collect()),
     ]
 }
 
-fn verdict_without_proof(ledger: &Ledger, history: &History) -> WorkloadVerdict {
+fn verdict_without_proof(ledger: &Ledger) -> WorkloadVerdict {
     if let Some((position, error)) = &ledger.unreadable {
         let name = &ledger.objects[*position].name;
         let limit = STATE_LIMIT_BYTES >> 10;
@@ -98,22 +97,13 @@ fn verdict_without_proof(ledger: &Ledger, history: &History) -> WorkloadVerdict 
             listed(&Vec::from_iter(signatures.iter().cloned())),
         ));
     }
-    let mut notes = String::new();
-    for (label, items) in [
-        ("never accepted", never_accepted(ledger, history)),
-        ("left out, as changing by itself", self_changing(ledger)),
-    ] {
-        if !items.is_empty() {
-            notes += &format!(" · {label}: {}", listed(&items));
-        }
-    }
     let objects = pluralized(ledger.objects.len(), "object");
     match compared_count(ledger) {
         0 => WorkloadVerdict::Unknown(format!(
-            "{objects}, but no state was read at every node before a fault and compared after it{notes}"
+            "{objects}, but no state was read at every node before a fault and compared after it"
         )),
         count => WorkloadVerdict::Valid(format!(
-            "no difference in {objects}, {count} of them compared across a fault{notes}"
+            "no difference in {objects}, {count} of them compared across a fault"
         )),
     }
 }
@@ -150,7 +140,9 @@ fn self_changing(ledger: &Ledger) -> Vec<String> {
     fields
 }
 
-fn listed(items: &[String]) -> String {
+/// Names the first items of a list, and counts the others.
+#[must_use]
+pub fn listed(items: &[String]) -> String {
     match items.len().saturating_sub(NAMED) {
         0 => items.join(", "),
         others => format!("{} and {others} more", items[..NAMED].join(", ")),

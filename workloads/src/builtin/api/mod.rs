@@ -19,7 +19,7 @@ mod tests;
 
 pub use agenda::{Agenda, DueRead};
 pub use generate::generator;
-pub use judge::{Difference, differences};
+pub use judge::{Difference, differences, listed};
 pub use offer::{
     NOT_JSON, OFFER, Offer, READ, REQUEST, STATE_LIMIT_BYTES, Script, Step, TOO_LARGE, rejected,
 };

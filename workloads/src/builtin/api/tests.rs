@@ -92,7 +92,7 @@ fn history(words: &str) -> History {
 #[test]
 fn only_a_lasting_difference_from_a_certain_state_is_a_violation() {
     for (words, verdict, text) in [
-        ("add n1=2 kill n1=2", Valid, "never accepted: bag create, bag drop, bag sort"),
+        ("add n1=2 kill n1=2", Valid, r#"["bag create","bag drop","bag sort"]"#),
         (r#"add n1={"n":2} kill n1!{"n":3}"#, Invalid, "(kill n1), `/n` went from 2 to 3 on n1"),
         ("add n1=2 kill n1=3", Unknown, "was not seen to stay so"),
         ("add n1=2 kill n1=1 n1=2.0", Valid, ""),
@@ -107,15 +107,16 @@ fn only_a_lasting_difference_from_a_certain_state_is_a_violation() {
         ("add? n1=2 n2!1 n1!2", Invalid, "its state is 2 on n1, but 1 on n2"),
         ("add n1=2 n2=1 kill n1=2 n2!1 n1!2", Invalid, "to bag o1, its state is 2 on n1"),
         ("add? n1!2 n2!3", Unknown, "was not seen to stay so"),
-        ("add n1=[1,5] n1=[2,5] kill n1![3,5]", Unknown, "changing by itself: bag /*"),
-        (r#"add n1={"t":1,"n":1} n1={"t":2,"n":1} kill n1!{"n":1}"#, Valid, "itself: bag /t"),
+        ("add n1=[1,5] n1=[2,5] kill n1![3,5]", Unknown, "bag /*"),
+        (r#"add n1={"t":1,"n":1} n1={"t":2,"n":1} kill n1!{"n":1}"#, Valid, "bag /t"),
         (r#"add n1=[{"seen":1},2] kill n1![{"seen":2},2]"#, Valid, ""),
         (r#"add n1!{"must_agree":{"g":{"x":[1],"y":[]}}}"#, Invalid, "`/must_agree/g/y` is []"),
         (r#"add n1=2 kill n1=2 n1={"$unreadable":"state-too-large"}"#, Unknown, "64 KiB"),
     ] {
-        let result = judge::judge(&history(words)).unwrap();
-        assert_eq!(result.ruling, verdict, "{words}: {}", result.message);
-        assert!(result.message.contains(text), "{words}: {}", result.message);
+        let history = history(words);
+        let result = judge::judge(&history).unwrap();
+        let said = format!("{result:?} {}", json!(judge::facts(&history)));
+        assert!(result.ruling == verdict && said.contains(text), "{words}: {said}");
     }
 }
 

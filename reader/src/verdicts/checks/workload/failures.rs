@@ -10,6 +10,7 @@ use history::{History, Operation};
 use records::values::text::label;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use workloads::api::Difference;
 use workloads::{AnomalySummary, JudgeOptions, Rule, Workload};
 
 /// On how many keys a counterexample is sought for a kind that has none.
@@ -86,6 +87,12 @@ impl Occurrence {
         let may_follow_from_loss = rule == Some(Rule::DependencyCycle)
             || name == checker::transactions::AnomalyKind::LostUpdate.name();
         Self::new("anomaly", name, &workloads::anomaly_in_words(name), may_follow_from_loss)
+    }
+
+    /// Each path is a failure of its own, so that a harmless difference hides no other.
+    pub(super) fn of_difference(difference: &Difference) -> Self {
+        let title = format!("states differ at {}", label(&difference.signature, 120));
+        Self::new(Rule::StateDiffers.code(), &difference.signature, &title, false)
     }
 
     /// Describes a wrong answer that has no counterexample.

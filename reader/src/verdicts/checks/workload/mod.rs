@@ -1,5 +1,6 @@
 //! Checks a history against the specification of its workload. Only this check proves violations with a counterexample.
 
+mod api;
 mod durability;
 mod failures;
 mod levels;
@@ -61,6 +62,7 @@ pub(crate) fn workload(
     for (name, value) in workload.facts(facts.history, options) {
         check = check.fact(name, value);
     }
+    api::warn_of_gaps(&mut check);
     let check = downgrade_if_weak(check, workload, facts);
     Ok((wrong_answers::invalidate_on_wrong_answer(check, workload, facts), orders))
 }
@@ -82,6 +84,10 @@ fn classify(
     let mut occurrences = Vec::from_iter(
         violations.map(|(violation, rule)| Occurrence::of_violation(violation, *rule, &answers)),
     );
+    if rules.contains(&Some(Rule::StateDiffers)) {
+        let differences = workloads::api::differences(facts.history);
+        occurrences = differences.iter().map(Occurrence::of_difference).collect();
+    }
     advice.resize(occurrences.len(), 0);
     let mut unproven = Vec::new();
     for examples in failures::unproven_kinds(&answers, &occurrences) {

@@ -1,0 +1,19 @@
+//! Says what a run of the workload `api` has not tested.
+
+use crate::verdicts::fact::FactKey;
+use crate::verdicts::{Check, Verdict};
+use workloads::api::listed;
+
+const GAPS: [(FactKey<Vec<String>>, &str); 2] = [
+    (FactKey::new("never_accepted"), "these requests were never accepted"),
+    (FactKey::new("self_changing"), "these fields changed by themselves, and were left out"),
+];
+
+pub(super) fn warn_of_gaps(check: &mut Check) {
+    for (fact, text) in GAPS {
+        let items = check.get(fact).unwrap_or_default();
+        if !items.is_empty() && check.verdict != Verdict::Invalid {
+            check.warnings.push(format!("{text}: {}", listed(&items)));
+        }
+    }
+}
