@@ -37,13 +37,13 @@ def kind(retention: str) -> Message:
         "delete-message": api("STREAM.MSG.DELETE.{object}", '"seq":{seq},"no_erase":{keeps}', seq=[1, 2, 3, 5], keeps=[True, False]),
         "add-consumer": api("CONSUMER.DURABLE.CREATE.{object}.{name}", consumer, name=CONSUMERS, acks=["explicit", "all"], option=OPTIONS),
         "delete-consumer": api("CONSUMER.DELETE.{object}.{name}", name=CONSUMERS),
-        "next": {"command": "nats consumer next {object} {name} {reply}", "args": {"name": CONSUMERS, "reply": list(REPLIES)}},
+        "next": {"command": "nats consumer next {object} {name} {reply}", "args": {"name": CONSUMERS, "reply": list(REPLIES)}, "weight": 2},
     }
     return {
         "create": api("STREAM.CREATE.{object}", stream, limit=LIMITS),
         "drop": api("STREAM.DELETE.{object}"),
         "requests": requests,
-        "ignore": ["/**/ts", "/**/created", "/**/last_active", "/first_ts", "/last_ts", "/**/metadata"],
+        "ignore": ["/**/ts", "/**/created", "/**/last_active", "/**/metadata"],
         "show": "nats stream info {object}; nats consumer report {object}",
     }
 
@@ -91,11 +91,18 @@ class Client:
         return {}
 
     async def state(self, stream: str) -> Message | None:
-        info = await self.ask(f"$JS.API.STREAM.INFO.{stream}", '{"deleted_details":true,"subjects_filter":">"}')
+        info = await self.ask(f"$JS.API.STREAM.INFO.{stream}", '{"deleted_details":true}')
         if info.get("error", {}).get("code") == 404:
             return None
         consumers = (await self.ask(f"$JS.API.CONSUMER.LIST.{stream}"))["consumers"]
-        return {**info["state"], "config": info["config"], "consumers": {consumer["name"]: consumer for consumer in consumers}}
+        # Each differing field is a failure of its own, so the counts that follow from the messages are left out.
+        first, last = info["state"]["first_seq"] or 1, info["state"]["last_seq"]
+        return {
+            "messages": [seq for seq in range(first, last + 1) if seq not in info["state"].get("deleted", [])],
+            "last_seq": last,
+            "config": info["config"],
+            "consumers": {consumer["name"]: consumer for consumer in consumers},
+        }
 
 
 client, loop = Client(read_init()), asyncio.new_event_loop()
