@@ -23,7 +23,11 @@ fn input(workload: &str, operations: &str, polls: &[(u64, &str, &str, u64)]) -> 
         let words: Vec<&str> = operation.split(' ').collect();
         let (f, key) = words[0].split_once('@').unwrap_or((words[0], "k7"));
         let (node, f) = f.split_once(':').unwrap_or((if f == "read" { "n2" } else { "n1" }, f));
-        let end = if words.contains(&"mismatch") { "fail" } else { "ok" };
+        let end = match words.get(2) {
+            Some(&"mismatch") => "fail",
+            Some(&"timeout") => "info",
+            _ => "ok",
+        };
         for (index, (kind, value)) in
             (2 * process..).zip([("invoke", words[1]), (end, words[words.len() - 1])])
         {
@@ -272,6 +276,26 @@ fn a_write_is_lost_only_if_it_never_shows_again_and_no_node_has_it() {
     assert!(untested.headline == stale && untested.reasons.concat().contains("may be lost"));
     let at_follower = explain("kv", "write 1; write 2; n3:read null 1", &polls);
     assert!(!at_follower.reasons.concat().contains("lost"));
+}
+
+#[test]
+fn every_violation_has_a_kind_or_is_said_to_have_none() {
+    // Either the first read is stale, or the delete has happened and the second one is.
+    let ambiguous = "write 1; delete null timeout null; read null; write@x 2; n1:read null 1";
+    let beside_stale = format!("{ambiguous}; read@x null; n1:read@x null 2");
+    for (workload, operations, expected) in [
+        ("kv", ambiguous, "missed-write"),
+        ("kv", &beside_stale, "stale-read"),
+        ("kv", "read null; read null 5", "unwritten-state"),
+        ("queue", "enqueue 1; dequeue null 1; dequeue null 1", "message-repeated"),
+        ("queue", "enqueue 1; drain null []", "message-lost"),
+        ("queue", "enqueue 1; dequeue null; dequeue null 1", "illegal-order"),
+        ("append", r#"txn [["append","x",1]]; txn [["r","x",[1,1]]]"#, "anomaly"),
+    ] {
+        let found = crate::verdicts::failures::failures(&judged(workload, operations, &[]));
+        let kinds = Vec::from_iter(found.into_iter().map(|failure| failure.signature.kind));
+        assert_eq!(kinds, [expected], "{operations}");
+    }
 }
 
 #[test]

@@ -54,12 +54,16 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
         }
     }
     counts.retain(|_, (returned, all)| *returned * VOID_AT_ONE_IN < *all);
+    // A miss without a sign is taken for a stale read if another one is proven to be, or if nothing raises a doubt.
+    let has_stale_read = scan.missed.iter().any(|change| change.has_returned);
+    let has_doubt = !counts.is_empty() || scan.missed.iter().all(|change| change.is_ambiguous);
     let mut answers = Vec::new();
     for (change, signs) in scan.missed.iter().zip(signs) {
         let kind = match signs.into_iter().find(|sign| counts.contains_key(sign)) {
             Some(sign) if !change.has_returned => {
                 cluster.evidence(sign).map_or(AnswerKind::MissedWrite, AnswerKind::LostWrite)
             }
+            None if has_doubt && !has_stale_read => AnswerKind::MissedWrite,
             _ => AnswerKind::StaleRead { is_proven: change.has_returned },
         };
         for &operation in &change.misses {
@@ -159,6 +163,7 @@ impl Cluster {
             ];
             signs.extend(found.into_iter().filter(|(_, holds)| *holds).map(|(sign, _)| sign));
         }
+        signs.retain(|sign| !change.is_ambiguous || *sign == Sign::Outage);
         signs
     }
 

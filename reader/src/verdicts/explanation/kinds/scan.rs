@@ -44,6 +44,13 @@ pub(super) struct Sighting<'a> {
     latest: u64,
 }
 
+impl Sighting<'_> {
+    /// The initial value has the period from 0 to 0. It is older even than a write that began at 0.
+    fn is_older_than(&self, other: &Sighting<'_>) -> bool {
+        self.latest < other.earliest || (self.latest == 0 && other.latest > 0)
+    }
+}
+
 /// A change, with the answers that lack it.
 pub(super) struct MissedChange<'a> {
     /// The operation that last made or showed the change before it was missed.
@@ -51,6 +58,8 @@ pub(super) struct MissedChange<'a> {
     pub(super) misses: Vec<&'a Operation>,
     /// Whether the change showed again after these misses.
     pub(super) has_returned: bool,
+    /// Whether real time does not show which value is the older one. The earlier answer may be the wrong one then.
+    pub(super) is_ambiguous: bool,
     /// Whether a failed write explains the first miss, if it took effect.
     follows_refusal: bool,
 }
@@ -160,6 +169,7 @@ impl<'a> Scan<'a> {
                     last_seen,
                     misses: Vec::new(),
                     has_returned,
+                    is_ambiguous: false,
                     follows_refusal: false,
                 };
                 // A loss makes all later sums wrong, whereas each stale read stands alone.
@@ -176,8 +186,13 @@ impl<'a> Scan<'a> {
     /// If the system is seen to apply failed writes, lets them explain the misses that they can. A failed delete that
     /// takes effect would otherwise look like a loss.
     pub(super) fn attribute_to_refusals(&mut self) {
-        if self.impossible.iter().any(|answer| answer.kind == AnswerKind::RefusedChange) {
-            self.missed.retain(|change| change.has_returned || !change.follows_refusal);
+        if self.impossible.iter().all(|answer| answer.kind != AnswerKind::RefusedChange) {
+            return;
+        }
+        let explained =
+            self.missed.extract_if(.., |change| change.follows_refusal && !change.has_returned);
+        for miss in Vec::from_iter(explained.flat_map(|change| change.misses)) {
+            self.add_impossible(miss, AnswerKind::RefusedChange);
         }
     }
 
@@ -207,21 +222,12 @@ impl<'a> Scan<'a> {
         // The value that a refused compare-and-set has found is unknown.
         let refused = known_miss.filter(|miss| has_failed(miss));
         found.extend(refused.map(|operation| Sighting { operation, earliest: 0, latest: 0 }));
-        let acknowledged = writes.iter().filter(|(write, _)| answer(write).is_some());
-        let made = acknowledged.map(|&(operation, _)| Sighting {
-            operation,
-            earliest: operation.start,
-            latest: end(operation),
-        });
-        let newest = Timeline::new(
-            made.chain(found.iter().copied()).map(|sighting| (end(sighting.operation), sighting)),
-            |a, b| std::cmp::max_by_key(a, b, |sighting| sighting.earliest),
-        );
+        let newest = newest_values(writes, &found);
         let missed_by = |read: &Sighting<'_>| {
             let is_known = known_miss.is_some_and(|miss| miss.index == read.operation.index);
             newest
                 .before(read.operation.start)
-                .filter(|change| is_known || change.earliest > read.latest)
+                .filter(|change| is_known || read.is_older_than(change))
         };
         found.sort_by_key(|read| read.operation.start);
         let fresh = Vec::from_iter(found.iter().copied().filter(|read| missed_by(read).is_none()));
@@ -229,22 +235,41 @@ impl<'a> Scan<'a> {
         let values: HashMap<u64, &Value> =
             reads.iter().map(|(read, value)| (read.index, *value)).collect();
         let mut missed = BTreeMap::new();
-        for (read, change) in
-            found.iter().filter_map(|read| Some((read.operation, missed_by(read)?)))
-        {
-            let last_seen = change.operation;
-            let has_returned = returns.shows_again(change, read)
-                || values.get(&read.index).is_some_and(|old| is_refuted(old, read, writes));
-            let refusal =
-                values.get(&read.index).and_then(|value| sources.last_refusal(read, value));
-            let follows_refusal = refusal.is_some_and(|refused| refused >= change.earliest);
-            let change =
-                MissedChange { last_seen, misses: Vec::new(), has_returned, follows_refusal };
-            missed.entry((last_seen.index, has_returned)).or_insert(change).misses.push(read);
+        for sighting in &found {
+            let Some(change) = missed_by(sighting) else { continue };
+            let read = sighting.operation;
+            let old = values.get(&read.index);
+            let is_ambiguous = !sighting.is_older_than(&change);
+            let is_back = returns.shows_again(change, read)
+                || old.is_some_and(|old| is_refuted(old, read, writes));
+            let change = MissedChange {
+                last_seen: change.operation,
+                misses: Vec::new(),
+                has_returned: is_back && !is_ambiguous,
+                is_ambiguous,
+                follows_refusal: old.and_then(|old| sources.last_refusal(read, old))
+                    >= Some(change.earliest),
+            };
+            let group = (change.last_seen.index, change.has_returned, is_ambiguous);
+            missed.entry(group).or_insert(change).misses.push(read);
         }
         self.missed.extend(missed.into_values());
         self.fresh.extend(fresh.into_iter().filter(|read| read.earliest > 0));
     }
+}
+
+/// Returns, for any time, the last sighting of the newest value that was known by then.
+fn newest_values<'a>(writes: &[Access<'a>], found: &[Sighting<'a>]) -> Timeline<Sighting<'a>> {
+    let acknowledged = writes.iter().filter(|(write, _)| answer(write).is_some());
+    let made = acknowledged.map(|&(operation, _)| Sighting {
+        operation,
+        earliest: operation.start,
+        latest: end(operation),
+    });
+    let all = made.chain(found.iter().copied()).map(|sighting| (end(sighting.operation), sighting));
+    Timeline::new(all, |a, b| {
+        std::cmp::max_by_key(a, b, |sighting| (sighting.earliest, sighting.latest > 0))
+    })
 }
 
 /// Knows when each value of a register can have been written.

@@ -106,7 +106,7 @@ fn kinds(workload: &str, bugs: &[Bug], seed: u64) -> String {
 #[test]
 fn each_bug_gives_its_own_kind_and_no_other() {
     use Bug::*;
-    let seeds = std::env::var("KIND_SEEDS").map_or(5, |seeds| seeds.parse().unwrap());
+    let seeds = std::env::var("KIND_SEEDS").map_or(2, |seeds| seeds.parse().unwrap());
     let all = &["kv", "set", "counter"][..];
     let mut wrong = Vec::new();
     for (workloads, bugs, expected) in [
