@@ -143,6 +143,12 @@ impl<'a> FailureGroup<'a> {
         self.latest()[0]
     }
 
+    /// Returns the cause, if it was measured on a run of the night at this index or of a later one.
+    pub(super) fn cause_since(&self, index: usize) -> Option<&'a Measurement> {
+        let mut occurrences = self.nights[index..].iter().flatten();
+        self.cause.filter(|measured| occurrences.any(|seen| seen.run.folder == measured.run))
+    }
+
     /// Returns the titles of the other failures in the runs of the latest night.
     pub(super) fn other_titles(&self) -> BTreeSet<&'a str> {
         let all = self.latest().iter().flat_map(|own| Occurrence::of_run(own.night, own.run));

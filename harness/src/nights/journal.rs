@@ -123,7 +123,7 @@ impl NightJournal {
         RunFolder::at(&self.folder.join(RUNS).join(&run.folder))
     }
 
-    /// Adds the causes that have been measured in the runs of this night to `all`, unless it has them.
+    /// Adds the causes that have been measured in the runs of this night to `all`. Of equal causes, the latest is kept.
     fn add_causes_to(&self, all: &mut Vec<Measurement>) {
         let mut found = self.header.causes.clone();
         for run in self.runs.iter().filter(|run| !run.failures.is_empty()) {
@@ -140,8 +140,11 @@ impl NightJournal {
                 (subject, &cause.id, &cause.needs)
                     == (&new.subject, &new.cause.id, &new.cause.needs)
             };
-            if !all.iter().any(is_same) {
-                all.push(new);
+            match all.iter().position(is_same) {
+                // The names of runs sort by time.
+                Some(index) if all[index].run < new.run => all[index] = new,
+                Some(_) => {}
+                None => all.push(new),
             }
         }
     }

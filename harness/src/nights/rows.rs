@@ -49,7 +49,7 @@ pub(super) struct FailureRow<'a> {
     signature: Option<&'a Signature>,
     #[serde(flatten)]
     pub(super) symptom: &'a Symptom,
-    cause: Option<&'a Measurement>,
+    pub(super) cause: Option<&'a Measurement>,
     /// The first class that the failure was measured to need.
     fault: Option<&'a String>,
     /// The titles of the other failures of these runs.
@@ -155,6 +155,8 @@ impl<'a> FailureRow<'a> {
         let is_left_over =
             episode.gone_before.is_some() && listing.reason == listing_in(episode.first - 1).reason;
         let earlier = nights[..tonight].iter().filter(|night| night.failed > 0);
+        // A failure may come back through another bug.
+        let cause = episode.gone_before.map_or(group.cause, |gone| group.cause_since(gone));
         let id = match (example.failure, listing.reason) {
             (None, Some(_)) => listing.ids[0].to_owned(),
             _ => group.id_in(&journals[tonight].header.plan),
@@ -166,8 +168,8 @@ impl<'a> FailureRow<'a> {
             title: format!("{}: {}", group.subject, example.title()),
             signature: example.failure.map(|failure| &failure.signature),
             symptom: example.symptom(),
-            cause: group.cause,
-            fault: group.cause.and_then(|measured| measured.cause.needs.first()),
+            cause,
+            fault: cause.and_then(|measured| measured.cause.needs.first()),
             also: group.other_titles(),
             runs: group.latest().iter().map(|occurrence| occurrence.run).collect(),
             status: episode.status(tonight, listing.reason.is_some() && !is_left_over),
@@ -238,10 +240,13 @@ impl<'a> FailureRow<'a> {
         notes
     }
 
-    /// Says what was measured, or that the measured cause of the same signature does not apply.
+    /// Says what was measured, or why an earlier cause may not apply.
     fn cause_note(&self) -> Option<String> {
         if let Some(Measurement { cause, run, .. }) = self.cause {
             return Some(format!("{cause} (measured on {run})"));
+        }
+        if self.status == FailureStatus::Back {
+            return Some("unknown; another bug than before may fail in the same way".to_owned());
         }
         let id = self.signature?.id();
         (id != self.group.name)

@@ -205,7 +205,7 @@ impl<'a> NightSummary<'a> {
         if row.status != FailureStatus::Known {
             commands.push(("Logs", format!("harness logs {run}{around}")));
         }
-        if row.group.cause.is_none() {
+        if row.cause.is_none() {
             commands.push(("Shrink", format!("harness shrink {run}{choice}")));
         }
         commands.push(("Retest", format!("harness retest {run}{choice}")));

@@ -127,6 +127,10 @@ fn a_listed_failure_without_its_measured_faults_is_another_one() {
     let text = text(&night, &[]);
     assert!(text.contains(&format!("NEW {}-without-partition", id(STALE))), "{text}");
     assert!(text.contains("1 new, 1 known") && text.contains("Cause: needs partition"), "{text}");
+
+    night.runs[0].folder = "later".to_owned();
+    let fixed = [&[][..], &[STALE]].map(|kinds| planned("", &id(STALE), six_runs(kinds)));
+    assert!(self::text(&night, &fixed).contains("Cause: unknown; another bug"));
 }
 
 #[test]
