@@ -14,6 +14,8 @@ use workloads::Emphasis;
 const LEAST_TIME: Duration = Duration::from_secs(6);
 /// The most time that even the shortest trial has for repeating its faults.
 const REPEAT_TIME: Duration = Duration::from_secs(4);
+/// A class with at most this heal time, such as a partition or a pause, restarts no node.
+const QUICK_HEAL: Duration = Duration::from_millis(100);
 /// The fewest clients that shrinking tries.
 const LEAST_CLIENTS: usize = 2;
 /// The lowest rate that shrinking tries, in operations per second.
@@ -159,6 +161,19 @@ impl Candidate {
         let round = self.faults.iter().map(Entry::latest_end).max().unwrap_or_default();
         let least = LEAST_TIME.max(round + round.min(REPEAT_TIME) + QUIET_TIME);
         Self { time: Duration::from_secs(time.max(least).as_secs()), ..self.clone() }
+    }
+
+    /// Returns a copy in which the faults that restart no node last longer by `extra`, if there are any. A failure that
+    /// needs a request in a brief state, such as a restarted node that is cut off, then becomes frequent.
+    pub(super) fn prolonged(&self, extra: Duration) -> Option<Self> {
+        let mut faults = self.faults.clone();
+        for entry in &mut faults {
+            let class = faults::registry::by_name(&entry.fault);
+            if class.is_some_and(|class| class.heal_time() <= QUICK_HEAL) {
+                entry.duration += extra;
+            }
+        }
+        (faults != self.faults).then(|| self.with_faults(faults))
     }
 
     pub(super) fn classes(&self) -> BTreeSet<String> {

@@ -102,14 +102,16 @@ fn pinned_entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation
 /// Returns the entry of the plan that led to `receipt`. With rounds, it may be an equal entry of another round.
 fn planned_entry<'a>(plan: &'a Plan, receipt: &Receipt) -> Option<&'a Entry> {
     let has_rounds = !plan.rounds.is_empty();
-    plan.schedules().flat_map(|schedule| &schedule.entries).find(|entry| {
+    let similar = plan.schedules().flat_map(|schedule| &schedule.entries).filter(|entry| {
         entry.fault == receipt.fault
             && Some(entry.trigger) == receipt.planned
             && entry.target == receipt.target
             && entry.shape == receipt.shape
             && entry.how == receipt.how
             && (has_rounds || entry.id == receipt.id)
-    })
+    });
+    let measured = between(receipt.injected, receipt.healed.unwrap_or(receipt.injected));
+    similar.min_by_key(|entry| entry.duration.abs_diff(measured))
 }
 
 /// Returns the entry that replays the fault at `position`.
@@ -126,7 +128,7 @@ fn replayed_entry(
     let planned = planned_entry(plan, receipt);
     let earlier_faults = &receipts[..position];
     let target = replayed_target(plan, receipt, observations);
-    // The rounds that a run has chosen itself are not in its plan.
+    // The rounds that a run has chosen itself name their nodes, and have no `same_as`.
     let is_nested =
         plan.pacing.explores && earlier_faults.iter().any(|earlier| encloses(earlier, receipt));
     let reuses_nodes = is_nested
@@ -271,9 +273,15 @@ fn duration(plan: &Plan, receipt: &Receipt, planned: Option<&Entry>) -> Duration
         (Some(from), Some(to)) => Some(between(from, to)),
         _ => None,
     };
+    let is_recorded =
+        planned.is_some_and(|entry| plan.strikes.iter().any(|round| round.entries.contains(entry)));
     let planned = planned.map(|entry| entry.duration);
-    // In rounds, `planned` may be a similar entry of another round.
-    let duration = if plan.rounds.is_empty() { planned.or(measured) } else { measured.or(planned) };
+    // A drawn round may have been scaled, or `planned` may be a similar entry of another one.
+    let duration = if plan.rounds.is_empty() || is_recorded {
+        planned.or(measured)
+    } else {
+        measured.or(planned)
+    };
     let duration = duration.unwrap_or(plan.election).max(Duration::from_millis(1));
     // A restart may take far longer than the failover that the fault waited for.
     match receipt.failover() {

@@ -109,7 +109,7 @@ impl<'a> RealTrials<'a> {
     /// Returns the time that is left for trials with this goal. The search leaves some to the confirmation.
     fn time_left(&self, goal: Goal) -> Duration {
         let reserve = match goal {
-            Goal::Reproduce | Goal::Reduce => self.measured.reserve(self.jobs.limit()),
+            Goal::Search => self.measured.reserve(self.jobs.limit()),
             Goal::Confirm | Goal::Control => Duration::ZERO,
         };
         self.args.budget.saturating_sub(self.start.elapsed() + reserve)
@@ -231,7 +231,7 @@ fn next_trial(trials: &[Trial], running: &[usize]) -> Option<usize> {
     let waiting = open.clone().filter(|at| running[*at] < trials[*at].missing_runs());
     // A job that would be idle starts the second run that a variant needs to be accepted.
     let mut ahead = open
-        .filter(|at| trials[*at].goal == Goal::Reduce && running[*at] + trials[*at].runs() == 1);
+        .filter(|at| trials[*at].goal == Goal::Search && running[*at] + trials[*at].runs() == 1);
     waiting.min_by_key(|at| Reverse(trials[*at].hits)).or_else(|| ahead.next())
 }
 
@@ -275,7 +275,7 @@ impl Trials for RealTrials<'_> {
     }
 
     fn has_time(&self) -> bool {
-        !self.time_left(Goal::Reduce).is_zero()
+        !self.time_left(Goal::Search).is_zero()
     }
 
     fn longest_confirmation(&self) -> Duration {

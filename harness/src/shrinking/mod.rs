@@ -72,6 +72,7 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
     let calm = Candidate::from_plan(plan);
     let schedules = episodes::schedules(plan, receipts, &observations);
     let mut starts = Vec::from_iter(schedules.into_iter().map(|faults| calm.with_faults(faults)));
+    starts.splice(0..0, starts.first().and_then(|last| last.prolonged(plan.attempt * 2)));
     let stretch = calm.stretch(plan);
     let position = starts.len().min(LIKELIEST_STARTS);
     starts.splice(position..position, [calm].into_iter().chain(stretch));
@@ -99,6 +100,7 @@ fn read_run(folder: &RunFolder, typed: Option<&str>) -> Result<FailedRun, Failur
     let mut plan = Plan::from(judging::read_plan(folder)?);
     plan.base_directory = judging::original_directory(folder);
     plan.check()?;
+    plan.strikes = records::moments::read(folder)?.unwrap_or_default().strikes;
     let schedule = match wanted == failures[0] {
         true => folder.shrunk_schedule(),
         false => folder.shrunk_schedule_of(&wanted.id()),

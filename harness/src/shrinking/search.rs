@@ -73,30 +73,20 @@ impl Search<'_> {
 
     /// Returns the trial of a candidate that fails often, or else of one that has failed at least once.
     fn reproduce(&mut self, starts: &[Candidate]) -> Result<Option<Trial>, Failure> {
-        let mut open = Vec::new();
-        for factor in TIME_FACTORS {
-            open.extend(starts.iter().map(|start| Variant::from(longer(start, factor))));
+        let mut queue = Vec::new();
+        for (rank, start) in (1_u32..).zip(starts) {
+            queue.extend(TIME_FACTORS.map(|factor| (rank, longer(start, factor))));
         }
-        let mut rare = None;
-        loop {
-            let trials = self.race(Goal::Reproduce, open)?;
-            let undecided = trials.iter().filter(|trial| trial.missing_runs() > 0);
-            open = undecided.map(|trial| trial.candidate.clone().into()).collect();
-            let Some(once) = winner(trials) else { return Ok(rare) };
-            // The candidate can fail. Lengthen its runs until it fails often.
-            for factor in [2, 6] {
-                let extended = longer(&once.candidate, factor);
-                if let Some(often) = winner(self.race(Goal::Reduce, [extended.into()])?) {
-                    return Ok(Some(often));
-                }
-            }
-            rare.get_or_insert(once);
-        }
+        // A likely start gets its longer runs before an unlikely one gets any.
+        queue.sort_by_key(|(rank, candidate)| candidate.time * *rank);
+        let variants = queue.into_iter().map(|(_, candidate)| candidate.into());
+        let failed = self.race(Goal::Search, variants)?.into_iter().filter(|trial| trial.hits > 0);
+        Ok(failed.rev().max_by_key(|trial| (trial.is_accepted(), trial.hits)))
     }
 
     /// Returns `start` and the trials of ever smaller variants that fail often.
     fn reduce(&mut self, start: Trial) -> Result<Vec<Trial>, Failure> {
-        let longest = start.candidate.time;
+        let longest = longer(&start.candidate, TRIAL_MARGIN).time;
         let mut best = start.candidate.clone();
         let mut accepted = vec![start];
         let mut rejected = BTreeSet::new();
@@ -108,7 +98,7 @@ impl Search<'_> {
                 for variant in &mut variants {
                     variant.candidate = variant.candidate.lasting(time);
                 }
-                let trials = self.race(Goal::Reduce, variants)?;
+                let trials = self.race(Goal::Search, variants)?;
                 let decided = trials.iter().filter(|trial| trial.missing_runs() == 0);
                 rejected.extend(decided.map(|trial| trial.change.clone()));
                 let Some(smaller) = winner(trials) else { break };

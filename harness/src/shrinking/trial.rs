@@ -16,10 +16,8 @@ pub(super) const CONTROL_RUNS: usize = 3;
 /// What a trial asks about its candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Goal {
-    /// Does it fail at all?
-    Reproduce,
     /// Does it fail in most runs?
-    Reduce,
+    Search,
     /// How many of ten runs fail?
     Confirm,
     /// Does it fail in no run, or in most?
@@ -72,8 +70,7 @@ impl Trial {
     /// Returns whether the search goes on with this candidate.
     pub(super) fn is_accepted(&self) -> bool {
         match self.goal {
-            Goal::Reproduce => self.hits > 0,
-            Goal::Reduce | Goal::Control => self.hits >= self.misses + LEAD,
+            Goal::Search | Goal::Control => self.hits >= self.misses + LEAD,
             Goal::Confirm => false,
         }
     }
