@@ -4,11 +4,12 @@ use crate::batch::RunCommand;
 use faults::{Entry, LoadChange, LoadMix, PartitionShape, Target, Trigger};
 use reader::output::terminal::status::count;
 use records::values::duration;
-use runner::plans::Plan;
+use runner::plans::{Plan, schedule_text, scripts_text};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use workloads::Emphasis;
+use workloads::api::Script;
 
 /// The minimum work phase of a trial.
 const LEAST_TIME: Duration = Duration::from_secs(6);
@@ -34,6 +35,10 @@ pub(super) struct Candidate {
     pub(super) nodes: u16,
     pub(super) time: Duration,
     pub(super) election: Duration,
+    /// What the objects of the workload `api` get in place of drawn requests.
+    pub(super) scripts: Vec<Script>,
+    /// The shortest script that has failed, as the server's own commands.
+    pub(super) commands: Vec<String>,
     /// The flags that are not shrunk.
     pub(super) fixed: RunCommand,
 }
@@ -133,6 +138,8 @@ impl Candidate {
             nodes: plan.nodes,
             time: LEAST_TIME,
             election: plan.election,
+            scripts: plan.scripts.clone(),
+            commands: Vec::new(),
             fixed: fixed_flags(plan),
         }
     }
@@ -176,6 +183,10 @@ impl Candidate {
         (faults != self.faults).then(|| self.with_faults(faults))
     }
 
+    pub(super) fn schedule_text(&self) -> String {
+        schedule_text(&self.faults) + &scripts_text(&self.scripts)
+    }
+
     pub(super) fn classes(&self) -> BTreeSet<String> {
         self.faults.iter().map(|entry| entry.fault.clone()).collect()
     }
@@ -204,10 +215,15 @@ impl Candidate {
 
     /// Describes the size, such as `1 fault, 5 clients, 2 keys, 3 nodes`.
     pub(super) fn size(&self) -> String {
+        let work = match &self.scripts[..] {
+            [] => (self.keys, "key"),
+            [script] => (script.steps.len(), "request"),
+            scripts => (scripts.len(), "script"),
+        };
         let parts = [
             (self.faults.len(), "fault"),
             (self.clients, "client"),
-            (self.keys, "key"),
+            work,
             (self.nodes.into(), "node"),
         ];
         parts.map(|(number, noun)| count(number as u64, noun)).join(", ")

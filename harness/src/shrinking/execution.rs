@@ -1,5 +1,6 @@
 //! Runs candidates on real nodes with different seeds, and counts how often the wanted failure recurs.
 
+use super::requests;
 use super::trial::{CONFIRMATIONS, Goal, Trial, Trials};
 use crate::args::ShrinkArgs;
 use crate::batch::{Jobs, RunPool, Throttle};
@@ -12,7 +13,6 @@ use records::values::duration;
 use records::values::exit::{Exit, Failure};
 use records::{RunFolder, causes, list_runs, write_unmasked};
 use runner::plans::Subject;
-use runner::plans::schedule_text;
 use std::cmp::Reverse;
 use std::fs;
 use std::path::PathBuf;
@@ -156,7 +156,7 @@ impl<'a> RealTrials<'a> {
     fn prepare(&mut self, trial: &mut Trial, position: usize) -> Result<(), Failure> {
         let quiet = self.args.output.quiet;
         let schedule = self.schedule(position);
-        write_unmasked(&schedule, &schedule_text(&trial.candidate.faults))?;
+        write_unmasked(&schedule, &trial.candidate.schedule_text())?;
         let name = if trial.change.is_empty() { describe(trial) } else { trial.change.clone() };
         match (trial.candidate.command(&schedule).resolve(&mut self.known), trial.goal) {
             (Err(failure), _) => {
@@ -184,6 +184,10 @@ impl<'a> RealTrials<'a> {
         let found = failures(&document);
         if let Some(seen) = self.wanted.among(&found) {
             trial.hits += 1;
+            if !trial.candidate.scripts.is_empty() {
+                let folder = RunFolder::at(&self.folder.join(&document.run));
+                trial.difference = requests::difference(&folder, seen);
+            }
             // The time of a sign includes the start of the cluster, so both values are upper bounds.
             let work = Duration::from_secs_f64(document.seconds.work);
             let delay = seen.time.map_or(work, |time| work.min(Duration::from_nanos(time.0)));

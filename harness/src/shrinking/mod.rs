@@ -7,12 +7,13 @@
 //! `episodes` extracts the faults that preceded the failure. `search` looks for a subset that reproduces the failure,
 //! and then tries the smaller variants that `candidate` offers. `trial` says how many runs decide about a variant, and
 //! `execution` starts them, with the same command that the user gets. `steps` describes the result in prose, and
-//! `publish` writes and prints it.
+//! `publish` writes and prints it. `requests` shortens what an object of the workload `api` gets.
 
 mod candidate;
 mod episodes;
 mod execution;
 mod publish;
+mod requests;
 mod search;
 mod steps;
 mod trial;
@@ -69,7 +70,12 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
     if let Some(first_sign) = wanted.time {
         receipts.retain(|receipt| receipt.injected <= first_sign);
     }
-    let calm = Candidate::from_plan(plan);
+    let mut calm = Candidate::from_plan(plan);
+    if plan.workload == workloads::api::NAME
+        && let Some(difference) = requests::difference(folder, wanted)
+    {
+        calm = requests::repeating(&calm, difference);
+    }
     let schedules = episodes::schedules(plan, receipts, &observations);
     let mut starts = Vec::from_iter(schedules.into_iter().map(|faults| calm.with_faults(faults)));
     starts.splice(0..0, starts.first().and_then(|last| last.prolonged(plan.attempt * 2)));

@@ -14,7 +14,7 @@ use records::causes::{self, MeasuredCause};
 use records::values::exit::{Exit, Failure};
 use records::values::text::printable;
 use records::{RunFolder, point_latest, write_text, write_unmasked};
-use runner::plans::{Plan, schedule_text};
+use runner::plans::Plan;
 use std::path::{Path, PathBuf};
 
 /// The run that is shrunk.
@@ -89,7 +89,7 @@ pub(super) fn publish(shrunk: &Shrunk, run: &FailedRun, is_json: bool) -> Result
     let shown = path.strip_prefix(here).unwrap_or(path);
     let command = candidate.command(shown).to_string();
     let result = result(confirmation, shown)?;
-    let schedule = schedule_text(&candidate.faults);
+    let schedule = candidate.schedule_text();
     write_unmasked(path, &format!("# {result}:\n# {command}\n{schedule}"))?;
     let example = confirmation.example.as_ref().unwrap_or(&run.document);
     let steps = steps_to(example, candidate, run);
@@ -97,6 +97,7 @@ pub(super) fn publish(shrunk: &Shrunk, run: &FailedRun, is_json: bool) -> Result
     for (number, step) in (1..).zip(&steps) {
         list += &format!("{number}. {}\n", escape(step));
     }
+    list += &commands_text(candidate);
     let page = format!("# Steps to reproduce\n\n{list}\n{result}:\n\n    {command}\n");
     write_text(&path.with_extension("md"), &page)?;
     let cause = record_cause(shrunk, run)?;
@@ -104,13 +105,22 @@ pub(super) fn publish(shrunk: &Shrunk, run: &FailedRun, is_json: bool) -> Result
         let document = serde_json::json!({
             "format": 1, "runs": confirmation.runs(), "failures": confirmation.hits, "faults": candidate.faults.len(),
             "schedule": path.to_string_lossy(), "command": command, "steps": steps, "example": example.run,
-            "id": run.wanted.id(), "cause": cause,
+            "id": run.wanted.id(), "cause": cause, "commands": candidate.commands,
         });
         format!("{document:#}\n")
     } else {
         terminal_text(shrunk, cause, &steps, &result, &shown.with_extension("md"), &command)
     };
     Ok(terminal::print(&text, if shrunk.is_complete() { Exit::Valid } else { Exit::Unknown }))
+}
+
+/// Lists the commands of a script. They are not wrapped, so that they can be pasted.
+fn commands_text(candidate: &Candidate) -> String {
+    if candidate.commands.is_empty() {
+        return String::new();
+    }
+    let lines = candidate.commands.iter().map(|command| format!("    {}\n", printable(command)));
+    format!("\nThe commands for one object:\n\n{}", String::from_iter(lines))
 }
 
 /// Formats the numbered steps for the terminal, followed by the result and the command that repeats the failure.
@@ -127,7 +137,7 @@ fn terminal_text(
     for (number, step) in (1..).zip(steps) {
         lines.push(style.labelled(&format!("{number}."), &printable(step)));
     }
-    lines.push(String::new());
+    lines.push(commands_text(&shrunk.confirmation.candidate));
     let label = if shrunk.is_complete() { "Shrunk" } else { "Unfinished" };
     lines.push(style.labelled(label, result));
     lines.extend(cause.map(|cause| style.labelled("Cause", &printable(&cause.to_string()))));

@@ -5,6 +5,7 @@
 //! search backtracks. Finally, control runs leave out each class of faults, to measure whether the failure needs it.
 
 use super::candidate::{Candidate, Variant};
+use super::requests;
 use super::trial::{CONTROL_RUNS, Goal, Trial, Trials};
 use records::values::exit::Failure;
 use std::collections::BTreeSet;
@@ -47,6 +48,7 @@ pub(super) fn shrink(
 ) -> Result<Option<Shrunk>, Failure> {
     let mut search = Search { trials, sufficient: BTreeSet::new() };
     let Some(start) = search.reproduce(starts)? else { return Ok(None) };
+    let start = search.reduce_requests(start)?;
     let accepted = search.reduce(start)?;
     let confirmation = search.confirm(&accepted)?;
     search.measure_needs(confirmation).map(Some)
@@ -82,6 +84,16 @@ impl Search<'_> {
         let variants = queue.into_iter().map(|(_, candidate)| candidate.into());
         let failed = self.race(Goal::Search, variants)?.into_iter().filter(|trial| trial.hits > 0);
         Ok(failed.rev().max_by_key(|trial| (trial.is_accepted(), trial.hits)))
+    }
+
+    /// Shortens the script of `start`, if it has one, for as long as some part of it fails.
+    fn reduce_requests(&mut self, mut start: Trial) -> Result<Trial, Failure> {
+        while let Some(parts) = requests::with_parts(&start.candidate) {
+            let failed = winner(self.race(Goal::Search, [parts.into()])?);
+            let Some(shortest) = failed.and_then(|trial| trial.difference) else { break };
+            start.candidate = requests::repeating(&start.candidate, shortest);
+        }
+        Ok(start)
     }
 
     /// Returns `start` and the trials of ever smaller variants that fail often.

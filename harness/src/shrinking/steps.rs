@@ -115,6 +115,9 @@ fn clients(candidate: &Candidate, plan: &Plan) -> String {
             candidate.fixed.value("workload").unwrap_or_default()
         );
     }
+    if !candidate.commands.is_empty() {
+        return "Send the commands below to one new object after another, and compare each object's state on all nodes and over time.".to_owned();
+    }
     let functions =
         plan.workload().map(|workload| plan.functions(workload).join(", ")).unwrap_or_default();
     let workload = &plan.workload;

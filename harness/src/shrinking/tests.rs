@@ -102,6 +102,23 @@ fn exactly_what_a_certain_bug_needs_remains() {
 }
 
 #[test]
+fn some_part_of_a_script_keeps_the_needed_requests_until_only_they_remain() {
+    use workloads::api::{Script, Step};
+    let step = |number: u8| Step { name: number.to_string(), args: Default::default() };
+    let needed = [3, 17, 18, 40, 79].map(step);
+    let mut candidate = start(&["kill"]);
+    candidate.scripts = vec![Script { kind: String::new(), steps: (0..80).map(step).collect() }];
+    for _ in 0..16 {
+        let parts = super::requests::with_parts(&candidate).unwrap().scripts.into_iter();
+        let failed = parts.filter(|part| needed.iter().all(|step| part.steps.contains(step)));
+        if let Some(shortest) = failed.min_by_key(|part| part.steps.len()) {
+            candidate.scripts = vec![shortest];
+        }
+    }
+    assert_eq!(candidate.scripts[0].steps, needed);
+}
+
+#[test]
 fn control_runs_that_tested_nothing_show_no_need() {
     let shrunk = SimulatedBug { is_tested: false, ..SimulatedBug::new(0, 100) }.shrunk();
     assert!(shrunk.is_complete() && shrunk.needs.is_empty());

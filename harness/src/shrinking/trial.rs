@@ -4,6 +4,7 @@ use super::candidate::{Candidate, Variant};
 use reader::verdicts::VerdictDocument;
 use records::values::exit::Failure;
 use std::time::Duration;
+use workloads::api::Difference;
 
 /// How many runs confirm the result, and how many of them must fail.
 pub(super) const CONFIRMATIONS: usize = 10;
@@ -40,6 +41,8 @@ pub(super) struct Trial {
     pub(super) slowest: Duration,
     /// The verdict of that slowest run.
     pub(super) example: Option<VerdictDocument>,
+    /// The proof with the fewest requests, if the candidate has scripts.
+    pub(super) difference: Option<Difference>,
     /// Whether the candidate cannot run. For example, its faults may exceed the budget of a smaller cluster.
     pub(super) is_refused: bool,
 }
@@ -55,6 +58,7 @@ impl Trial {
             passes: 0,
             slowest: Duration::ZERO,
             example: None,
+            difference: None,
             is_refused: false,
         }
     }
@@ -70,6 +74,8 @@ impl Trial {
     /// Returns whether the search goes on with this candidate.
     pub(super) fn is_accepted(&self) -> bool {
         match self.goal {
+            // One failed run names the script to go on with.
+            Goal::Search if self.candidate.scripts.len() > 1 => self.hits > 0,
             Goal::Search | Goal::Control => self.hits >= self.misses + LEAD,
             Goal::Confirm => false,
         }
