@@ -97,9 +97,9 @@ pub(super) fn junit(summary: &NightSummary<'_>) -> String {
     } else {
         Verdict::Unknown
     };
-    let gaps = summary.gaps.iter().map(|gap| format!("not tested: {gap}"));
-    let lines = gaps.chain(summary.warnings.iter().cloned()).collect();
-    cases.push(TestCase { lines, ..TestCase::new("night", verdict, &summary.counts()) });
+    let lines = summary.gaps.iter().map(|gap| format!("not tested: {gap}")).collect();
+    let message = [&[summary.counts()][..], &summary.warnings].concat().join(" · ");
+    cases.push(TestCase { lines, ..TestCase::new("night", verdict, &message) });
     junit::suite("nightly", &summary.name, &cases)
 }
 
