@@ -95,7 +95,7 @@ fn the_crash_of_the_only_serving_node_is_not_told_as_a_crash_of_all() {
         .run("--time 6s --keys 30")
         .expect(Exit::Invalid);
     let told = serde_json::to_string(run.verdict()).unwrap();
-    assert!(told.contains("only by n1, which had crashed"), "{told}");
+    assert!(told.contains("Every node that served clients had been down"), "{told}");
 }
 
 /// Returns a fixed primary whose replica n2 is a candidate from the start.

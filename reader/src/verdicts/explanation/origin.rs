@@ -17,7 +17,7 @@ use crate::verdicts::{
 };
 use faults::{NodeKind, Receipt};
 use history::{Nanos, NodeId};
-use records::Observation;
+use records::{Observation, Observed};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -196,14 +196,19 @@ impl Origin {
             self.nodes.extend(check.failed_nodes());
             self.nodes.extend(rows.iter().filter_map(|row| row.node));
         }
-        let from = if check.is(CheckName::Recovery) {
-            last_served(self.nodes.first().copied(), to, facts)
-        } else if check.reason() == Some(Reason::DifferentStates) {
-            divergence::earliest_start(facts)
-        } else {
-            contradicted(check).or(rows.first()).map(|row| row.invoked)
+        let node = self.nodes.first().copied();
+        let (nodes, from): (&[NodeId], _) = match check.reason() {
+            Some(Reason::NodeBehind) => (&[], last_advance(node, facts)),
+            // If only two replicas were compared, either may be the wrong one.
+            Some(Reason::DifferentStates) if self.nodes.len() == 2 => {
+                (&self.nodes, divergence::earliest_start(facts))
+            }
+            Some(Reason::DifferentStates) => (node.as_slice(), divergence::earliest_start(facts)),
+            _ if check.is(CheckName::Recovery) => (&self.nodes, last_served(node, to, facts)),
+            _ if rows.is_empty() => (&self.nodes, None),
+            _ => (&[], contradicted(check).or(rows.first()).map(|row| row.invoked)),
         };
-        self.prelude = Prelude::new(from, to, facts, receipts);
+        self.prelude = Prelude::new(nodes, from, to, facts, receipts);
         if !check.is(CheckName::Crashes) {
             let recent = Nanos(from.unwrap_or(to).0.saturating_sub(AFTERMATH_NANOS));
             let since = if is_lasting(check) { Nanos(0) } else { recent };
@@ -231,6 +236,15 @@ fn last_served(node: Option<NodeId>, time: Nanos, facts: &Facts<'_>) -> Option<N
         facts.history.operations.iter().filter(|asked| node.is_none() || asked.node == node);
     let served = asked.filter(|operation| answer(operation).is_some());
     served.map(|operation| operation.invoked).rfind(|invoked| *invoked <= time)
+}
+
+/// Returns when a node first reported its highest commit index.
+fn last_advance(behind: Option<NodeId>, facts: &Facts<'_>) -> Option<Nanos> {
+    let polls = facts.observations.iter().filter_map(|poll| match poll.what {
+        Observed::Status { node, commit, .. } if Some(node) == behind => Some((commit, poll.time)),
+        _ => None,
+    });
+    polls.rev().max_by_key(|(commit, _)| *commit).map(|(_, time)| time)
 }
 
 /// Returns whether the cause may lie long before the failure: a replica keeps its damage, and a stuck system stays so.

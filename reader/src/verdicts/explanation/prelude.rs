@@ -1,6 +1,6 @@
 //! Says which faults, restarts and losses of data came before a failure.
 //!
-//! The faults are chosen by their times alone. Whether the failure needs them is for `shrink` to measure.
+//! The faults are chosen by their times and targets alone. Whether the failure needs them is for `shrink` to measure.
 
 use super::effects::{effects, listed};
 use crate::verdicts::evidence::facts::{Facts, Injection};
@@ -36,8 +36,10 @@ pub(super) struct Prelude {
 }
 
 impl Prelude {
-    /// Describes the time before a failure that showed at `to`. Things were last seen to be right at `from`.
+    /// Describes the time before a failure that showed at `to`. Things were last seen to be right at `from`: on
+    /// the failed `nodes`, or in the whole cluster if there are none.
     pub(super) fn new(
+        nodes: &[NodeId],
         from: Option<Nanos>,
         to: Nanos,
         facts: &Facts<'_>,
@@ -45,7 +47,7 @@ impl Prelude {
     ) -> Self {
         let all = effects(facts.injections, facts.observations);
         let earlier = Vec::from_iter(all.into_iter().filter_map(|fault| fault.seen_at(to)));
-        let (named, others) = choose(&earlier, from, to);
+        let (named, others) = choose(&earlier, nodes, from, to);
         let fault = if !named.is_empty() {
             Vec::from_iter(named.iter().map(|fault| describe(fault, receipts, to, facts)))
                 .join("\n")
@@ -76,16 +78,20 @@ impl Prelude {
 }
 
 /// Divides the faults into those to name and the others. A fault that is still in effect counts as the most recent.
-fn choose(
-    faults: &[Injection],
+fn choose<'a>(
+    faults: &'a [Injection],
+    nodes: &[NodeId],
     from: Option<Nanos>,
     to: Nanos,
-) -> (Vec<&Injection>, Vec<&Injection>) {
+) -> (Vec<&'a Injection>, Vec<&'a Injection>) {
     let mut by_end = Vec::from_iter(faults);
     by_end.sort_by_key(|fault| fault.end.map_or(to, |end| end.min(to)));
     let last = by_end.into_iter().rev().take(LAST_FAULTS);
     let since = faults.iter().filter(|fault| from.is_some_and(|from| fault.overlaps(from, to)));
-    let named = Vec::from_iter(since.take(FIRST_FAULTS).chain(last));
+    let hits = |fault: &&Injection| fault.targets().iter().any(|node| nodes.contains(node));
+    let first = since.filter(|fault| nodes.is_empty() || hits(fault)).take(FIRST_FAULTS);
+    let last_restart = faults.iter().filter(hits).rfind(|fault| fault.ends_processes());
+    let named = Vec::from_iter(first.chain(last_restart).chain(last));
     faults.iter().partition(|fault| named.contains(fault))
 }
 

@@ -86,6 +86,8 @@ impl Occurrence {
         };
         let may_follow_from_loss = rule == Some(Rule::DependencyCycle)
             || name == checker::transactions::AnomalyKind::LostUpdate.name();
+        // Process order is a part of real time, and chance decides whether one client shows the anomaly.
+        let name = &name.replace("-process", "-realtime");
         Self::new("anomaly", name, &workloads::anomaly_in_words(name), may_follow_from_loss)
     }
 

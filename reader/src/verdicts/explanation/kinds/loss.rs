@@ -19,6 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A node that takes writes, and that no fault disturbs, is not expected to lag for this long.
 const LONGEST_LAG_NANOS: u64 = 2_000_000_000;
+/// Polls may find a new leader this long after it has first answered.
+const POLL_DELAY_NANOS: u64 = 500_000_000;
 /// A sign is void if one in this many of its changes has shown again.
 const VOID_AT_ONE_IN: usize = 5;
 
@@ -36,6 +38,8 @@ enum Sign {
     Lasting,
     // The remaining signs only raise a doubt.
     NewLeader,
+    /// A node had crashed, and the leadership moved.
+    Failover,
     /// A node had crashed, and the change was missed while no fault was in effect.
     Crash,
     WorkingNode,
@@ -131,7 +135,8 @@ impl Cluster {
         let has_crash = self.faults.iter().any(|fault| {
             fault.ends_processes() && fault.overlaps(last_seen.invoked, first.invoked)
         });
-        let former_leader = self.leader(last_seen);
+        let former_leader = self.leader(last_seen.invoked);
+        let next_leader = self.leader(Nanos(end(first).saturating_add(POLL_DELAY_NANOS)));
         let mut signs = BTreeSet::new();
         for miss in misses {
             let begun =
@@ -145,7 +150,7 @@ impl Cluster {
             };
             let is_working = knows_later(&self.acknowledged);
             let is_calm = is_calm_since(miss.invoked);
-            let leads = miss.node.is_some() && miss.node == self.leader(miss);
+            let leads = miss.node.is_some() && miss.node == self.leader(miss.invoked);
             let is_new_leader = leads && miss.node != former_leader;
             let is_late = miss.start.saturating_sub(since) > LONGEST_LAG_NANOS;
             let found = [
@@ -158,6 +163,7 @@ impl Cluster {
                 (Sign::Overtaken, is_repeated && miss.node.is_some() && knows_later(&self.shown)),
                 (Sign::Lasting, is_late && is_calm && is_working && is_repeated),
                 (Sign::NewLeader, is_new_leader),
+                (Sign::Failover, has_crash && next_leader != former_leader),
                 (Sign::Crash, has_crash && is_calm),
                 (Sign::WorkingNode, is_working),
             ];
@@ -177,13 +183,13 @@ impl Cluster {
             Sign::WorkingLeader => "A new leader missed it after acknowledging later writes",
             Sign::Overtaken => "A node missed it after showing later writes",
             Sign::Lasting => "Seconds later, a node that took writes still missed it",
-            Sign::NewLeader | Sign::Crash | Sign::WorkingNode => return None,
+            Sign::NewLeader | Sign::Failover | Sign::Crash | Sign::WorkingNode => return None,
         };
         Some(clause)
     }
 
-    fn leader(&self, operation: &Operation) -> Option<NodeId> {
-        leader_at(operation.invoked, &self.elections).map(|(_, node)| node)
+    fn leader(&self, time: Nanos) -> Option<NodeId> {
+        leader_at(time, &self.elections).map(|(_, node)| node)
     }
 
     /// Returns whether all nodes, or all that served clients, were down at one instant between two operations.

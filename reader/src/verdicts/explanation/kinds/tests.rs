@@ -102,7 +102,7 @@ fn kinds(workload: &str, bugs: &[Bug], seed: u64) -> String {
     Vec::from_iter(kinds).join(" ")
 }
 
-/// `KIND_SEEDS=200` makes more runs.
+/// `KIND_SEEDS=30` makes more runs. A few of their losses leave too little evidence, and are only `missed-write`.
 #[test]
 fn each_bug_gives_its_own_kind_and_no_other() {
     use Bug::*;
