@@ -7,6 +7,8 @@ use faults::{Counting, Entry, NodeKind, Receipt, Target, Trigger};
 use history::{Nanos, NodeId};
 use records::{Observation, Role};
 use runner::plans::Plan;
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -33,6 +35,26 @@ pub(super) fn schedules(
         }
     }
     schedules
+}
+
+/// Returns a schedule for the last crash of a majority by each class, the latest first.
+pub(super) fn outages(
+    plan: &Plan,
+    receipts: &[Receipt],
+    observations: &[Observation],
+) -> Vec<Vec<Entry>> {
+    let mut outages = Vec::from_iter(receipts.iter().filter(|receipt| {
+        let class = faults::registry::by_name(&receipt.fault);
+        class.is_some_and(faults::Fault::tests_crashes)
+            && receipt.nodes.len() * 2 > usize::from(plan.nodes)
+    }));
+    outages.sort_by_key(|receipt| Reverse(receipt.injected));
+    let mut classes = BTreeSet::new();
+    outages.retain(|receipt| classes.insert(receipt.fault.clone()));
+    outages
+        .into_iter()
+        .map(|receipt| entries(plan, std::slice::from_ref(receipt), observations))
+        .collect()
 }
 
 /// Returns the position of the first fault of each episode.

@@ -27,7 +27,7 @@ use candidate::Candidate;
 use execution::RealTrials;
 use publish::FailedRun;
 use reader::output::terminal::announce;
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::{DistinctFailure, Gravity};
 use reader::verdicts::{CheckName, judging};
 use records::RunFolder;
 use records::crash_states::StateFolder;
@@ -76,12 +76,15 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
     {
         calm = requests::repeating(&calm, difference);
     }
+    let outages = episodes::outages(plan, &receipts, &observations);
     let schedules = episodes::schedules(plan, receipts, &observations);
     let mut starts = Vec::from_iter(schedules.into_iter().map(|faults| calm.with_faults(faults)));
     starts.splice(0..0, starts.first().and_then(|last| last.prolonged(plan.attempt * 2)));
-    let stretch = calm.stretch(plan);
     let position = starts.len().min(LIKELIEST_STARTS);
-    starts.splice(position..position, [calm].into_iter().chain(stretch));
+    starts.splice(position..position, [calm.clone()].into_iter().chain(calm.stretch(plan)));
+    // Lost data may be read only long after the crash that lost it.
+    let position = if wanted.gravity == Gravity::DataLoss { 0 } else { position };
+    starts.splice(position..position, outages.into_iter().map(|faults| calm.with_faults(faults)));
     starts
 }
 
