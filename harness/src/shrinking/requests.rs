@@ -18,6 +18,8 @@ const KEPT_PERCENT: [u64; 4] = [30, 50, 70, 85];
 const SHORT_SCRIPT: usize = 16;
 /// How often a run has time to play each part. A part is wasted if a fault interrupts it.
 const TURNS: u64 = 2;
+/// The shortest run to begin with. The first fault waits until objects have rested and were read.
+const LEAST_TIME: Duration = Duration::from_secs(12);
 
 /// Returns the difference that proves the `wanted` failure in a run, if it is a failure of that kind.
 pub(super) fn difference(run: &RunFolder, wanted: &DistinctFailure) -> Option<Difference> {
@@ -28,8 +30,9 @@ pub(super) fn difference(run: &RunFolder, wanted: &DistinctFailure) -> Option<Di
 /// Returns a copy of `candidate` in which every object gets the requests of `difference`.
 pub(super) fn repeating(candidate: &Candidate, difference: Difference) -> Candidate {
     let commands = difference.commands.into_iter().chain(difference.show).collect();
+    let time = candidate.time.max(LEAST_TIME);
     // This workload ignores the keys, so there are none to shrink.
-    Candidate { scripts: vec![difference.script], commands, keys: 1, ..candidate.clone() }
+    Candidate { scripts: vec![difference.script], commands, keys: 1, time, ..candidate.clone() }
 }
 
 /// Returns a variant whose objects play parts of the candidate's script, or `None` if nothing can be left out.
