@@ -282,10 +282,9 @@ fn a_write_is_lost_only_if_it_never_shows_again_and_no_node_has_it() {
 fn every_violation_has_a_kind_or_is_said_to_have_none() {
     // Either the first read is stale, or the delete has happened and the second one is.
     let ambiguous = "write 1; delete null timeout null; read null; write@x 2; n1:read null 1";
-    let beside_stale = format!("{ambiguous}; read@x null; n1:read@x null 2");
     for (workload, operations, expected) in [
-        ("kv", ambiguous, "missed-write"),
-        ("kv", &beside_stale, "stale-read"),
+        ("kv", ambiguous, "stale-read"),
+        ("kv", "write 1; n2:write@x 2; read null", "missed-write"),
         ("kv", "read null; read null 5", "unwritten-state"),
         ("queue", "enqueue 1; dequeue null 1; dequeue null 1", "message-repeated"),
         ("queue", "enqueue 1; drain null []", "message-lost"),

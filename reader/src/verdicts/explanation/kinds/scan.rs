@@ -68,8 +68,8 @@ pub(super) struct MissedChange<'a> {
 #[derive(Default)]
 pub(super) struct Scan<'a> {
     pub(super) missed: Vec<MissedChange<'a>>,
-    /// The answers that no older state explains.
-    pub(super) impossible: Vec<WrongAnswer<'a>>,
+    /// The wrong answers whose kind needs no further evidence.
+    pub(super) classified: Vec<WrongAnswer<'a>>,
     /// The answers that missed nothing.
     pub(super) fresh: Vec<Sighting<'a>>,
 }
@@ -160,7 +160,7 @@ impl<'a> Scan<'a> {
             let owed = surpluses.before(read.start).unwrap_or(0).max(0);
             let least = acknowledged.before(read.start).unwrap_or(0) + owed;
             if shown(read) > possible.by_end_of(read).unwrap_or(0) {
-                self.add_impossible(read, AnswerKind::AppliedTwice);
+                self.classify(read, AnswerKind::AppliedTwice);
             } else if shown(read) < least.max(highest.before(read.start).unwrap_or(0))
                 && let Some(last_seen) = last_answers.before(read.start)
             {
@@ -186,18 +186,18 @@ impl<'a> Scan<'a> {
     /// If the system is seen to apply failed writes, lets them explain the misses that they can. A failed delete that
     /// takes effect would otherwise look like a loss.
     pub(super) fn attribute_to_refusals(&mut self) {
-        if self.impossible.iter().all(|answer| answer.kind != AnswerKind::RefusedChange) {
+        if self.classified.iter().all(|answer| answer.kind != AnswerKind::RefusedChange) {
             return;
         }
         let explained =
             self.missed.extract_if(.., |change| change.follows_refusal && !change.has_returned);
         for miss in Vec::from_iter(explained.flat_map(|change| change.misses)) {
-            self.add_impossible(miss, AnswerKind::RefusedChange);
+            self.classify(miss, AnswerKind::RefusedChange);
         }
     }
 
-    fn add_impossible(&mut self, operation: &'a Operation, kind: AnswerKind) {
-        self.impossible.push(WrongAnswer { operation, kind, missed: None });
+    fn classify(&mut self, operation: &'a Operation, kind: AnswerKind) {
+        self.classified.push(WrongAnswer { operation, kind, missed: None });
     }
 
     /// Scans one register, or one element of a set.
@@ -214,32 +214,52 @@ impl<'a> Scan<'a> {
             match sources.sighting(read, value) {
                 Some(sighting) => found.push(sighting),
                 None if sources.last_refusal(read, value).is_some() => {
-                    self.add_impossible(read, AnswerKind::RefusedChange)
+                    self.classify(read, AnswerKind::RefusedChange)
                 }
-                None => self.add_impossible(read, AnswerKind::NeverWritten),
+                None => self.classify(read, AnswerKind::NeverWritten),
             }
         }
         // The value that a refused compare-and-set has found is unknown.
         let refused = known_miss.filter(|miss| has_failed(miss));
         found.extend(refused.map(|operation| Sighting { operation, earliest: 0, latest: 0 }));
-        let newest = newest_values(writes, &found);
+        found.sort_by_key(|read| read.operation.start);
+        self.find_misses(writes, reads, &found, &sources, known_miss);
+    }
+
+    /// Divides the sightings of `reads`, which are sorted by their starts, into fresh ones and misses.
+    fn find_misses(
+        &mut self,
+        writes: &[Access<'a>],
+        reads: &[Access<'a>],
+        found: &[Sighting<'a>],
+        sources: &Sources<'_>,
+        known_miss: Option<&Operation>,
+    ) {
+        let newest = newest_values(writes, found);
         let missed_by = |read: &Sighting<'_>| {
             let is_known = known_miss.is_some_and(|miss| miss.index == read.operation.index);
             newest
                 .before(read.operation.start)
                 .filter(|change| is_known || read.is_older_than(change))
         };
-        found.sort_by_key(|read| read.operation.start);
         let fresh = Vec::from_iter(found.iter().copied().filter(|read| missed_by(read).is_none()));
-        let returns = Returns::new(&found, &fresh);
+        let returns = Returns::new(found, &fresh);
         let values: HashMap<u64, &Value> =
             reads.iter().map(|(read, value)| (read.index, *value)).collect();
         let mut missed = BTreeMap::new();
-        for sighting in &found {
+        for sighting in found {
             let Some(change) = missed_by(sighting) else { continue };
             let read = sighting.operation;
             let old = values.get(&read.index);
             let is_ambiguous = !sighting.is_older_than(&change);
+            if is_ambiguous
+                && sighting.earliest == change.earliest
+                && follows_doubtful_read(sighting, found)
+            {
+                // This read shows the newest acknowledged write, so that write is not lost.
+                self.classify(read, AnswerKind::StaleRead { is_proven: false });
+                continue;
+            }
             let is_back = returns.shows_again(change, read)
                 || old.is_some_and(|old| is_refuted(old, read, writes));
             let change = MissedChange {
@@ -352,6 +372,13 @@ impl Returns {
                 .before(u64::MAX - end(miss))
                 .is_some_and(|written| written < miss.start)
     }
+}
+
+/// Returns whether, since the value of `read` was written, an earlier read found another value that only a write of
+/// unknown outcome explains.
+fn follows_doubtful_read(read: &Sighting<'_>, reads: &[Sighting<'_>]) -> bool {
+    let between = read.latest..read.operation.start;
+    reads.iter().any(|other| other.latest == u64::MAX && between.contains(&end(other.operation)))
 }
 
 /// Returns whether a compare-and-set found that `old` was gone again after `miss`, although nothing was written.
