@@ -158,7 +158,8 @@ pub fn excerpt<'a>(lines: &[&'a str], count: usize) -> Vec<&'a str> {
         return lines[lines.len().saturating_sub(count)..].to_vec();
     };
     if last - first < count {
-        let mut excerpt = Vec::from_iter(lines[first..].iter().take(count).copied());
+        let mut excerpt = without_interleaved(&lines[first..]);
+        excerpt.truncate(count);
         // The caller of the library takes the place of the last line, unless that belongs to the message.
         if let Some(caller) = rust_caller(&lines[first..])
             && !excerpt.contains(&caller)
@@ -174,6 +175,20 @@ pub fn excerpt<'a>(lines: &[&'a str], count: usize) -> Vec<&'a str> {
     let end_length = count.saturating_sub(1);
     let end = &lines[last + 1 - end_length..=last];
     std::iter::once(lines[first]).chain(end.iter().copied()).take(count).collect()
+}
+
+/// Leaves out what other threads have logged between the frames of the first Rust backtrace.
+fn without_interleaved<'a>(lines: &[&'a str]) -> Vec<&'a str> {
+    let Some(title) = lines.iter().position(|line| *line == "stack backtrace:") else {
+        return lines.to_vec();
+    };
+    let (start, rest) = lines.split_at(title + 1);
+    let end = rest.iter().position(|line| line.starts_with("note: ") || is_rust_panic(line));
+    let last_frame =
+        rest[..end.unwrap_or(rest.len())].iter().rposition(|line| rust_function(line).is_some());
+    let (trace, after) = rest.split_at(last_frame.unwrap_or(0));
+    let frames = trace.iter().filter(|line| line.starts_with(' '));
+    start.iter().chain(frames).chain(after).copied().collect()
 }
 
 /// A message, with the indexes of its first and last line.

@@ -5,11 +5,13 @@ use super::fatal_error::{
 };
 
 /// What marks a frame as that of a runtime or a dependency, apart from the standard libraries.
-const DEPENDENCY_MARKS: [&str; 7] = [
+const DEPENDENCY_MARKS: [&str; 9] = [
     "/src/runtime/",
     "/pkg/mod/",
     "/registry/src/",
-    " tokio::",
+    ": tokio::",
+    ": anyhow::",
+    ": eyre::",
     "/node_modules/",
     "at jdk.",
     "\"<frozen ",

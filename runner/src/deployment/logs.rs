@@ -20,7 +20,9 @@ pub(super) const CRASH_LINES: usize = 20;
 /// The maximum length of a line in a report, in characters.
 const LINE_LIMIT: usize = 500;
 /// The maximum number of panics to report per node.
-const PANIC_LIMIT: usize = 10;
+const PANIC_LIMIT: usize = 30;
+/// After this many panics, only new ones are reported, so that a frequent panic hides no other.
+const REPEATED_PANICS: usize = 10;
 /// How Go begins to report a panic, and an error that no program can recover from, such as a race on a map.
 const GO_STARTS: [&str; 2] = ["panic: ", "fatal error: "];
 /// How many lines of a Go panic show whether it was fatal.
@@ -197,12 +199,18 @@ pub(super) fn panics(
         if starts_go_trace {
             continue;
         }
-        if is_sanitizer_report(&text) {
-            found.push(sanitizer_report(node, &text, &mut lines));
+        let panic = if is_sanitizer_report(&text) {
+            sanitizer_report(node, &text, &mut lines)
         } else if is_rust_panic(&text) {
-            found.push(rust_panic(node, &text, &mut lines));
+            rust_panic(node, &text, marks, &mut lines)
         } else if is_panic(&text, marks) || (!may_abort && fatal_error::is_abort(&text)) {
-            found.push(Panic { node, lines: vec![shorten(&text)] });
+            Panic { node, lines: vec![shorten(&text)] }
+        } else {
+            continue;
+        };
+        if found.len() < REPEATED_PANICS || !found.iter().any(|seen| words(seen).eq(words(&panic)))
+        {
+            found.push(panic);
         }
     }
     found.extend(go_trace.finish(node));
@@ -211,6 +219,12 @@ pub(super) fn panics(
         found.extend(next_sanitizer_report(node, &file));
     }
     found
+}
+
+/// Returns the words of a panic that have no digit.
+fn words(panic: &Panic) -> impl Iterator<Item = &str> {
+    let words = panic.lines.iter().flat_map(|line| line.split([' ', ':']));
+    words.filter(|word| !word.contains(|c: char| c.is_ascii_digit()))
 }
 
 /// The trace of a Go panic while it is read. Only the whole trace shows whether it has ended the program.
@@ -240,14 +254,19 @@ fn next_sanitizer_report(node: NodeId, log: &File) -> Option<Panic> {
 fn rust_panic(
     node: NodeId,
     heading: &str,
+    marks: &[String],
     rest: &mut Peekable<impl Iterator<Item = Vec<u8>>>,
 ) -> Panic {
     let mut lines = vec![shorten(heading)];
     lines.extend(rest.next().map(|line| shorten(&plain(&line))));
     if let Some(title) = rest.next_if(|line| line.starts_with(b"stack backtrace:")) {
         lines.push(plain(&title));
-        let frames = std::iter::from_fn(|| rest.next_if(|line| line.starts_with(b" ")));
-        lines.extend(frames.take(BACKTRACE_LINES).map(|line| shorten(&plain(&line))));
+        // Other threads may log between the frames.
+        let is_in_trace =
+            |line: &Vec<u8>| !line.starts_with(b"note: ") && !is_panic(&plain(line), marks);
+        let frames = std::iter::from_fn(|| rest.next_if(is_in_trace));
+        let frames = frames.take(BACKTRACE_LINES).filter(|line| line.starts_with(b" "));
+        lines.extend(frames.map(|line| shorten(&plain(&line))));
     }
     let all = Vec::from_iter(lines.iter().map(String::as_str));
     Panic {
@@ -479,12 +498,15 @@ mod tests {
     }
 
     #[test]
-    fn a_survived_panic_keeps_its_backtrace() {
-        let log = file(
-            "thread 'a' panicked at /rustc/a.rs:1:2:\nboom\nstack backtrace:\n   0: db::cut\nfine\n",
+    fn a_panic_keeps_its_backtrace_among_other_panics_and_lines() {
+        let frequent = "thread 'a' panicked at a.rs:1:2:\nagain\n".repeat(PANIC_LIMIT);
+        let noise = "WARN of another thread\n".repeat(CRASH_LINES);
+        let panic = format!(
+            "thread 'a' panicked at b.rs:1:2:\nboom\nstack backtrace:\n{noise}   0: db::cut\nfine\n"
         );
-        let found = panics(NodeId(1), log.path(), u64::MAX, &[], true);
-        assert_eq!(found[0].lines.last().unwrap(), "   0: db::cut");
+        let found = panics(NodeId(1), file(&(frequent + &panic)).path(), u64::MAX, &[], true);
+        assert_eq!(found[REPEATED_PANICS].lines.last().unwrap(), "   0: db::cut");
+        assert_eq!(last_lines(file(&panic).path())[3], "   0: db::cut");
     }
 
     #[test]
