@@ -26,7 +26,7 @@ pub use offer::{
 
 use crate::client::completion_of_error;
 use crate::promise::{find, select};
-use crate::properties::{Culprit, Properties};
+use crate::properties::Properties;
 use crate::workload::ClientProgram;
 use crate::{
     Completion, DecodeError, Generator, Invocation, JudgeOptions, KvClient, OnlineJudge, Settings,
@@ -70,7 +70,6 @@ impl Workload for Api {
             promise: Some(
                 "An object that nobody changes stays the same, on every node and after every fault.",
             ),
-            culprit: Culprit::Last,
             shows_written_values: false,
             blind_writes: &[OFFER, REQUEST],
             reads: &[OFFER, READ],
@@ -107,6 +106,13 @@ impl Workload for Api {
         let mut part = select(history, |operation| operation.key == *key || operation.f == OFFER);
         part.nemesis.clone_from(&history.nemesis);
         Some(part)
+    }
+
+    /// If two nodes differ, either may be wrong.
+    fn culprit(&self, counterexample: &[&Operation]) -> Option<u64> {
+        let last = counterexample.last()?;
+        let mut reads = counterexample.iter().filter(|operation| operation.f == READ);
+        reads.all(|read| read.node == last.node).then_some(last.index)
     }
 
     fn online(&self, header: &Header, _: Limits) -> Option<Box<dyn OnlineJudge>> {
