@@ -29,7 +29,7 @@ merge:
     - if: $CI_PIPELINE_SOURCE == "schedule"
   script:
     - harness merge shards --results nights
-  # The journals of earlier nights show which causes are new.
+  # The journals of earlier nights show which failures are new.
   cache:
     key: nights
     when: always

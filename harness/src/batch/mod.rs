@@ -18,5 +18,5 @@ pub(crate) use command::RunCommand;
 pub(crate) use jobs::Jobs;
 pub(crate) use pool::{RunEnd, RunPool};
 pub(crate) use rate::FailureRate;
-pub(crate) use steering::{Steering, halts_faults};
+pub(crate) use steering::Steering;
 pub(crate) use throttle::Throttle;

@@ -5,7 +5,7 @@
 
 use faults::{Fault, Receipt};
 use history::Nanos;
-use reader::verdicts::failures::{DistinctFailure, Gravity};
+use reader::verdicts::failures::DistinctFailure;
 use reader::verdicts::judging;
 use records::plan::PlanRecord;
 use records::{LEFT_TO_OTHER_SEEDS, RunFolder};
@@ -61,7 +61,7 @@ impl Steering {
     /// A wrong answer ends no faults, so it costs its class one run. Each crash or stall doubles the absence.
     fn avoid(&mut self, failure: &DistinctFailure, receipts: &[Receipt]) {
         let Some(last) = last_class(failure, receipts) else { return };
-        if !halts_faults(failure) {
+        if !failure.halts_faults() {
             self.absences.entry(last.to_owned()).and_modify(|absence| *absence = (*absence).max(1));
             return;
         }
@@ -102,11 +102,6 @@ impl Steering {
     }
 }
 
-/// Returns whether the failure may keep a run from injecting further faults. A crash state is tried beside the run.
-pub(crate) fn halts_faults(failure: &DistinctFailure) -> bool {
-    matches!(failure.gravity, Gravity::Crash | Gravity::Stall) && failure.check != "states"
-}
-
 /// Returns the class of the fault that began or ended last before the first sign. One that was never healed wins.
 fn last_class<'a>(failure: &DistinctFailure, receipts: &'a [Receipt]) -> Option<&'a str> {
     let sign = failure.time?;
@@ -128,7 +123,7 @@ fn are_alike(class: &str, other: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use reader::verdicts::failures::Signature;
+    use reader::verdicts::failures::{Gravity, Signature};
 
     /// Returns `--faults` of the runs after failures at `times`, among a partition, a kill and a pause.
     fn next_runs(

@@ -2,7 +2,7 @@
 
 use super::planning::moments_file;
 use crate::args::RunArgs;
-use crate::batch::{RunCommand, Steering, halts_faults};
+use crate::batch::{RunCommand, Steering};
 use crate::engine::{self, RunResult, Signals};
 use crate::exact;
 use reader::output::terminal::style::Style;
@@ -47,7 +47,7 @@ fn further_command(
     document: &VerdictDocument,
 ) -> Option<RunCommand> {
     let mut halts = failures(document);
-    halts.retain(|failure| halts_faults(failure) && !failure.faults_before.is_empty());
+    halts.retain(|failure| failure.halts_faults() && !failure.faults_before.is_empty());
     if halts.is_empty() || args.replay.is_some() || plan.bug.is_some() {
         return None;
     }

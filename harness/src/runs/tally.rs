@@ -3,6 +3,7 @@
 use reader::output::terminal::status::count;
 use reader::output::terminal::style::Style;
 use reader::verdicts::failures::{DistinctFailure, Gravity};
+use records::values::text::printable;
 use serde::Serialize;
 use std::cmp::Reverse;
 
@@ -63,7 +64,9 @@ impl FailureTally {
         }
         let mut lines = vec![style.labelled("Found", &heading)];
         for row in &self.failures {
-            lines.push(style.labelled(&format!("{} of {}", row.runs, self.runs), &row.title));
+            lines.push(
+                style.labelled(&format!("{} of {}", row.runs, self.runs), &printable(&row.title)),
+            );
             lines.push(style.labelled("", &format!("{} · {}", row.id, style.path(&row.example))));
         }
         lines.join("\n") + "\n"

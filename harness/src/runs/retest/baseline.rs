@@ -42,17 +42,23 @@ impl Baseline {
         std::cmp::max_by_key(in_night, FailureRate::read(&self.folder, id), |rate| rate.failures)
     }
 
-    /// Returns what a replay says about `failure`.
-    pub(super) fn outcome(&self, replay: &VerdictDocument, failure: &DistinctFailure) -> Outcome {
+    /// Returns what a replay says about `failure`. `original` are the failures of the failed run.
+    pub(super) fn outcome(
+        &self,
+        replay: &VerdictDocument,
+        failure: &DistinctFailure,
+        original: &[DistinctFailure],
+    ) -> Outcome {
         if failure.among(&failures(replay)).is_some() {
             return Outcome::Failed;
         }
         let reach = Reach::of(replay);
+        let could_show = |wanted| reach.could_show(wanted) && !reach.halts_before(wanted, original);
         let is_tested = match &self.shrunk {
-            None => reach.could_show(failure),
+            None => could_show(failure),
             // The schedule of one failure may lack what another needs.
             Some(shrunk) if shrunk.signature != failure.signature => false,
-            Some(shrunk) => reach.could_show(shrunk) || outlasts(replay, shrunk),
+            Some(shrunk) => could_show(shrunk) || outlasts(replay, shrunk),
         };
         if is_tested { Outcome::Passed } else { Outcome::Undecided }
     }

@@ -67,6 +67,8 @@ pub(crate) fn retest(
 /// A retest in progress.
 struct Retest<'a> {
     baseline: &'a Baseline,
+    /// The failures of the failed run.
+    original: &'a [DistinctFailure],
     /// The followed failure comes first.
     answers: Vec<Answer>,
     /// Whether runs end at their first failure. Another failure must not end them before the followed one appears.
@@ -76,7 +78,7 @@ struct Retest<'a> {
 impl<'a> Retest<'a> {
     fn new(
         baseline: &'a Baseline,
-        all: &[DistinctFailure],
+        all: &'a [DistinctFailure],
         wanted: &DistinctFailure,
         count: Option<u32>,
     ) -> Self {
@@ -87,7 +89,12 @@ impl<'a> Retest<'a> {
             Answer { failure: failure.clone(), is_new: false, counts }
         }));
         answers.sort_by_key(|answer| answer.failure != *wanted);
-        Self { baseline, answers, fails_fast: all.len() == 1 || baseline.is_shrunk() }
+        Self {
+            baseline,
+            original: all,
+            answers,
+            fails_fast: all.len() == 1 || baseline.is_shrunk(),
+        }
     }
 
     /// Executes `command` until the counts suffice. The tag of a run says whether it fails fast.
@@ -134,13 +141,13 @@ impl<'a> Retest<'a> {
         }
         let was_cut_short = fails_fast && has_failure;
         for answer in &mut self.answers {
-            match self.baseline.outcome(document, &answer.failure) {
+            match self.baseline.outcome(document, &answer.failure, self.original) {
                 // The later runs go on, so this one is no reason to give up.
                 Outcome::Undecided if was_cut_short => {}
                 outcome => answer.counts.add(outcome),
             }
         }
-        let outcome = self.baseline.outcome(document, &self.answers[0].failure);
+        let outcome = self.baseline.outcome(document, &self.answers[0].failure, self.original);
         if was_cut_short && outcome != Outcome::Failed {
             self.fails_fast = false;
         }

@@ -16,7 +16,7 @@ mod tests;
 pub use reach::Reach;
 
 use super::fact::FactKey;
-use super::{Check, OutcomeKind, Verdict, VerdictDocument, Violation};
+use super::{Check, CheckName, OutcomeKind, Verdict, VerdictDocument, Violation};
 use history::Nanos;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -212,13 +212,17 @@ pub fn failures(document: &VerdictDocument) -> Vec<DistinctFailure> {
 }
 
 pub(crate) fn failures_of(checks: &[Check]) -> Vec<DistinctFailure> {
-    let mut failures = Vec::from_iter(checks.iter().flat_map(Check::failures));
-    // A stall after a crash stands for itself if the crash was excused.
-    if failures.is_empty()
-        && let Some(check) = checks.iter().find(|check| check.verdict == Verdict::Invalid)
-    {
-        failures = reasons::implied_failures(check);
-        failures.iter_mut().for_each(|failure| failure.complete(check));
+    let is_invalid = |check: &Check| check.verdict == Verdict::Invalid;
+    let has_crash = checks.iter().any(|check| check.is(CheckName::Crashes) && is_invalid(check));
+    let mut failures = Vec::new();
+    for check in checks {
+        let mut own = check.failures();
+        // A stall after a crash stands for itself if the crash was excused.
+        if own.is_empty() && is_invalid(check) && !(has_crash && check.is(CheckName::Recovery)) {
+            own = reasons::implied_failures(check);
+            own.iter_mut().for_each(|failure| failure.complete(check));
+        }
+        failures.append(&mut own);
     }
     // The sort is stable, so a crash of the live run is kept rather than the same crash on a crash state.
     failures.sort_by_key(|failure| Reverse(failure.gravity));

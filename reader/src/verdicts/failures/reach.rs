@@ -17,6 +17,11 @@ impl DistinctFailure {
         })
     }
 
+    /// Returns whether this failure may keep a run from injecting further faults. A crash state is tried beside the run.
+    pub fn halts_faults(&self) -> bool {
+        matches!(self.gravity, Gravity::Crash | Gravity::Stall) && self.check != "states"
+    }
+
     /// Returns whether `wanted` may go unseen beside this failure, or may be this failure under another signature.
     fn may_hide(&self, wanted: &Self) -> bool {
         let is_untold = |failure: &Self| UNTOLD_KINDS.contains(&failure.signature.kind.as_str());
@@ -27,6 +32,12 @@ impl DistinctFailure {
                 let [error, wanted_error] = [self, wanted]
                     .map(|crash| crash.signature.detail.split(BEFORE_FUNCTIONS).next());
                 error == wanted_error
+            }
+            // Beside a loss, the answers that it may explain are not listed.
+            (_, Gravity::DataLoss)
+                if matches!(&*wanted.signature.kind, "stale-read" | "anomaly") =>
+            {
+                true
             }
             _ => self.check == wanted.check && (is_untold(self) || is_untold(wanted)),
         }
@@ -77,6 +88,14 @@ impl Reach {
             && (self.is_covered || has_faults)
             && !self.failures.iter().any(|other| other.may_hide(wanted))
     }
+
+    /// Returns whether a new crash or stall may have ended the test before `wanted` was due. The failures of the
+    /// `original` run are not new: `wanted` has shown beside them.
+    pub fn halts_before(&self, wanted: &DistinctFailure, original: &[DistinctFailure]) -> bool {
+        let mut halts = self.failures.iter().filter(|other| other.halts_faults());
+        let is_earlier = |halt: &DistinctFailure| wanted.time.is_none() || halt.time < wanted.time;
+        !self.is_covered && halts.any(|halt| is_earlier(halt) && halt.among(original).is_none())
+    }
 }
 
 #[cfg(test)]
@@ -89,6 +108,7 @@ mod tests {
         let (check, gravity) = match kind {
             "crash" => ("crashes", Gravity::Crash),
             "not-served" => ("recovery", Gravity::Stall),
+            "lost-write" => ("linearizable", Gravity::DataLoss),
             _ => ("linearizable", Gravity::WrongAnswer),
         };
         let failure = DistinctFailure::new(Signature::new(kind, ""), gravity, kind);
@@ -106,6 +126,9 @@ mod tests {
             ("stale-read", "crash", "linearizable", 1, false),
             ("lost-write", "stale-read", "", 1, true),
             ("lost-write", "missed-write", "", 1, false),
+            ("stale-read", "lost-write", "", 1, false),
+            ("anomaly", "lost-write", "", 1, false),
+            ("applied-twice", "lost-write", "", 1, true),
             ("illegal-order", "stale-read", "", 1, false),
             ("not-served", "crash", "", 1, false),
         ] {
@@ -119,5 +142,16 @@ mod tests {
             let could_show = reach.could_show(&failure(wanted));
             assert_eq!(could_show, expected, "{wanted} beside {other}; {unknown_checks}");
         }
+    }
+
+    #[test]
+    fn only_a_new_and_earlier_crash_halts_the_test_for_a_failure() {
+        let at = |kind, time| DistinctFailure { time: Some(history::Nanos(time)), ..failure(kind) };
+        let reach = Reach { failures: vec![at("crash", 5)], ..Reach::default() };
+        let late = at("stale-read", 90);
+        assert!(reach.halts_before(&late, &[]));
+        assert!(!reach.halts_before(&at("stale-read", 3), &[]));
+        assert!(!reach.halts_before(&late, &[at("crash", 7)]));
+        assert!(!Reach { is_covered: true, ..reach }.halts_before(&late, &[]));
     }
 }

@@ -1,7 +1,7 @@
 //! Tests the signatures of crashes, and the order of the list.
 
 use super::*;
-use crate::verdicts::{CheckName, Reason};
+use crate::verdicts::Reason;
 use workloads::Rule;
 
 fn crash(log: &str) -> DistinctFailure {
@@ -99,4 +99,16 @@ fn each_failure_is_listed_once_and_the_gravest_first() {
     let json = serde_json::json!(document);
     assert_eq!(json["failures"][2]["id"], listed[2].id());
     assert_eq!(VerdictDocument::deserialize(json).unwrap(), document);
+}
+
+#[test]
+fn a_stall_after_an_excused_crash_is_listed_beside_other_failures() {
+    for (of_crashes, expected) in [(Verdict::Invalid, "crashes"), (Verdict::Unknown, "recovery")] {
+        let mut stall = Check::of(CheckName::Recovery, Verdict::Invalid, "");
+        stall.add_failures([]);
+        let answers = Check::of(CheckName::Linearizable, Verdict::Invalid, "");
+        let listed = failures_of(&[answers, Check::of(CheckName::Crashes, of_crashes, ""), stall]);
+        let checks = Vec::from_iter(listed.iter().map(|failure| failure.check.as_str()));
+        assert_eq!(checks, ["linearizable", expected]);
+    }
 }
