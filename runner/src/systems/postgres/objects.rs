@@ -98,7 +98,7 @@ const POOLS: &[Pool] = &[
     (
         "index",
         &[
-            "{object}_btree on TABLE (n desc) include (id)",
+            "{object}_btree on TABLE (n desc) include (m)",
             "{object}_hash on TABLE using hash (t)",
             "{object}_brin on TABLE using brin (m) with (pages_per_range = 1)",
             "{object}_gin on TABLE using gin (a)",
