@@ -180,6 +180,10 @@ impl Candidate {
                 entry.duration += extra;
             }
         }
+        // If no leader was observed, the node of a single fault may have led, and may not lead in the next run.
+        if let [Entry { target: target @ Target::Node(_), .. }] = &mut faults[..] {
+            *target = Target::Leader;
+        }
         (faults != self.faults).then(|| self.with_faults(faults))
     }
 
@@ -238,15 +242,12 @@ impl Candidate {
         self.with_faults(kept.cloned().collect()).described(format!("without {class}"))
     }
 
-    /// Returns variants without one class, and variants with all faults removed, half of them, a quarter, and so on. The
+    /// Returns variants without one class, and variants with half of the faults removed, a quarter, and so on. The
     /// smallest come first.
     pub(super) fn fewer_faults(&self) -> Vec<Variant> {
         let total = self.faults.len();
-        if total == 0 {
-            return Vec::new();
-        }
-        let mut variants = vec![self.with_faults(Vec::new()).described("without faults")];
-        variants.extend(self.classes().iter().map(|class| self.without_class(class)));
+        let mut variants =
+            Vec::from_iter(self.classes().iter().map(|class| self.without_class(class)));
         let mut removed = total / 2;
         while removed > 0 {
             for start in (0..total).step_by(removed) {
@@ -266,8 +267,13 @@ impl Candidate {
 
     /// Returns the variants that keep the number of faults.
     pub(super) fn plainer(&self) -> Vec<Variant> {
-        let parts =
-            [self.plainer_loads(), self.lighter(), self.plainer_faults(), self.fewer_nodes()];
+        let parts = [
+            vec![self.lightest()],
+            self.plainer_loads(),
+            self.lighter(),
+            self.plainer_faults(),
+            self.fewer_nodes(),
+        ];
         self.distinct(parts.into_iter().flatten())
     }
 
@@ -344,11 +350,23 @@ impl Candidate {
         Some(Entry { trigger, ..entry.clone() })
     }
 
-    /// Returns variants with fewer clients, fewer keys or a lower rate. The first has all three.
+    fn lower_rate(&self) -> u32 {
+        self.rate.min(LEAST_RATE.max(self.rate / 5))
+    }
+
+    /// Returns the variant that lightens all parts of the load at once, which saves most trials of an easy failure.
+    fn lightest(&self) -> Variant {
+        let steady = self.plainer_loads().remove(0).candidate;
+        let clients = self.clients.min(LEAST_CLIENTS);
+        let rate = self.lower_rate();
+        Self { clients, keys: 1, rate, ..steady }
+            .described(format!("with the lightest load at rate {rate}"))
+    }
+
+    /// Returns variants with fewer clients, fewer keys or a lower rate.
     fn lighter(&self) -> Vec<Variant> {
         let fewest = self.clients.min(LEAST_CLIENTS);
-        let rate = self.rate.min(LEAST_RATE.max(self.rate / 5));
-        let lightest = Self { clients: fewest, keys: 1, rate, ..self.clone() };
+        let rate = self.lower_rate();
         let mut variants = Vec::new();
         for clients in [self.clients.div_ceil(4), self.clients.div_ceil(2)] {
             let clients = clients.max(fewest);
@@ -360,9 +378,6 @@ impl Candidate {
             variants.push(Self { keys, ..self.clone() }.described(change));
         }
         variants.push(Self { rate, ..self.clone() }.described(format!("with rate {rate}")));
-        if variants.iter().all(|variant| variant.candidate != lightest) {
-            variants.insert(0, lightest.described("with the lightest load"));
-        }
         variants
     }
 

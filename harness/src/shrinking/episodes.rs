@@ -316,8 +316,8 @@ fn duration(plan: &Plan, receipt: &Receipt, planned: Option<&Entry>) -> Duration
 fn role(target: Target, hit: &[NodeId], leader: Option<NodeId>) -> Target {
     let hits_leader = leader.map(|leader| hit.contains(&leader));
     match (target, hits_leader, hit) {
-        (Target::One | Target::Follower, Some(true), _) => Target::Leader,
-        (Target::One, Some(false), _) => Target::Follower,
+        (Target::One | Target::Follower | Target::Node(_), Some(true), _) => Target::Leader,
+        (Target::One | Target::Node(_), Some(false), _) => Target::Follower,
         (Target::Minority | Target::Followers, Some(true), _) => Target::LeaderMinority,
         (Target::Minority, Some(false), _) => Target::Followers,
         (Target::All, ..) => target,

@@ -231,12 +231,14 @@ impl<'a> RealTrials<'a> {
 
 /// Returns the position of the trial that gets the next run. `running` counts the runs in progress of each trial.
 fn next_trial(trials: &[Trial], running: &[usize]) -> Option<usize> {
-    let open = (0..trials.len()).filter(|at| trials[*at].missing_runs() > 0);
-    let waiting = open.clone().filter(|at| running[*at] < trials[*at].missing_runs());
-    // A job that would be idle starts the second run that a variant needs to be accepted.
-    let mut ahead = open
-        .filter(|at| trials[*at].goal == Goal::Search && running[*at] + trials[*at].runs() == 1);
-    waiting.min_by_key(|at| Reverse(trials[*at].hits)).or_else(|| ahead.next())
+    let first_open = trials.iter().position(|trial| trial.missing_runs() > 0)?;
+    let wants_run = |at: &usize| {
+        let trial = &trials[*at];
+        // The most promising variant starts both runs that it needs at once.
+        let is_ahead = *at == first_open && trial.goal == Goal::Search && trial.runs() == 0;
+        running[*at] < trial.missing_runs() + usize::from(is_ahead)
+    };
+    (0..trials.len()).filter(wants_run).min_by_key(|at| Reverse(trials[*at].hits))
 }
 
 fn describe(Trial { candidate, .. }: &Trial) -> String {

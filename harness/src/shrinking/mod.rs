@@ -35,8 +35,8 @@ use records::values::exit::{Exit, Failure};
 use records::values::text::shell_path;
 use runner::plans::Plan;
 
-/// How many schedules of the last faults are tried before a run without faults.
-const LIKELIEST_STARTS: usize = 3;
+/// How many schedules of the last faults are tried before a run without faults, and how many are also prolonged.
+const LIKELIEST_STARTS: usize = 4;
 
 /// Shrinks a failure of the run in `folder`, and writes the result there. `typed` is the value of `--failure`.
 pub(crate) fn shrink(
@@ -78,8 +78,14 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
     }
     let outages = episodes::outages(plan, &receipts, &observations);
     let schedules = episodes::schedules(plan, receipts, &observations);
-    let mut starts = Vec::from_iter(schedules.into_iter().map(|faults| calm.with_faults(faults)));
-    starts.splice(0..0, starts.first().and_then(|last| last.prolonged(plan.attempt * 2)));
+    let mut starts = Vec::new();
+    for (rank, faults) in schedules.into_iter().enumerate() {
+        let start = calm.with_faults(faults);
+        if rank < LIKELIEST_STARTS {
+            starts.extend(start.prolonged(plan.attempt * 2));
+        }
+        starts.push(start);
+    }
     let position = starts.len().min(LIKELIEST_STARTS);
     starts.splice(position..position, [calm.clone()].into_iter().chain(calm.stretch(plan)));
     // Lost data may be read only long after the crash that lost it.

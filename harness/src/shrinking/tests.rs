@@ -131,7 +131,7 @@ fn each_part_of_a_load_is_dropped_by_itself() {
     let parts = |variant: &Variant| {
         variant.candidate.faults[0].load_change().map(|load| (load.rest_ms, load.cold_keys))
     };
-    let left = Vec::from_iter(candidate.plainer().iter().take(3).map(parts));
+    let left = Vec::from_iter(candidate.plainer().iter().skip(1).take(3).map(parts));
     assert_eq!(left, [None, Some((Some(5), None)), Some((None, Some(9)))]);
 }
 

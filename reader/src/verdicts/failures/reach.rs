@@ -7,6 +7,9 @@ use crate::verdicts::{CheckName, Reason, Verdict, VerdictDocument};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
+/// Why a power loss that was carried out has no effect. That is what the fix of a missing sync achieves.
+const NOTHING_UNSYNCED: &str = "no unsynced data was lost";
+
 impl DistinctFailure {
     /// Returns this failure as another run has it. That run may have the evidence that tells what a missed write is.
     pub fn among<'a>(&self, found: &'a [Self]) -> Option<&'a Self> {
@@ -48,7 +51,7 @@ impl DistinctFailure {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Reach {
-    /// The classes of the faults that had an effect.
+    /// The classes of the faults that had an effect, or that found all data synced.
     pub classes: BTreeSet<String>,
     /// Whether the run tested all that it was asked to.
     is_covered: bool,
@@ -75,7 +78,10 @@ impl Reach {
             });
             checks.extend(decided.map(|check| check.name.clone()));
         }
-        let effective = document.coverage.faults.iter().filter(|(_, class)| class.effective > 0);
+        let effective =
+            document.coverage.faults.iter().filter(|(_, class)| {
+                class.effective > 0 || class.ineffective == [NOTHING_UNSYNCED]
+            });
         let classes = effective.map(|(name, _)| name.clone()).collect();
         Self { classes, is_covered, checks, failures: failures(document) }
     }
