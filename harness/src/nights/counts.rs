@@ -99,6 +99,6 @@ fn has_passed(run: &RunRecord, group: &FailureGroup<'_>) -> bool {
     let mut needs = group.cause.iter().flat_map(|measured| &measured.cause.needs);
     reach.could_show(failure)
         && !reach.halts_before(failure, &example.run.distinct_failures())
-        && needs.all(|class| run.effective_classes.contains(class))
+        && needs.all(|class| reach.classes.contains(class))
         && run.failures.iter().all(|own| own.failure.signature != failure.signature)
 }
