@@ -52,7 +52,7 @@ use super::document::{
     Check, CheckName, Explanation, OperationRow, OutcomeKind, VerdictDocument, Violation,
 };
 use super::evidence::facts::Injection;
-use crate::verdicts::fact::FactKey;
+use crate::verdicts::fact::{self, FactKey};
 use history::Operation;
 use proof::{Diagnosis, Proof};
 use records::Observation;
@@ -110,7 +110,12 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) {
     if is_new && !recording.observations.is_empty() && !check.has(ORIGIN) {
         let first = &check.violations[0];
         let keys = keys_of_first(first, recording);
-        Origin::new(first, keys, recording.observations).store(check);
+        let mut origin = Origin::new(first, keys, recording.observations);
+        let answer = WrongAnswer::of(first, recording.answers);
+        origin.is_loss = check.has(fact::LOST_WRITES)
+            || answer
+                .is_some_and(|answer| answer.is_loss() || answer.kind == AnswerKind::MissedWrite);
+        origin.store(check);
     }
 }
 

@@ -33,6 +33,8 @@ pub(crate) struct Origin {
     pub(super) node: String,
     /// Whether `node` says that another node may have produced the answer.
     pub(super) is_forwarded: bool,
+    /// Whether the failure is a lost write, or may be one. Only the JSON shows this.
+    pub(super) is_loss: bool,
     kind: String,
     pub(super) shard: String,
     #[serde(flatten)]
@@ -46,6 +48,8 @@ pub(crate) struct Origin {
     deposed: Option<NodeId>,
     /// The operation that the wrong answer conflicts with: its outcome, its invocation and its completion.
     conflict: Option<(OutcomeKind, Nanos, Nanos)>,
+    /// The groups that held the keys. Only the JSON shows them.
+    pub(super) groups: Vec<u64>,
     /// The keys of the wrong reads, if the system stores them under these names.
     pub(super) keys: Vec<String>,
 }
@@ -81,7 +85,7 @@ impl Origin {
 
     /// Forgets the nodes and their leaders, which are those of the map in a cluster with shards.
     pub(super) fn without_leaders(self) -> Self {
-        Self { keys: self.keys, ..Self::default() }
+        Self { keys: self.keys, is_loss: self.is_loss, ..Self::default() }
     }
 
     pub(in crate::verdicts) fn of(check: &Check) -> Self {

@@ -24,7 +24,7 @@ const RECORDED_FILES: usize = 20;
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Prelude {
-    /// A line for each fault that is named, in the order of their starts.
+    /// A line for each named fault, in the order of their starts, and one for each loss of files in it.
     pub(super) fault: String,
     /// When these faults took effect.
     pub(super) starts: Option<Vec<Nanos>>,
@@ -106,7 +106,7 @@ fn describe(fault: &Injection, receipts: &[Receipt], to: Nanos, facts: &Facts<'_
         losers.entry(loss).or_default().push(node);
     }
     for (loss, nodes) in losers {
-        text += &format!("; {} lost {loss}", listed(nodes));
+        text += &format!(".\n{} thereby lost {loss}", listed(nodes));
     }
     text + "."
 }

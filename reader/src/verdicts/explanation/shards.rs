@@ -36,7 +36,9 @@ fn replace_origin(check: &mut Check, groups: &[GroupHistory]) {
     let Some(first) = check.violations.first() else { return };
     let mut origin = Origin::of(check).without_leaders();
     let keys = origin.keys.iter().take(NAMED_LIMIT);
-    let homes = Vec::from_iter(keys.filter_map(|key| home(key, groups, answer_time(first)?)));
+    let (holders, homes): (Vec<_>, Vec<_>) =
+        keys.filter_map(|key| home(key, groups, answer_time(first)?)).unzip();
+    origin.groups = holders;
     origin.shard = homes.join(" ");
     let culprit = first.explanation.as_ref().and_then(|explanation| explanation.culprit);
     let row = first.operations.iter().find(|row| Some(row.operation) == culprit);
@@ -56,13 +58,13 @@ fn answer_time(violation: &Violation) -> Option<Nanos> {
     rows.max_by_key(|row| (Some(row.operation) == culprit, row.completed))?.completed
 }
 
-/// Says which group held a key at a time, and from which group the key had come.
-fn home(key: &str, groups: &[GroupHistory], time: Nanos) -> Option<String> {
+/// Returns the group that held a key at a time, and a sentence that also says from which group the key had come.
+fn home(key: &str, groups: &[GroupHistory], time: Nanos) -> Option<(u64, String)> {
     let holder = holder_at(key, groups, time)?;
     let key = printable(key);
     let to = name_with_leader(holder, time);
     let Some(handover) = holder.handover else {
-        return Some(format!("Key {key} was in {to}."));
+        return Some((holder.shard.group, format!("Key {key} was in {to}.")));
     };
     let end = handover.end.filter(|end| *end <= time);
     let source = groups.iter().find(|group| group.shard.group == handover.source)?;
@@ -75,7 +77,7 @@ fn home(key: &str, groups: &[GroupHistory], time: Nanos) -> Option<String> {
         }
         None => format!("Key {key} was being {verb} from {from} to {to} since {start:.2} s."),
     };
-    Some(sentence)
+    Some((holder.shard.group, sentence))
 }
 
 /// Returns the group that had most recently been given a key by `time`.
@@ -145,7 +147,7 @@ mod tests {
     #[test]
     fn a_key_is_tied_to_the_handover_of_its_range() {
         let groups: Vec<GroupHistory> = groups(&timed(split())).into_values().collect();
-        let at = |key, seconds: u64| home(key, &groups, Nanos(seconds * 1_000_000_000)).unwrap();
+        let at = |key, seconds: u64| home(key, &groups, Nanos(seconds * 1_000_000_000)).unwrap().1;
         assert_eq!(at("1", 9), "Key 1 was in group 1 on n1 n2 n3 (leader n2).");
         assert_eq!(at("2", 1), "Key 2 was in group 1 on n1 n2 n3 (leader n1).");
         let way =

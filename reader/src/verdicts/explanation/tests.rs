@@ -390,8 +390,8 @@ fn the_origin_names_the_files_that_lost_data_and_the_kinds_of_its_nodes() {
     let origin = json!(origin);
     assert_eq!(origin["kind"], "filer (n2)");
     assert!(
-        origin["fault"].to_string().contains(
-            "; n2 lost unsynced data in db, wal/1, and 1 more; n1 lost unsynced data in other"
+        origin["fault"].as_str().unwrap().contains(
+            "\nn2 thereby lost unsynced data in db, wal/1, and 1 more.\nn1 thereby lost unsynced data in other"
         ),
         "{origin}"
     );
