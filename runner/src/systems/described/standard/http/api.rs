@@ -3,9 +3,9 @@
 use super::super::super::file::client::ClientKey;
 use super::super::ProtocolSettings;
 use super::super::routing::{Call, Reply, unknown};
-use super::Connection;
 use super::answer::AnswerRules;
 use super::request::{self, RequestTemplate};
+use super::{Connection, TOO_LONG};
 use crate::systems::connector::Connector;
 use history::value_text;
 use serde_json::{Map, Value, json};
@@ -190,7 +190,10 @@ impl Endpoint {
     }
 
     async fn read(&self, connection: &mut Connection, call: &Call<'_>) -> Result<Reply, String> {
-        let answer = connection.ask(self.fill(call)?, &self.template.shown_headers()).await?;
+        let answer = match connection.ask(self.fill(call)?, &self.template.shown_headers()).await {
+            Err(why) if why == TOO_LONG => return Ok(Reply::Error(unknown(api::TOO_LARGE, why))),
+            answered => answered?,
+        };
         let not_json = || Reply::Error(unknown(api::NOT_JSON, answer.quoted()));
         // As a `read`, a state would have its texts turned into numbers.
         Ok(match self.rules.reply("state", &answer) {

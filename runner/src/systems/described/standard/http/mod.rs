@@ -20,7 +20,7 @@ use crate::systems::connector::{Connector, Preamble};
 use crate::systems::{ClientObservers, ClientProfile, ClientSettings};
 use answer::AnswerRules;
 use api::Api;
-use http_body_util::{BodyExt, Limited};
+use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::client::conn::http1;
 use hyper::header::{HOST, HeaderName, IF_MATCH};
 use hyper::{HeaderMap, Method, Request};
@@ -43,6 +43,8 @@ const GENERAL_KEYS: [&str; 8] =
 const KV_OPERATIONS: [&str; 4] = ["read", "write", "cas", "delete"];
 /// How long a proxy gets to close a connection to a node that is down.
 const CLOSE_DELAY: Duration = Duration::from_millis(20);
+/// Why a connection is given up whose answer exceeds [`ANSWER_LIMIT_BYTES`].
+const TOO_LONG: &str = "length limit exceeded";
 
 /// Sets up `protocol = "http"`.
 pub(in crate::systems) fn create(
@@ -195,6 +197,9 @@ impl Connection {
         let answered = self.sender.send_request(request).await;
         let (head, body) = answered.map_err(|error| error.to_string())?.into_parts();
         let body = Limited::new(body, ANSWER_LIMIT_BYTES).collect().await;
+        if body.as_ref().is_err_and(|error| error.is::<LengthLimitError>()) {
+            return Err(TOO_LONG.to_owned());
+        }
         let body = body.map_err(|error| error.to_string())?.to_bytes();
         let answer = Answer::new(&head, &body, is_head);
         exchanges::received(|| {

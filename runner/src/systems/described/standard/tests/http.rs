@@ -281,7 +281,8 @@ async fn a_described_api_is_offered_requested_and_read() {
         ("request", answer(202, ""), "info status-202"),
         ("read", answer(200, r#"["2", "1"]"#), r#"ok {"first":"2","items":["1","2"]}"#),
         ("read", answer(404, ""), "ok null"),
-        ("read", answer(200, "<html>"), "info not-json"),
+        ("read", answer(200, "<html>"), "not-json"),
+        ("read", answer(200, &" ".repeat(9 << 20)), "state-too-large"),
     ] {
         let server = Server::http(&answer);
         let value = json!({"kind": "list", "name": "delete", "args": {"item": "{object}.a"}});
