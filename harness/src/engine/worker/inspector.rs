@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use workloads::Completion;
 use workloads::api::Agenda;
 
@@ -21,8 +21,8 @@ const POLL: Duration = Duration::from_millis(10);
 const IDLE_TIME: Duration = Duration::from_millis(100);
 /// The time between two reads before the first fault, in which a field that counts seconds must change.
 const TICK: Duration = Duration::from_millis(1100);
-/// How long a round waits for the readers, and for an object to come to rest.
-const STEP_LIMIT: Duration = Duration::from_secs(2);
+/// How long a round waits for the readers, and for an object to come to rest. No verdict rests on it.
+const STEP_LIMIT: Duration = Duration::from_secs(1);
 /// Proofs take one of so many parts of the work, so that harmless differences leave time for the faults.
 const PROOF_PARTS: u32 = 4;
 
@@ -93,7 +93,7 @@ impl Inspector {
             sleep(TICK).await;
         }
         self.agenda.lock().revisit_recent();
-        self.wait(STEP_LIMIT, |agenda| !agenda.has_unread()).await;
+        let _ = timeout(STEP_LIMIT, self.wait(|agenda| !agenda.has_unread())).await;
         self.await_disputes().await;
         self.await_new_object().await;
     }
@@ -106,7 +106,7 @@ impl Inspector {
         }
         let start = Instant::now();
         let mut awaited = self.agenda.lock().disputed();
-        self.wait(self.patience(), |agenda| {
+        self.wait(|agenda| {
             awaited = &awaited & &agenda.disputed();
             awaited.is_empty()
         })
@@ -124,27 +124,24 @@ impl Inspector {
         let (end, ended) = watch::channel(false);
         let readers = nodes.iter().map(|node| Arc::clone(self).read_at(*node, ended.clone()));
         let readers = JoinSet::from_iter(readers);
-        self.wait(self.patience(), |agenda| agenda.disputed().is_empty()).await;
+        self.wait(|agenda| agenda.disputed().is_empty()).await;
         end.send_replace(true);
         let ended = readers.join_all().await;
         self.context.clients.close_idle();
         ended.into_iter().collect()
     }
 
-    /// A node may take the limit to catch up, and what it then shows must last for the limit again.
-    fn patience(&self) -> Duration {
-        self.limit * 2 + STEP_LIMIT
-    }
-
     async fn await_new_object(&self) {
         let count = self.agenda.lock().resting_count();
-        self.wait(STEP_LIMIT, |agenda| agenda.resting_count() > count && !agenda.has_unread())
-            .await;
+        let is_read = |agenda: &Agenda| agenda.resting_count() > count && !agenda.has_unread();
+        let _ = timeout(STEP_LIMIT, self.wait(is_read)).await;
     }
 
-    async fn wait(&self, limit: Duration, mut is_done: impl FnMut(&Agenda) -> bool) {
+    async fn wait(&self, mut is_done: impl FnMut(&Agenda) -> bool) {
+        // A node may take the limit to catch up, and what it then shows must last for the limit again.
+        let patience = (self.limit + STEP_LIMIT) * 2;
         let start = Instant::now();
-        while !self.context.recorder.has_expired(start.elapsed(), limit) {
+        while !self.context.recorder.has_expired(start.elapsed(), patience) {
             if is_done(&self.agenda.lock()) {
                 return;
             }
