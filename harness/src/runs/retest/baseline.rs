@@ -1,11 +1,14 @@
 //! The run that a retest replays, how often it failed, and what a replay of it says about a failure.
 
 use super::counts::Outcome;
-use crate::batch::FailureRate;
+use crate::batch::{FailureRate, RunCommand};
 use crate::nights::journal::NightJournal;
+use crate::runs::planning::replay_plan;
 use reader::verdicts::failures::{DistinctFailure, Reach, failures};
 use reader::verdicts::{Verdict, VerdictDocument, judging};
+use records::values::exit::{Exit, Failure};
 use records::{RunFolder, causes, list_runs};
+use runner::plans::Plan;
 
 /// The failed run itself, or the example of its shrunk schedule.
 pub(super) struct Baseline {
@@ -15,11 +18,11 @@ pub(super) struct Baseline {
 }
 
 impl Baseline {
-    pub(super) fn choose(run: &RunFolder, wanted: &DistinctFailure) -> Self {
-        Self::of_shrunk(run, wanted).unwrap_or_else(|| Self { folder: run.clone(), shrunk: None })
+    pub(super) fn of_whole(run: &RunFolder) -> Self {
+        Self { folder: run.clone(), shrunk: None }
     }
 
-    fn of_shrunk(run: &RunFolder, wanted: &DistinctFailure) -> Option<Self> {
+    pub(super) fn of_shrunk(run: &RunFolder, wanted: &DistinctFailure) -> Option<Self> {
         let cause = causes::find(run, &wanted.id())?;
         let mut trials = list_runs(&run.shrink_trials()).ok()?.into_iter();
         let folder = trials.find(|trial| trial.name() == cause.example)?;
@@ -34,6 +37,19 @@ impl Baseline {
 
     pub(super) fn is_shrunk(&self) -> bool {
         self.shrunk.is_some()
+    }
+
+    /// Returns the command and the plan that replay this run in the current checkout.
+    pub(super) fn replay(&self) -> Result<(RunCommand, Plan), Failure> {
+        let root = self.folder.root();
+        let is_exact = self.folder.exact_json().exists();
+        let command = RunCommand::default().with("replay", root.display());
+        let command = command.with_switch("exact", is_exact).with_switch("new-timing", is_exact);
+        // A checkout without the system's files says nothing about the fix, so the result is unknown.
+        let needs_checkout = true;
+        let plan = replay_plan(&command.parse()?.completed()?, root, needs_checkout)
+            .map_err(|failure| Failure { exit: Exit::Unknown, ..failure })?;
+        Ok((command, plan))
     }
 
     /// Returns the rate from the run's night or from its folder, whichever saw more failures.

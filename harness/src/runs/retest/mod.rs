@@ -7,9 +7,8 @@ mod baseline;
 mod counts;
 mod summary;
 
-use super::planning::replay_plan;
 use crate::args::RetestArgs;
-use crate::batch::{Jobs, RunCommand, RunPool, Throttle};
+use crate::batch::{Jobs, RunPool, Throttle};
 use crate::engine::Signals;
 use baseline::Baseline;
 use counts::{Outcome, RunCounts};
@@ -20,8 +19,11 @@ use reader::verdicts::{VerdictDocument, explanation};
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
 use std::path::Path;
-use std::time::Duration;
-use summary::Answer;
+use summary::{Answer, Answers};
+
+/// How often the whole plan is replayed after the shrunk schedule has passed. Shrinking may have slid to another bug with
+/// the same signature.
+const WHOLE_RUNS: usize = 2;
 
 /// Replays the run in `folder` until the counts suffice for the `wanted` failure, and prints which of the run's failures
 /// are fixed. `path` is the folder as it is shown.
@@ -32,39 +34,32 @@ pub(crate) fn retest(
     wanted: &DistinctFailure,
     args: &RetestArgs,
 ) -> Result<Exit, Failure> {
-    let baseline = Baseline::choose(folder, wanted);
-    let replayed = baseline.folder.root();
-    let is_exact = baseline.folder.exact_json().exists();
-    let command = RunCommand::default().with("replay", replayed.display());
-    let command = command.with_switch("exact", is_exact).with_switch("new-timing", is_exact);
-    // A checkout without the system's files says nothing about the fix, so the result is unknown.
-    let needs_checkout = true;
-    let plan = replay_plan(&command.parse()?.completed()?, replayed, needs_checkout)
-        .map_err(|failure| Failure { exit: Exit::Unknown, ..failure })?;
-    let is_quiet = false;
-    let schedule = if baseline.is_shrunk() { ", with the shrunk schedule" } else { "" };
-    announce(is_quiet, "Looking for", &format!("{}{schedule}", wanted.id()));
-
     let signals = Signals::listen()?;
     let stamp = jiff::Timestamp::now().strftime("%Y%m%d-%H%M%S").to_string();
-    let pool = RunPool::new(&folder.retests().join(&stamp), u16::MAX, &signals)?;
-    let mut retest = Retest::new(&baseline, all, wanted, args.count);
-    retest.replay(pool, Jobs::new(args.jobs, &plan), &command, plan.time, &signals);
-
-    let answers = retest.answers;
-    for answer in answers.iter().filter(|answer| !answer.is_new) {
-        answer.counts.now().record(&baseline.folder, &answer.failure.id());
+    let results = folder.retests().join(&stamp);
+    let replay = |baseline: Baseline, most_runs| {
+        Retest::new(&baseline, all, wanted, args.count)
+            .replay(most_runs, &results, args.jobs, &signals)
+    };
+    let mut answers = Answers::default();
+    if let Some(shrunk) = Baseline::of_shrunk(folder, wanted) {
+        answers.shrunk = replay(shrunk, usize::MAX)?;
+        if answers.exit() == Exit::Valid {
+            answers.whole = replay(Baseline::of_whole(folder), WHOLE_RUNS)?;
+        }
+    } else {
+        answers.whole = replay(Baseline::of_whole(folder), usize::MAX)?;
     }
     let runs = RunFolder::at(path).retests().join(stamp);
     let text = match args.json {
-        true => summary::json(&answers, &runs, baseline.is_shrunk()),
+        true => summary::json(&answers, &runs),
         false => summary::text(&answers, &runs, &Style::stdout()),
     };
-    let exit = if signals.any() { Exit::Interrupted } else { answers[0].counts.exit() };
+    let exit = if signals.any() { Exit::Interrupted } else { answers.exit() };
     Ok(terminal::print(&text, exit))
 }
 
-/// A retest in progress.
+/// The replays of one baseline.
 struct Retest<'a> {
     baseline: &'a Baseline,
     /// The failures of the failed run.
@@ -97,21 +92,29 @@ impl<'a> Retest<'a> {
         }
     }
 
-    /// Executes `command` until the counts suffice. The tag of a run says whether it fails fast.
+    /// Replays the baseline into `results` until the counts suffice, and records the rates.
     fn replay(
-        &mut self,
-        mut pool: RunPool<bool>,
-        mut jobs: Jobs,
-        command: &RunCommand,
-        time: Duration,
+        mut self,
+        most_runs: usize,
+        results: &Path,
+        jobs: u16,
         signals: &Signals,
-    ) {
+    ) -> Result<Vec<Answer>, Failure> {
+        let (command, plan) = self.baseline.replay()?;
+        let is_quiet = false;
+        let played = if self.baseline.is_shrunk() { "shrunk schedule" } else { "whole plan" };
+        let id = self.answers[0].failure.id();
+        announce(is_quiet, "Looking for", &format!("{id}, with the {played}"));
+        let mut jobs = Jobs::new(jobs, &plan);
+        // The tag of a run says whether it fails fast.
+        let mut pool = RunPool::new(results, u16::MAX, signals)?;
         let mut ended = 0;
         while !signals.any() {
-            while pool.running() < jobs.limit() && self.answers[0].counts.wants_run(pool.running())
+            while pool.running() < jobs.limit().min(most_runs - ended)
+                && self.answers[0].counts.wants_run(pool.running())
             {
                 let command = command.clone().with_switch("fail-fast", self.fails_fast);
-                pool.add(self.fails_fast, command, time);
+                pool.add(self.fails_fast, command, plan.time);
             }
             // Every run that has started is awaited, because failing runs may be slower or faster than the others.
             if pool.running() == 0 {
@@ -124,9 +127,12 @@ impl<'a> Retest<'a> {
             ended += 1;
             let outcome = self.count(&document, fails_fast);
             let line = format!("{outcome}: {}", explanation::headline(&document));
-            let is_quiet = false;
             announce(is_quiet, &format!("Run {ended}"), &line);
         }
+        for answer in self.answers.iter().filter(|answer| !answer.is_new) {
+            answer.counts.now().record(&self.baseline.folder, &answer.failure.id());
+        }
+        Ok(self.answers)
     }
 
     /// Counts a run for every failure. Returns words for what it says about the followed one.

@@ -53,23 +53,72 @@ impl Answer {
     }
 }
 
+/// The answers of the shrunk schedule and of the whole plan. Each list is empty, or begins with the followed failure.
+#[derive(Default)]
+pub(super) struct Answers {
+    pub(super) shrunk: Vec<Answer>,
+    pub(super) whole: Vec<Answer>,
+}
+
+impl Answers {
+    /// Returns one answer for each failure. A failure with the whole plan outweighs any passes of the shrunk schedule.
+    fn merged(&self) -> Vec<&Answer> {
+        let mut merged = Vec::from_iter(&self.shrunk);
+        for answer in &self.whole {
+            match merged
+                .iter()
+                .position(|known| known.failure.signature == answer.failure.signature)
+            {
+                Some(position) if answer.counts.failures > 0 => merged[position] = answer,
+                Some(_) => {}
+                None => merged.push(answer),
+            }
+        }
+        merged
+    }
+
+    pub(super) fn exit(&self) -> Exit {
+        self.merged()[0].counts.exit()
+    }
+
+    /// Says what was played, unless that was only the whole plan.
+    fn played(&self) -> Option<String> {
+        self.shrunk.first()?;
+        Some(match self.whole.first().map(|answer| &answer.counts) {
+            None => "the shrunk schedule".to_owned(),
+            Some(RunCounts { failures: 0, passes: 0, .. }) => {
+                "the shrunk schedule; the runs of the whole plan were undecided".to_owned()
+            }
+            Some(RunCounts { failures: 0, passes, .. }) => {
+                let runs = status::count(*passes as u64, "run");
+                format!("the shrunk schedule, and then the whole plan, which passed in {runs}")
+            }
+            Some(_) => "the shrunk schedule, which passed, and then the whole plan, which failed; \
+                shrink one of the new failed runs"
+                .to_owned(),
+        })
+    }
+}
+
 /// Formats two lines for each answer. The first answer is that of the followed failure. `folder` holds the new runs.
-pub(super) fn text(answers: &[Answer], folder: &Path, style: &Style) -> String {
+pub(super) fn text(all: &Answers, folder: &Path, style: &Style) -> String {
     let mut lines = Vec::new();
-    for answer in answers {
+    let answers = all.merged();
+    for answer in &answers {
         let name = format!("{}: {}", answer.failure.id(), answer.failure.title);
         lines.push(style.labelled(answer.status().0, &answer.rates()));
         lines.push(style.labelled("", &printable(&name)));
     }
+    lines.extend(all.played().map(|played| style.labelled("Played", &played)));
     lines.push(style.labelled("Runs", &style.path(&folder.to_string_lossy())));
-    lines.extend(hint(answers).map(|hint| style.labelled("hint:", &printable(&hint))));
+    lines.extend(hint(&answers).map(|hint| style.labelled("hint:", &printable(&hint))));
     lines.join("\n") + "\n"
 }
 
 /// Says how to decide the first answer that is unknown.
-fn hint(answers: &[Answer]) -> Option<String> {
+fn hint(answers: &[&Answer]) -> Option<String> {
     let position = answers.iter().position(|answer| answer.counts.exit() == Exit::Unknown)?;
-    let Answer { failure, counts, .. } = &answers[position];
+    let Answer { failure, counts, .. } = answers[position];
     if position > 0 {
         return Some(format!("`--failure {}` follows that failure", failure.id()));
     }
@@ -87,8 +136,8 @@ fn hint(answers: &[Answer]) -> Option<String> {
 }
 
 /// Like [`text`], for programs.
-pub(super) fn json(answers: &[Answer], folder: &Path, is_shrunk: bool) -> String {
-    let failures = Vec::from_iter(answers.iter().map(|answer| {
+pub(super) fn json(answers: &Answers, folder: &Path) -> String {
+    let failures = Vec::from_iter(answers.merged().iter().map(|answer| {
         json!({
             "id": answer.failure.id(),
             "title": answer.failure.title,
@@ -99,7 +148,8 @@ pub(super) fn json(answers: &[Answer], folder: &Path, is_shrunk: bool) -> String
         })
     }));
     let folder = folder.to_string_lossy();
-    let document =
-        json!({"format": 1, "shrunk": is_shrunk, "folder": folder, "failures": failures});
+    let [shrunk, whole] = [&answers.shrunk, &answers.whole]
+        .map(|list| list.first().map(|answer| answer.counts.now()));
+    let document = json!({"format": 1, "shrunk": shrunk, "whole": whole, "folder": folder, "failures": failures});
     format!("{document:#}\n")
 }
