@@ -279,6 +279,17 @@ fn a_write_is_lost_only_if_it_never_shows_again_and_no_node_has_it() {
 }
 
 #[test]
+fn a_node_that_stays_down_may_hold_a_missed_write() {
+    for (crash_ms, expected) in [(17, "missed-write"), (50, "lost-write")] {
+        let mut input = input("kv", "write 1; write 2; read null 1; n1:read null 1", &[]);
+        let exit = json!({"time": crash_ms * 1_000_000, "type": "exit", "node": "n3", "status": "exit code 1", "cause": "unexplained"});
+        input.observations.push(serde_json::from_value(exit).unwrap());
+        let document = judge(&input, &CheckOptions::default()).unwrap().0;
+        assert_eq!(document.checks[0].failures()[0].signature.kind, expected);
+    }
+}
+
+#[test]
 fn every_violation_has_a_kind_or_is_said_to_have_none() {
     // Either the first read is stale, or the delete has happened and the second one is.
     let ambiguous = "write 1; delete null timeout null; read null; write@x 2; n1:read null 1";

@@ -61,11 +61,17 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
     // A miss without a sign is taken for a stale read if another one is proven to be, or if nothing raises a doubt.
     let has_stale_read = scan.missed.iter().any(|change| change.has_returned);
     let has_doubt = !counts.is_empty() || scan.missed.iter().all(|change| change.is_ambiguous);
+    let whole_until = first_lasting_crash(recording.observations).unwrap_or(u64::MAX);
     let mut answers = Vec::new();
     for (change, signs) in scan.missed.iter().zip(signs) {
         let kind = match signs.into_iter().find(|sign| counts.contains_key(sign)) {
             Some(sign) if !change.has_returned => {
-                cluster.evidence(sign).map_or(AnswerKind::MissedWrite, AnswerKind::LostWrite)
+                // A node that never came back may still hold the change.
+                let is_whole = end(change.misses[0]) < whole_until;
+                cluster
+                    .evidence(sign)
+                    .filter(|_| is_whole)
+                    .map_or(AnswerKind::MissedWrite, AnswerKind::LostWrite)
             }
             None if has_doubt && !has_stale_read => AnswerKind::MissedWrite,
             _ => AnswerKind::StaleRead { is_proven: change.has_returned },
@@ -75,6 +81,23 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
         }
     }
     answers
+}
+
+/// Returns the time of the first crash after which a node stayed down.
+fn first_lasting_crash(observations: &[Observation]) -> Option<u64> {
+    let mut down = BTreeMap::new();
+    for seen in observations {
+        match seen.what {
+            Observed::Exit { node, .. } if seen.crash().is_some() => {
+                down.entry(node).or_insert(seen.time.0);
+            }
+            Observed::Ready { node } => {
+                down.remove(&node);
+            }
+            _ => {}
+        }
+    }
+    down.into_values().min()
 }
 
 /// For each node, when the newest write had begun that the node was seen to know.
