@@ -16,7 +16,8 @@ const RUN_FLAGS: [(&str, &str); 7] = [
     ("System", "system nodes bin isolation hosts upgrade_to heartbeat election pre_vote arguments"),
     ("Clients", "workload consistency model check clients rate keys attempt"),
     ("Faults", "faults schedule faults_on slow_node moments"),
-    ("Length and repetition", "time min_time fail_fast until_failure count jobs seed replay"),
+    // Defaults are applied in this order, and `min_time` gets none once `time` has a value.
+    ("Length and repetition", "min_time time fail_fast until_failure count jobs seed replay"),
     ("Exact replay", "exact exact_files kernel stop_at new_timing"),
     ("Raft store", "bug shards relays snapshot_every lease_drift"),
     ("Output", "json quiet results capture prove"),
@@ -54,6 +55,15 @@ fn group_flags(run: Command) -> Command {
 #[cfg(test)]
 mod tests {
     use super::command;
+
+    #[test]
+    fn a_run_may_go_on_unless_it_has_a_time() {
+        for (line, may_go_on) in [("harness run", true), ("harness run --time 30s", false)] {
+            let matches = command().try_get_matches_from(line.split(' ')).unwrap();
+            let run = matches.subcommand_matches("run").unwrap();
+            assert_eq!(run.get_raw("min_time").is_some(), may_go_on, "{line}");
+        }
+    }
 
     #[test]
     fn examples_and_the_list_of_commands_fit_80_columns() {
