@@ -43,6 +43,8 @@ enum Sign {
     /// A node had crashed, and the change was missed while no fault was in effect.
     Crash,
     WorkingNode,
+    /// A node had shown this change or a later one, and kept missing it. A copy that only lags never goes back.
+    WentBack,
 }
 
 /// Returns each miss of the `scan` with its kind.
@@ -176,6 +178,8 @@ impl Cluster {
             let leads = miss.node.is_some() && miss.node == self.leader(miss.invoked);
             let is_new_leader = leads && miss.node != former_leader;
             let is_late = miss.start.saturating_sub(since) > LONGEST_LAG_NANOS;
+            let newest_shown = self.shown.get(&miss.node).and_then(|node| node.before(miss.start));
+            let went_back = miss.node.is_some() && newest_shown >= Some(change.made);
             let found = [
                 (Sign::Outage, has_outage && (is_working || self.started.len() == 1)),
                 (
@@ -189,6 +193,7 @@ impl Cluster {
                 (Sign::Failover, has_crash && next_leader != former_leader),
                 (Sign::Crash, has_crash && is_calm),
                 (Sign::WorkingNode, is_working),
+                (Sign::WentBack, went_back && is_calm && precedes(first, miss)),
             ];
             signs.extend(found.into_iter().filter(|(_, holds)| *holds).map(|(sign, _)| sign));
         }
@@ -206,7 +211,9 @@ impl Cluster {
             Sign::WorkingLeader => "A new leader missed it after acknowledging later writes",
             Sign::Overtaken => "A node missed it after showing later writes",
             Sign::Lasting => "Seconds later, a node that took writes still missed it",
-            Sign::NewLeader | Sign::Failover | Sign::Crash | Sign::WorkingNode => return None,
+            Sign::NewLeader | Sign::Failover | Sign::Crash | Sign::WorkingNode | Sign::WentBack => {
+                return None;
+            }
         };
         Some(clause)
     }

@@ -55,6 +55,8 @@ impl Sighting<'_> {
 pub(super) struct MissedChange<'a> {
     /// The operation that last made or showed the change before it was missed.
     pub(super) last_seen: &'a Operation,
+    /// The earliest time at which the change can have been made.
+    pub(super) made: u64,
     pub(super) misses: Vec<&'a Operation>,
     /// Whether the change showed again after these misses.
     pub(super) has_returned: bool,
@@ -167,6 +169,7 @@ impl<'a> Scan<'a> {
                 let has_returned = later_surpluses.before(u64::MAX - end(read)) >= Some(owed);
                 let change = MissedChange {
                     last_seen,
+                    made: last_seen.start,
                     misses: Vec::new(),
                     has_returned,
                     is_ambiguous: false,
@@ -264,6 +267,7 @@ impl<'a> Scan<'a> {
                 || old.is_some_and(|old| is_refuted(old, read, writes));
             let change = MissedChange {
                 last_seen: change.operation,
+                made: change.earliest,
                 misses: Vec::new(),
                 has_returned: is_back && !is_ambiguous,
                 is_ambiguous,

@@ -83,9 +83,9 @@ fn history(workload: &str, bugs: &[Bug], seed: u64) -> String {
     text
 }
 
-fn kinds(workload: &str, bugs: &[Bug], seed: u64) -> String {
+fn kinds(history: &str) -> String {
     let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&file, history(workload, bugs, seed)).unwrap();
+    std::fs::write(&file, history).unwrap();
     let options = CheckOptions::default();
     let mut input = CheckInput::from_file(file.path(), &options).unwrap();
     for (fault, nodes, steps) in
@@ -120,7 +120,7 @@ fn each_bug_gives_its_own_kind_and_no_other() {
         (&["counter"], &[AppliesTwice], "applied-twice"),
     ] {
         for workload in workloads {
-            let found = (0..seeds).map(|seed| (seed, kinds(workload, bugs, seed)));
+            let found = (0..seeds).map(|seed| (seed, kinds(&history(workload, bugs, seed))));
             let unexpected = found.filter(|(_, found)| found != expected);
             wrong.extend(
                 unexpected
@@ -129,4 +129,28 @@ fn each_bug_gives_its_own_kind_and_no_other() {
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn a_stale_read_does_not_cover_a_node_that_goes_back() {
+    for (first_reader, expected) in [(1, "missed-write stale-read"), (3, "stale-read")] {
+        let operations = [
+            (3, "write", "stale", Some(1)),
+            (2, "read", "stale", None),
+            (2, "read", "stale", Some(1)),
+            (3, "write", "gone", Some(2)),
+            (first_reader, "read", "gone", Some(2)),
+            (1, "read", "gone", None),
+            (1, "read", "gone", None),
+        ];
+        let mut text = format!("{}\n", json!({"history": 1, "workload": "kv", "initial": null}));
+        for (step, (node, f, key, value)) in (0_u64..).zip(operations) {
+            for (index, kind) in (2 * step..).zip(["invoke", "ok"]) {
+                let event = json!({"index": index, "time": index * STEP_NANOS, "process": node, "type": kind, "f": f,
+                    "key": key, "value": value, "node": format!("n{node}")});
+                text += &format!("{event}\n");
+            }
+        }
+        assert_eq!(kinds(&text), expected);
+    }
 }
