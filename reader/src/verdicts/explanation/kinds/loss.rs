@@ -67,13 +67,12 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
     let mut answers = Vec::new();
     for (change, signs) in scan.missed.iter().zip(signs) {
         let kind = match signs.into_iter().find(|sign| counts.contains_key(sign)) {
+            // A node that never came back may still hold the change.
+            Some(_) if !change.has_returned && end(change.misses[0]) >= whole_until => {
+                AnswerKind::MissedWrite
+            }
             Some(sign) if !change.has_returned => {
-                // A node that never came back may still hold the change.
-                let is_whole = end(change.misses[0]) < whole_until;
-                cluster
-                    .evidence(sign)
-                    .filter(|_| is_whole)
-                    .map_or(AnswerKind::MissedWrite, AnswerKind::LostWrite)
+                cluster.evidence(sign).map_or(AnswerKind::MissedWrite, AnswerKind::LostWrite)
             }
             None if has_doubt && !has_stale_read => AnswerKind::MissedWrite,
             _ => AnswerKind::StaleRead { is_proven: change.has_returned },
