@@ -59,7 +59,10 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
             *all += 1;
         }
     }
-    counts.retain(|_, (returned, all)| *returned * VOID_AT_ONE_IN < *all);
+    // A stale node may show what another node has lost, so such returns do not excuse a node that went back.
+    counts.retain(|sign, (returned, all)| {
+        *sign == Sign::WentBack || *returned * VOID_AT_ONE_IN < *all
+    });
     // A miss without a sign is taken for a stale read if another one is proven to be, or if nothing raises a doubt.
     let has_stale_read = scan.missed.iter().any(|change| change.has_returned);
     let has_doubt = !counts.is_empty() || scan.missed.iter().all(|change| change.is_ambiguous);
