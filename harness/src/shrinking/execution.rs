@@ -110,7 +110,7 @@ impl<'a> RealTrials<'a> {
     fn time_left(&self, goal: Goal) -> Duration {
         let reserve = match goal {
             Goal::Search => self.measured.reserve(self.jobs.limit()),
-            Goal::Confirm | Goal::Control => Duration::ZERO,
+            Goal::Scripts | Goal::Confirm | Goal::Control => Duration::ZERO,
         };
         self.args.budget.saturating_sub(self.start.elapsed() + reserve)
     }

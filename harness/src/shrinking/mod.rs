@@ -91,6 +91,10 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
     // Lost data may be read only long after the crash that lost it.
     let position = if wanted.gravity == Gravity::DataLoss { 0 } else { position };
     starts.splice(position..position, outages.into_iter().map(|faults| calm.with_faults(faults)));
+    // Replicas often differ without any fault, and a script shows that in the shortest run.
+    if !calm.scripts.is_empty() && calm.nodes > 1 {
+        starts.sort_by_key(|start| *start != calm);
+    }
     starts
 }
 

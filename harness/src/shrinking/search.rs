@@ -89,7 +89,7 @@ impl Search<'_> {
     /// Shortens the script of `start`, if it has one, for as long as some part of it fails.
     fn reduce_requests(&mut self, mut start: Trial) -> Result<Trial, Failure> {
         while let Some(parts) = requests::with_parts(&start.candidate) {
-            let failed = winner(self.race(Goal::Search, [parts.into()])?);
+            let failed = winner(self.race(Goal::Scripts, [parts.into()])?);
             let Some(shortest) = failed.and_then(|trial| trial.difference) else { break };
             start.candidate = requests::repeating(&start.candidate, shortest);
         }

@@ -19,6 +19,8 @@ pub(super) const CONTROL_RUNS: usize = 3;
 pub(super) enum Goal {
     /// Does it fail in most runs?
     Search,
+    /// Which of its scripts fail? One run proves that, so it may use the time that is kept for the confirmation.
+    Scripts,
     /// How many of ten runs fail?
     Confirm,
     /// Does it fail in no run, or in most?
@@ -74,8 +76,7 @@ impl Trial {
     /// Returns whether the search goes on with this candidate.
     pub(super) fn is_accepted(&self) -> bool {
         match self.goal {
-            // One failed run names the script to go on with.
-            Goal::Search if self.candidate.scripts.len() > 1 => self.hits > 0,
+            Goal::Scripts => self.hits > 0,
             Goal::Search | Goal::Control => self.hits >= self.misses + LEAD,
             Goal::Confirm => false,
         }
