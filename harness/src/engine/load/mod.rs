@@ -258,6 +258,7 @@ impl Load for ClientLoad {
             }
             // Nodes need not agree unless the cluster is whole again.
             if let Some(inspector) = run.nemesis_hooks.inspector()
+                && live.len() >= usize::from(run.plan.serving_count())
                 && !self.has_late_nodes.get()
                 && !run.nemesis_hooks.has_unhealed()
             {
