@@ -99,6 +99,9 @@ fn verdict_without_proof(ledger: &Ledger) -> WorkloadVerdict {
     }
     let objects = pluralized(ledger.objects.len(), "object");
     match compared_count(ledger) {
+        0 if ledger.allows_losses => WorkloadVerdict::Unknown(format!(
+            "{objects}, but the promise allows lost writes, and no two nodes were compared after a fault"
+        )),
         0 => WorkloadVerdict::Unknown(format!(
             "{objects}, but no state was read at every node before a fault and compared after it"
         )),

@@ -25,7 +25,7 @@ pub(super) struct Proof {
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     /// Whether the promised model allows the loss of acknowledged writes.
-    allows_losses: bool,
+    pub(super) allows_losses: bool,
     pub(super) offer: Offer,
     pub(super) rules: BTreeMap<String, PathRules>,
     pub(super) objects: Vec<ObjectRecord>,
