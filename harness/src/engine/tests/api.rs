@@ -24,6 +24,15 @@ fn a_replica_that_falls_far_behind_and_a_clock_in_the_state_are_no_violation() {
 }
 
 #[test]
+fn a_replica_that_stays_behind_breaks_only_a_claimed_limit() {
+    let unclaimed = Simulation::of_file("workloads = ['api']").replying(|_| Reply::Stale);
+    for (system, exit) in [(system(), Exit::Invalid), (unclaimed, Exit::Unknown)] {
+        let system = system.at(SECOND * 8, |cluster| cluster.set_lagging(NodeId(3), true));
+        system.run("--workload api --faults partition --time 10s --rate 50").expect(exit);
+    }
+}
+
+#[test]
 fn the_faults_wait_until_a_passing_difference_is_proved() {
     let run = system()
         .at(SECOND * 8, |cluster| cluster.set_diverged(NodeId(2), true))

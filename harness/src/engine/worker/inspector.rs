@@ -46,7 +46,8 @@ impl Inspector {
         pace: Arc<Pace>,
     ) -> Self {
         let limit = plan.recovery_limit;
-        let agenda = Agenda::new(header, nodes, limit, plan.seed.derive("reads"));
+        let mut agenda = Agenda::new(header, nodes, limit, plan.seed.derive("reads"));
+        agenda.is_limit_claimed = !plan.recovery_unclaimed;
         let agenda = Arc::new(Mutex::new(agenda));
         let listener = Arc::clone(&agenda);
         // The recorder is locked during this call, so it must never be used while the agenda is locked.

@@ -158,6 +158,11 @@ impl Plan {
         has_fast_rounds: bool,
     ) -> Result<(), Failure> {
         if self.record.upgrade.is_some() {
+            if self.workload == workloads::api::NAME {
+                let why = "`--workload api` cannot judge an upgrade, because two versions may show one state differently";
+                return Err(Failure::usage(why)
+                    .hint("leave out `--upgrade-to`, or choose another workload"));
+            }
             // `draw_upgrade` plans these steps, so the class gets no rounds.
             self.record.faults.retain(|class| class != faults::Upgrade.name());
         }

@@ -3,8 +3,8 @@
 //! An object is read when it comes to rest, after the next faults, and now and then at random. A disputed object is read
 //! at doubling intervals. So the number of reads grows with the number of objects, and not with its square.
 
-use super::ledger::Ledger;
 use super::offer;
+use super::tracker::ObjectTracker;
 use crate::Invocation;
 use crate::generator::random::Random;
 use crate::promise::FINAL;
@@ -44,8 +44,10 @@ struct NodeAgenda {
 /// The reads that a run owes.
 #[derive(Debug)]
 pub struct Agenda {
-    ledger: Ledger,
+    tracker: ObjectTracker,
     limit: Duration,
+    /// Whether the system promises that its nodes catch up within `limit`.
+    pub is_limit_claimed: bool,
     random: Random,
     nodes: BTreeMap<NodeId, NodeAgenda>,
     /// The objects in the order in which they came to rest.
@@ -59,8 +61,9 @@ impl Agenda {
     #[must_use]
     pub fn new(header: &Header, nodes: &[NodeId], limit: Duration, seed: u64) -> Self {
         Self {
-            ledger: Ledger::new(header),
+            tracker: ObjectTracker::new(header),
             limit,
+            is_limit_claimed: true,
             random: Random::new(seed, 0),
             nodes: nodes.iter().map(|node| (*node, NodeAgenda::default())).collect(),
             resting: Vec::new(),
@@ -70,7 +73,7 @@ impl Agenda {
 
     /// Adds the next event of the history.
     pub fn add(&mut self, event: &Event) {
-        if let Some(position) = self.ledger.add(event) {
+        if let Some(position) = self.tracker.add(event) {
             self.resting.push(position);
             self.read_everywhere(position);
         }
@@ -91,7 +94,7 @@ impl Agenda {
     /// Returns a read of any resting object at `node`. If no fault is active and all readers are idle, they read it too.
     pub fn random_read(&mut self, node: NodeId, now: Nanos) -> Option<DueRead> {
         let position = *self.resting.get(self.random.below(self.resting.len() as u64) as usize)?;
-        if self.ledger.is_calm() && !self.has_unread() {
+        if self.tracker.is_calm() && !self.has_unread() {
             self.read_everywhere(position);
         }
         Some(self.take(node, position, now))
@@ -101,16 +104,16 @@ impl Agenda {
     pub fn due_read(&mut self, node: NodeId, now: Nanos) -> Option<DueRead> {
         let own = self.nodes.get_mut(&node)?;
         own.is_reading = false;
-        if !self.ledger.is_calm() {
+        if !self.tracker.is_calm() {
             return None;
         }
         let is_due = |position: &&usize| {
             let Some(&asked) = own.last_asked.get(position) else { return true };
-            let age = between(self.ledger.objects[**position].still_since, asked);
+            let age = between(self.tracker.objects[**position].still_since, asked);
             let until_limit = self.limit.checked_sub(age).unwrap_or(self.limit / 8);
             between(asked, now) >= age.min(until_limit).max(LEAST_INTERVAL)
         };
-        let due = self.ledger.disputed.keys().filter(is_due);
+        let due = self.tracker.disputed.keys().filter(is_due);
         let longest_due = due.min_by_key(|position| own.last_asked.get(position));
         let position = *longest_due.or(own.unread.last())?;
         Some(self.take(node, position, now))
@@ -131,9 +134,9 @@ impl Agenda {
     /// Returns the objects whose disputes are worth waiting for. During the work, a shorter proof is not.
     #[must_use]
     pub fn disputed(&self) -> BTreeSet<usize> {
-        let is_new = |signature: &String| !self.ledger.proofs.contains_key(signature);
+        let is_new = |signature: &String| !self.tracker.proofs.contains_key(signature);
         let disputed =
-            self.ledger.disputed.iter().filter(|(_, signatures)| {
+            self.tracker.disputed.iter().filter(|(_, signatures)| {
                 self.work_ended.is_some() || signatures.iter().any(is_new)
             });
         disputed.map(|(position, _)| *position).collect()
@@ -147,19 +150,20 @@ impl Agenda {
 
     fn take(&mut self, node: NodeId, position: usize, now: Nanos) -> DueRead {
         let own = self.nodes.entry(node).or_default();
-        if self.ledger.is_calm() {
+        if self.tracker.is_calm() {
             own.is_reading = own.unread.remove(&position);
             own.last_asked.insert(position, now);
         }
-        let object = &self.ledger.objects[position];
+        let object = &self.tracker.objects[position];
         let disputed_for = between(self.disputed_since(position).unwrap_or(now), now);
         DueRead { invocation: offer::read(&object.kind, &object.name), disputed_for }
     }
 
     /// Under load, a correct replica may fall behind without bound. So the time of a dispute counts only if each node
-    /// shows an object that was begun during it, or else from the end of the work.
+    /// shows an object that was begun during it, or else from the end of the work. Without a claimed limit, a node may
+    /// stay behind the others even then.
     fn disputed_since(&self, position: usize) -> Option<Nanos> {
-        let Ledger { objects, disputed, newest_shown, period, .. } = &self.ledger;
+        let ObjectTracker { objects, disputed, newest_shown, period, .. } = &self.tracker;
         let object = &objects[position];
         if !disputed.contains_key(&position) || object.read_in != *period {
             return None;
@@ -170,6 +174,15 @@ impl Agenda {
         };
         if object.latest.keys().all(shows_later_object) {
             return Some(object.still_since);
+        }
+        let is_behind = |node: &NodeId| {
+            let newest = newest_shown.get(node);
+            let has_passed_object =
+                newest.map(|newest| objects[*newest].begun) > object.rests_since;
+            !has_passed_object && newest < newest_shown.values().max()
+        };
+        if !self.is_limit_claimed && object.latest.keys().any(is_behind) {
+            return None;
         }
         self.work_ended.map(|ended| ended.max(object.still_since))
     }

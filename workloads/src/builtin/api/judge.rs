@@ -1,10 +1,10 @@
-//! Turns the ledger of a whole history into a verdict, and its proofs into sentences.
+//! Turns the tracked objects of a whole history into a verdict, and its proofs into sentences.
 
-use super::ledger::{Ledger, Proof, signature};
 use super::object::{Comparison, Dispute};
 use super::offer::{
     FUNCTIONS, OFFER, Offer, STATE_LIMIT_BYTES, Script, Step, TOO_LARGE, is_rejected,
 };
+use super::tracker::{ObjectTracker, Proof, signature};
 use crate::decode::unknown_function;
 use crate::promise::{
     WorkloadVerdict, answer_and_end, direct_violation, find, pluralized, shortened,
@@ -40,15 +40,15 @@ pub struct Difference {
 /// Returns the difference with the fewest requests for each signature, in the order of the violations.
 #[must_use]
 pub fn differences(history: &History) -> Vec<Difference> {
-    differences_in(&ledger(history), history)
+    differences_in(&track(history), history)
 }
 
-fn ledger(history: &History) -> Ledger {
-    let mut ledger = Ledger::new(&history.header);
+fn track(history: &History) -> ObjectTracker {
+    let mut tracker = ObjectTracker::new(&history.header);
     for event in history.events() {
-        ledger.add(&event);
+        tracker.add(&event);
     }
-    ledger
+    tracker
 }
 
 pub(super) fn judge(history: &History) -> Result<CheckResult, DecodeError> {
@@ -60,46 +60,46 @@ pub(super) fn judge(history: &History) -> Result<CheckResult, DecodeError> {
             Offer::parse(answer).map_err(|why| DecodeError::new(operation, why))?;
         }
     }
-    let ledger = ledger(history);
-    let differences = differences_in(&ledger, history);
+    let tracker = track(history);
+    let differences = differences_in(&tracker, history);
     if differences.is_empty() {
-        return Ok(verdict_without_proof(&ledger).into());
+        return Ok(verdict_without_proof(&tracker).into());
     }
-    let signatures = Vec::from_iter(ledger.proofs.into_keys());
+    let signatures = Vec::from_iter(tracker.proofs.into_keys());
     let message = format!("states differ at {}", listed(&signatures));
     let violations = differences.into_iter().map(|difference| difference.violation).collect();
     Ok(CheckResult { message, violations, ..WorkloadVerdict::Invalid(Vec::new()).into() })
 }
 
 pub(super) fn facts(history: &History) -> Vec<(&'static str, Value)> {
-    let ledger = ledger(history);
+    let tracker = track(history);
     vec![
-        ("objects", json!(ledger.objects.len())),
-        ("compared_after_fault", json!(compared_count(&ledger))),
-        ("never_accepted", json!(never_accepted(&ledger, history))),
-        ("self_changing", json!(self_changing(&ledger))),
+        ("objects", json!(tracker.objects.len())),
+        ("compared_after_fault", json!(compared_count(&tracker))),
+        ("never_accepted", json!(never_accepted(&tracker, history))),
+        ("self_changing", json!(self_changing(&tracker))),
     ]
 }
 
-fn verdict_without_proof(ledger: &Ledger) -> WorkloadVerdict {
-    if let Some((position, error)) = &ledger.unreadable {
-        let name = &ledger.objects[*position].name;
+fn verdict_without_proof(tracker: &ObjectTracker) -> WorkloadVerdict {
+    if let Some((position, error)) = &tracker.unreadable {
+        let name = &tracker.objects[*position].name;
         let limit = STATE_LIMIT_BYTES >> 10;
         return WorkloadVerdict::Unknown(match error.as_str() {
             TOO_LARGE => format!("the state of {name} exceeds {limit} KiB; show less, or a hash"),
             _ => format!("the state of {name} is not JSON; the clients' log may show the answer"),
         });
     }
-    if let Some((position, signatures)) = ledger.disputed.first_key_value() {
+    if let Some((position, signatures)) = tracker.disputed.first_key_value() {
         return WorkloadVerdict::Unknown(format!(
             "{} differs at {}, but was not seen to stay so for the recovery limit; if a field keeps changing, ignore it",
-            ledger.objects[*position].name,
+            tracker.objects[*position].name,
             listed(&Vec::from_iter(signatures.iter().cloned())),
         ));
     }
-    let objects = pluralized(ledger.objects.len(), "object");
-    match compared_count(ledger) {
-        0 if ledger.allows_losses => WorkloadVerdict::Unknown(format!(
+    let objects = pluralized(tracker.objects.len(), "object");
+    match compared_count(tracker) {
+        0 if tracker.allows_losses => WorkloadVerdict::Unknown(format!(
             "{objects}, but the promise allows lost writes, and no two nodes were compared after a fault"
         )),
         0 => WorkloadVerdict::Unknown(format!(
@@ -112,16 +112,16 @@ fn verdict_without_proof(ledger: &Ledger) -> WorkloadVerdict {
 }
 
 /// Counts the objects that were compared after a fault, by fields that were not left out later.
-fn compared_count(ledger: &Ledger) -> usize {
-    let compared = ledger.compared.iter().filter(|(position, reading)| {
-        ledger.rules[&ledger.objects[**position].kind].has_content("", &reading.state)
+fn compared_count(tracker: &ObjectTracker) -> usize {
+    let compared = tracker.compared.iter().filter(|(position, reading)| {
+        tracker.rules[&tracker.objects[**position].kind].has_content("", &reading.state)
     });
     compared.count()
 }
 
-fn never_accepted(ledger: &Ledger, history: &History) -> Vec<String> {
+fn never_accepted(tracker: &ObjectTracker, history: &History) -> Vec<String> {
     let mut unseen = BTreeSet::new();
-    for (kind, offered) in &ledger.offer.0 {
+    for (kind, offered) in &tracker.offer.0 {
         unseen.extend(offered.templates().map(|(name, _)| (kind.as_str(), name)));
     }
     for operation in &history.operations {
@@ -135,9 +135,9 @@ fn never_accepted(ledger: &Ledger, history: &History) -> Vec<String> {
     unseen.iter().map(|(kind, name)| format!("{kind} {name}")).collect()
 }
 
-fn self_changing(ledger: &Ledger) -> Vec<String> {
+fn self_changing(tracker: &ObjectTracker) -> Vec<String> {
     let mut fields = Vec::new();
-    for (kind, rules) in &ledger.rules {
+    for (kind, rules) in &tracker.rules {
         fields.extend(rules.self_changing.iter().map(|pattern| signature(kind, pattern)));
     }
     fields
@@ -152,24 +152,29 @@ pub fn listed(items: &[String]) -> String {
     }
 }
 
-fn differences_in(ledger: &Ledger, history: &History) -> Vec<Difference> {
-    let mut proofs = Vec::from_iter(&ledger.proofs);
+fn differences_in(tracker: &ObjectTracker, history: &History) -> Vec<Difference> {
+    let mut proofs = Vec::from_iter(&tracker.proofs);
     proofs.sort_by_key(|(_, proof)| proof.requests.len());
-    proofs.iter().map(|(signature, proof)| difference(signature, proof, ledger, history)).collect()
+    proofs.iter().map(|(signature, proof)| difference(signature, proof, tracker, history)).collect()
 }
 
-fn difference(signature: &str, proof: &Proof, ledger: &Ledger, history: &History) -> Difference {
-    let object = &ledger.objects[proof.object];
+fn difference(
+    signature: &str,
+    proof: &Proof,
+    tracker: &ObjectTracker,
+    history: &History,
+) -> Difference {
+    let object = &tracker.objects[proof.object];
     let requests = Vec::from_iter(proof.requests.iter().filter_map(|index| find(history, *index)));
     let steps = requests.iter().filter_map(|request| Step::deserialize(&request.input).ok());
     let commands = Vec::from_iter(requests.iter().map(|request| command(request).to_owned()));
-    let show = ledger.offer.0.get(&object.kind).and_then(|kind| kind.show.as_ref());
+    let show = tracker.offer.0.get(&object.kind).and_then(|kind| kind.show.as_ref());
     let sentence = format!(
         "After {} to {} {}{}, {}.",
         pluralized(requests.len(), "request"),
         object.kind,
         object.name,
-        faults(proof, object.first_sign(&proof.dispute, &ledger.rules[&object.kind]), history),
+        faults(proof, object.first_sign(&proof.dispute, &tracker.rules[&object.kind]), history),
         contrast(&proof.dispute),
     );
     let Dispute { readings, since, .. } = &proof.dispute;

@@ -2,7 +2,7 @@
 //!
 //! A client describes its requests in an `offer`, from which `generate` draws a script for each object. The object then
 //! rests, and is only read. `paths` compares two states, and `object` decides what the reads of one object prove. The
-//! `ledger` follows all objects through a history. During a run, the `agenda` chooses the next reads from the ledger.
+//! `tracker` follows all objects through a history. During a run, the `agenda` chooses the next reads from the tracker.
 //! Afterwards, `judge` turns it into a verdict.
 //!
 //! There is no model: answers to requests are not judged, nor is a state that is equally wrong everywhere from the start.
@@ -10,12 +10,12 @@
 mod agenda;
 mod generate;
 mod judge;
-mod ledger;
 mod object;
 mod offer;
 mod paths;
 #[cfg(test)]
 mod tests;
+mod tracker;
 
 pub use agenda::{Agenda, DueRead};
 pub use generate::generator;
@@ -34,11 +34,11 @@ use crate::{
 };
 use checker::{CheckResult, Limits};
 use history::{Header, History, NodeId, Operation, value_text};
-use ledger::Ledger;
 use offer::{FUNCTIONS, UNREADABLE};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
+use tracker::ObjectTracker;
 
 /// The name of the workload.
 pub const NAME: &str = "api";
@@ -116,7 +116,7 @@ impl Workload for Api {
     }
 
     fn online(&self, header: &Header, _: Limits) -> Option<Box<dyn OnlineJudge>> {
-        Some(Box::new(Ledger::new(header)))
+        Some(Box::new(ObjectTracker::new(header)))
     }
 
     /// A state is too long for a line, so only the sentence of a violation quotes the part that differs.

@@ -115,6 +115,10 @@ pub(super) async fn read(mut stub: Stub, object: &str) -> AttemptResult<Value> {
     let RangeRequest { key, range_end } = range_of(object);
     let local = LocalRangeRequest { key, range_end, serializable: true, ..Default::default() };
     let Entries { entries } = call(&mut stub, "KV/Range", local).await?;
+    // With the leader's lease, a member that lags would seem to have the object.
+    if entries.is_empty() {
+        return Ok((Value::Null, None));
+    }
     let mut lease: Lease =
         call(&mut stub, "Lease/LeaseTimeToLive", LeaseQuery { id, lists_keys: true }).await?;
     lease.keys.sort();

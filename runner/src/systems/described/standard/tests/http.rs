@@ -274,7 +274,7 @@ async fn a_described_api_is_offered_requested_and_read() {
     let offer = r#"{"ignore":["/age"],"requests":{"delete":{"args":{"item":["a"]}}}}"#;
     for (f, answer, outcome) in [
         ("offer", answer(500, ""), offer),
-        ("request", answer(204, ""), r#"ok {"command":"POST /o1?token=[masked token] \"o1.a\""}"#),
+        ("request", answer(204, ""), r#"ok {"command":"POST /o1?token=[masked path] \"o1.a\""}"#),
         ("request", answer(409, ""), r#""rejected":"status-409""#),
         ("request", answer(507, ""), r#""rejected":"status-507""#),
         ("request", answer(409, "busy"), "fail status-409"),

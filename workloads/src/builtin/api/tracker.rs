@@ -23,7 +23,7 @@ pub(super) struct Proof {
 
 /// Objects are known by their positions in `objects`.
 #[derive(Debug, Default)]
-pub(super) struct Ledger {
+pub(super) struct ObjectTracker {
     /// Whether the promised model allows the loss of acknowledged writes.
     pub(super) allows_losses: bool,
     pub(super) offer: Offer,
@@ -49,7 +49,7 @@ pub(super) struct Ledger {
     pub(super) newest_shown: BTreeMap<NodeId, usize>,
 }
 
-impl Ledger {
+impl ObjectTracker {
     pub(super) fn new(header: &Header) -> Self {
         let model = header.consistency.as_deref().and_then(Model::from_name);
         let allows_losses = model
@@ -214,7 +214,7 @@ pub(super) fn signature(kind: &str, pattern: &str) -> String {
     format!("{kind} {}", if pattern.is_empty() { "/" } else { pattern })
 }
 
-impl OnlineJudge for Ledger {
+impl OnlineJudge for ObjectTracker {
     fn push(&mut self, event: &Event) -> Result<(), OnlineError> {
         self.add(event);
         Ok(())
