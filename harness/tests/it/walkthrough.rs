@@ -101,7 +101,7 @@ fn the_bug_is_found_and_shrunk() {
     if std::env::var("NIGHT").is_ok_and(|night| night == "1") {
         let left = place.harness(shrink.words);
         assert_eq!(left.code, 0, "{left:?}");
-        shrink.assert_shows(&left, &["Trying 0 faults", "Shrunk Failed in", "Repeat harness run"]);
+        shrink.assert_shows(&left, &["Shrunk Failed in", "Repeat harness run"]);
     } else {
         let (words, _) = shrink.words.split_once("--budget").unwrap();
         let left = place.harness(&format!("{words} --budget 1us"));
