@@ -4,7 +4,7 @@ use super::plan::{RunId, system};
 use super::symptom::{self, Symptom, suspects};
 use crate::batch::RunCommand;
 use reader::output::exhibits::plain_lines;
-use reader::verdicts::coverage::ClassTests;
+use reader::verdicts::ClassTests;
 use reader::verdicts::failures::{DistinctFailure, Reach, failures};
 use reader::verdicts::judging::read_plan;
 use reader::verdicts::{Check, CheckName, Verdict, VerdictDocument, Violation, explanation};

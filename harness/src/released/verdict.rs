@@ -1,9 +1,16 @@
 //! The module `verdict`, through which 0.5.0 exported all of `reader::verdicts::judging`.
 //!
-//! The items that are declared here hide their successors of the same names, which can grow.
+//! The items that are declared here have successors of the same names, which can grow.
 
 pub use reader::verdicts::Verdict as Ruling;
-pub use reader::verdicts::*;
+pub use reader::verdicts::{
+    Blocked, Check, Coverage, Dependency, Earlier, EventPositions, Explanation, Facts,
+    FaultCoverage, HarnessFacts, Injection, Mark, NodeRole, OperationRow, OutcomeCounts,
+    OutcomeKind, Overlap, Seconds, ShardComparison, Step, UnknownKey, Verdict, VerdictDocument,
+    Violation, can_fail_from_missing_file, clients, coverage, crashes, detail, injection,
+    injections, is_handover, isolation, name_known_bug, name_lease_bug, planted, power, protocol,
+    recovery, replicas, revisions, unsuccessful, workload,
+};
 
 use serde::{Deserialize, Serialize};
 

@@ -63,7 +63,8 @@ fn the_search_goes_on_behind_a_failure_and_keeps_each_error_once() {
     place.harness_until(RUN, || states().splitn(3, r#""invalid""#).nth(2).is_some_and(is_past));
     assert_eq!(states().matches(r#""invalid""#).count(), 2, "{}", states());
     let check = states_check(&place.harness("check results/latest --json").stdout);
-    assert!(check["warnings"][0].as_str().unwrap().contains("crash-state-2/"), "{check}");
+    let second = check["distinct_failures"][1]["headline"].as_str().unwrap();
+    assert!(second.contains("crash-state-2/"), "{check}");
     let [first, second] = ["crash-state", "crash-state-2"].map(|folder| {
         place.read(&format!("results/latest/{folder}/nodes/n1/data/snap/state.tmp")).is_empty()
     });

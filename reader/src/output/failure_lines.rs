@@ -15,7 +15,7 @@ pub(super) fn gravest(failures: &[DistinctFailure]) -> Option<String> {
     Some(match failures.len() {
         1 => id,
         count @ ..=LISTED => format!("{id}, the gravest of {count}"),
-        count => format!("{id}, the gravest of the {count} in verdict.json"),
+        count => format!("{id}, the gravest of the {count} in the output of --json"),
     })
 }
 

@@ -30,6 +30,8 @@ pub mod judging;
 
 // These take the released `Facts` and `Injection`. The crate uses their successors in `evidence`.
 pub use crate::released::checks::*;
+#[doc(hidden)]
+pub use checks::coverage::classes::ClassTests;
 pub use checks::planted::planted;
 pub use checks::revisions::{name_lease_bug, revisions};
 #[doc(hidden)]

@@ -9,6 +9,8 @@ pub mod exit;
 #[doc(hidden)]
 pub mod exit_status;
 #[doc(hidden)]
+pub mod hash;
+#[doc(hidden)]
 pub mod histogram;
 #[doc(hidden)]
 pub mod secrets;

@@ -7,6 +7,7 @@
 //! Small seeds are written in decimal (`7`), larger ones as groups of four hex digits
 //! (`5eed-a0b3-9d44`). Both forms can be parsed.
 
+use super::hash::fnv1a;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -53,14 +54,6 @@ impl Seed {
     pub fn nth(self, n: u64) -> Self {
         Self(self.0.wrapping_add(n))
     }
-}
-
-/// Returns the 64-bit FNV-1a hash. It must never change, because it selects the streams and names failures.
-#[doc(hidden)]
-pub fn fnv1a(bytes: &[u8]) -> u64 {
-    const OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
-    const PRIME: u64 = 0x0100_0000_01b3;
-    bytes.iter().fold(OFFSET_BASIS, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(PRIME))
 }
 
 impl fmt::Display for Seed {

@@ -10,7 +10,7 @@ mod retries;
 pub(super) mod settle;
 
 use super::context::RunContext;
-use super::monitors::dead_cluster;
+use super::monitors::standstill;
 use super::promises::{self, Program};
 use super::replicas::Breaks;
 use super::worker::{
@@ -285,7 +285,7 @@ fn settle_limit(run: &RunContext<'_>) -> Duration {
     let limit = run.plan.recovery_limit;
     let has_lost_node = run.worker_context.recorder.recovery().has_lost_node();
     if has_lost_node && run.plan.recovery_unclaimed {
-        limit.min(dead_cluster::grace(run.plan))
+        limit.min(standstill::grace(run.plan))
     } else {
         limit
     }

@@ -2,12 +2,12 @@
 //!
 //! `fail_fast` looks for a violation, `audits` for connections that bypass the proxies, and `client_notes` for client
 //! programs that misbehave. `limits` records the limits of the harness that the run touches, and `sampler` how busy the
-//! machine is. `dead_cluster` sees when nothing more can be learned. The roles of the nodes are the subject
+//! machine is. `standstill` sees when nothing more can be learned. The roles of the nodes are the subject
 //! of `observer`.
 
 pub(super) mod audits;
 pub(super) mod client_notes;
-pub(super) mod dead_cluster;
 pub(super) mod fail_fast;
 pub(super) mod limits;
 pub(super) mod sampler;
+pub(super) mod standstill;

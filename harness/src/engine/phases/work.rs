@@ -4,8 +4,8 @@ use super::extension;
 use crate::engine::EndReason;
 use crate::engine::context::{PROGRESS_INTERVAL, RunContext};
 use crate::engine::crash_states;
-use crate::engine::monitors::dead_cluster::DeadClusterWatch;
 use crate::engine::monitors::fail_fast::{self, WatchResult};
+use crate::engine::monitors::standstill::DeadClusterWatch;
 use crate::engine::nemesis::Activity;
 use crate::engine::nemesis::moments::RunMoments;
 use crate::engine::promises::Drivers;
@@ -212,7 +212,7 @@ async fn await_end(
     let mut checks = tokio::time::interval(CHECK_INTERVAL);
     // Without this, the first tick would come at once.
     checks.reset();
-    let mut dead_cluster = DeadClusterWatch::default();
+    let mut standstill = DeadClusterWatch::default();
     loop {
         tokio::select! {
             biased;
@@ -234,7 +234,7 @@ async fn await_end(
             _ = progress.tick() => run.emit(run.load.progress(run, start.elapsed())),
             _ = checks.tick() => {
                 // No further fault is injected into a stuck cluster. The next phase decides whether it is a violation.
-                if let Some(why) = dead_cluster.check(run) {
+                if let Some(why) = standstill.check(run) {
                     run.warn(format!("the work ended early, because {why}"));
                     return Ok(EndReason::Complete);
                 }

@@ -1,7 +1,7 @@
 //! Follows distinct failures through nights: their ids, entries, measured causes and passes.
 
 use super::*;
-use reader::verdicts::coverage::ClassTests;
+use reader::verdicts::ClassTests;
 use reader::verdicts::failures::{DistinctFailure, Gravity, Signature};
 use records::causes::{self, MeasuredCause};
 use serde_json::json;

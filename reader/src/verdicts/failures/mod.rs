@@ -45,7 +45,7 @@ impl Signature {
     /// Returns the kind and a hash, such as `crash-3fa2c1`. The ids of earlier releases begin with their hash.
     pub fn id(&self) -> String {
         let text = format!("{}\n{}", self.kind, self.detail);
-        let hash = records::values::seed::fnv1a(text.as_bytes());
+        let hash = records::values::hash::fnv1a(text.as_bytes());
         format!("{}-{:06x}", self.kind, (hash ^ (hash >> 32)) & 0xff_ffff)
     }
 }

@@ -21,7 +21,6 @@ pub(crate) mod upgrades;
 mod writes;
 
 pub(in crate::verdicts) use assembly::{check, stall};
-pub use classes::ClassTests;
 pub(super) use conditions::Conditions;
 pub use conditions::needs_surviving_writes;
 
