@@ -3,7 +3,7 @@
 use reader::verdicts::failures::DistinctFailure;
 use records::values::exit::Failure;
 
-/// Returns the failure whose id begins with `typed`, or the gravest if nothing was typed.
+/// Finds a failure by the beginning of its id. Returns the gravest failure if nothing was typed.
 pub(crate) fn choose_failure<'a>(
     failures: &'a [DistinctFailure],
     typed: Option<&str>,
@@ -14,7 +14,8 @@ pub(crate) fn choose_failure<'a>(
         return Err(Failure::usage("it has no failure to repeat").hint(hint));
     };
     let Some(typed) = typed else { return Ok(gravest) };
-    let matching = Vec::from_iter(failures.iter().filter(|one| one.id().starts_with(typed)));
+    let matching =
+        Vec::from_iter(failures.iter().filter(|failure| failure.id().starts_with(typed)));
     let amount = match matching[..] {
         [failure] => return Ok(failure),
         [] => "no",

@@ -90,7 +90,7 @@ fn objection(
     (!covers_all(&of_losses, group.latest())).then_some("is too broad to cover a loss of data")
 }
 
-/// Returns whether each symptom of each occurrence has an id whose fault came before it.
+/// Returns whether `ids` cover every symptom. An id covers its symptom if its fault came before the failure.
 fn covers_all(ids: &[&str], occurrences: &[Occurrence<'_>]) -> bool {
     let needs_no_fault = occurrences.iter().any(|seen| seen.run.suspects.is_empty());
     let is_covered = |seen: &Occurrence<'_>, symptom| {

@@ -163,7 +163,7 @@ impl Candidate {
         Self { faults, ..self.clone() }.lasting(self.time)
     }
 
-    /// Returns a copy whose work phase lasts for `time`, in whole seconds, but at least as long as its faults need.
+    /// Returns a copy that works for `time`, in whole seconds, or for longer if the faults need more time.
     pub(super) fn lasting(&self, time: Duration) -> Self {
         let round = self.faults.iter().map(Entry::latest_end).max().unwrap_or_default();
         let least = LEAST_TIME.max(round + round.min(REPEAT_TIME) + QUIET_TIME);

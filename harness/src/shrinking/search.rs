@@ -66,7 +66,8 @@ impl Search<'_> {
         goal: Goal,
         variants: impl IntoIterator<Item = Variant>,
     ) -> Result<Vec<Trial>, Failure> {
-        let mut trials = Vec::from_iter(variants.into_iter().map(|one| Trial::new(goal, one)));
+        let mut trials =
+            Vec::from_iter(variants.into_iter().map(|variant| Trial::new(goal, variant)));
         self.trials.race(&mut trials)?;
         let failed = trials.iter().filter(|trial| trial.hits > 0);
         self.sufficient.extend(failed.map(|trial| trial.candidate.classes()));

@@ -5,7 +5,7 @@ use super::{DistinctFailure, Gravity, Signature};
 use crate::verdicts::{Check, CheckName, Reason, fact};
 use workloads::Rule;
 
-/// The rules whose violation proves that data stayed away.
+/// A violation of one of these rules proves a loss of data.
 const LOSSES: [Rule; 5] = [
     Rule::LostWrite,
     Rule::LostCommit,

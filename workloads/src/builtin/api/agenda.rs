@@ -131,7 +131,7 @@ impl Agenda {
         self.nodes.values().any(|node| !node.unread.is_empty() || node.is_reading)
     }
 
-    /// Returns the objects whose disputes are worth waiting for. During the work, a shorter proof is not.
+    /// Returns the disputed objects. Until the work ends, only signatures without a proof count.
     #[must_use]
     pub fn disputed(&self) -> BTreeSet<usize> {
         let is_new = |signature: &String| !self.tracker.proofs.contains_key(signature);

@@ -69,7 +69,10 @@ impl Generator for ApiGenerator {
     }
 
     fn complete(&mut self, caller: &Caller, invocation: &Invocation, completion: &Completion) {
-        if let (OFFER, Completion::Ok(answer), None) = (invocation.f, completion, &self.offer) {
+        if invocation.f == OFFER
+            && self.offer.is_none()
+            && let Completion::Ok(answer) = completion
+        {
             self.offer = Offer::parse(answer).ok();
         }
         let Some(mut object) = self.in_flight.remove(&caller.worker) else { return };

@@ -56,7 +56,9 @@ pub(super) fn judge(history: &History) -> Result<CheckResult, DecodeError> {
         if !FUNCTIONS.contains(&operation.f.as_str()) {
             return Err(DecodeError::new(operation, unknown_function(operation, FUNCTIONS)));
         }
-        if let (OFFER, Some((answer, _))) = (operation.f.as_str(), answer_and_end(operation)) {
+        if operation.f.as_str() == OFFER
+            && let Some((answer, _)) = answer_and_end(operation)
+        {
             Offer::parse(answer).map_err(|why| DecodeError::new(operation, why))?;
         }
     }

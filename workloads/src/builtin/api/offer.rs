@@ -17,7 +17,7 @@ pub(super) const FUNCTIONS: &[&str] = &[OFFER, REQUEST, READ];
 
 /// The size of the largest state that is compared.
 pub const STATE_LIMIT_BYTES: usize = 64 << 10;
-/// The error of a read whose state is too large.
+/// The error code for a state that is too large.
 pub const TOO_LARGE: &str = "state-too-large";
 /// The error of a read whose state is not JSON.
 pub const NOT_JSON: &str = "not-json";

@@ -90,7 +90,8 @@ impl ObjectTracker {
 
     fn invoke(&mut self, event: &Event) {
         // The operations of the recovery have no kind.
-        let (Some(name), Some(kind)) = (&event.key, event.value["kind"].as_str()) else { return };
+        let Some(kind) = event.value["kind"].as_str() else { return };
+        let Some(name) = &event.key else { return };
         self.open.insert(event.process, (event.clone(), self.period));
         if event.f == READ {
             self.nodes.extend(event.node);

@@ -120,7 +120,7 @@ impl FakeClient {
         }
     }
 
-    /// Serves the workload `api`, whose objects are registers.
+    /// Serves the workload `api`. Each object is a register.
     async fn api(&mut self, asked: &Invocation, deadline: Duration) -> Result<Value, ClientError> {
         let Some(key) = asked.key.clone() else {
             return Ok(json!({"cell": {"requests": {"set": {"args": {"to": [1, 2, 3]}}}}}));

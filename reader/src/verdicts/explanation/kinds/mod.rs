@@ -15,7 +15,7 @@ use scan::Scan;
 use std::collections::BTreeMap;
 use workloads::{Culprit, Object};
 
-/// The codes of the failures whose kind cannot be told. They may stand for any wrong answer, even for a loss.
+/// The codes of wrong answers of an unknown kind. Such an answer may be a loss.
 pub const UNTOLD_KINDS: [&str; 2] = ["missed-write", "illegal-order"];
 
 /// What is wrong with an answer.
@@ -68,7 +68,8 @@ pub(crate) fn wrong_answers<'a>(
     for (key, (violation, operations)) in keys {
         let initial = history.header.initial_of(key);
         let is_miss = violation.order_reason() == Some(Reason::ContradictedChange);
-        let culprit = super::culprit(violation, Culprit::Last, recording).filter(|_| is_miss);
+        let culprit =
+            if is_miss { super::culprit(violation, Culprit::Last, recording) } else { None };
         match object {
             Object::Register => scan.register(&operations, initial, culprit),
             Object::Set => scan.set(&operations, initial),
