@@ -141,6 +141,10 @@ fn base_command(spawn: &Spawn) -> Command {
         .process_group(0);
     if spawn.program == Path::new(OWN_PROGRAM) {
         command.arg0(own_name());
+    } else if spawn.env.iter().all(|(name, _)| name != "RUST_BACKTRACE") {
+        // The id of a panic includes its functions, and must not depend on the user's shell. Backtraces of ordinary
+        // errors would slow the server down.
+        command.env("RUST_BACKTRACE", "1").env("RUST_LIB_BACKTRACE", "0");
     }
     command
 }
