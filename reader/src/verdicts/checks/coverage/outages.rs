@@ -89,7 +89,7 @@ fn why_untested(conditions: &Conditions<'_>) -> &'static str {
     }
 }
 
-/// Names the nodes that had written data and never synced when they last lost power.
+/// Names the nodes that had written data and had not synced during the work, when they last lost power.
 pub(in crate::verdicts) fn never_synced(receipts: &[Receipt]) -> Option<String> {
     let mut suspects = BTreeSet::new();
     for report in receipts.iter().flat_map(PowerLoss::disk_replies) {
@@ -103,8 +103,8 @@ pub(in crate::verdicts) fn never_synced(receipts: &[Receipt]) -> Option<String> 
     let nodes: Vec<String> = suspects.iter().map(ToString::to_string).collect();
     (!nodes.is_empty()).then(|| {
         format!(
-            "{} wrote data but made no sync at all before losing power; a system that does not sync loses \
-             acknowledged writes when all its nodes lose power",
+            "{} wrote data but made no sync between the start of the work and a power loss; a system that does \
+             not sync loses acknowledged writes when all its nodes lose power",
             nodes.join(", ")
         )
     })
