@@ -86,8 +86,11 @@ impl<'a> Occurrence<'a> {
 
     /// Returns whether this is a loss, or a missing write of which that cannot be told.
     pub(super) fn may_be_loss(&self) -> bool {
-        self.is_loss()
-            || self.failure.is_some_and(|failure| failure.signature.kind == "missed-write")
+        self.is_loss() || self.has_kind("missed-write")
+    }
+
+    pub(super) fn has_kind(&self, kind: &str) -> bool {
+        self.failure.is_some_and(|failure| failure.signature.kind == kind)
     }
 
     /// Returns whether an earlier release would have recorded this occurrence as it recorded `old`.
@@ -149,6 +152,18 @@ impl<'a> FailureGroup<'a> {
         self.cause.filter(|measured| occurrences.any(|seen| seen.run.folder == measured.run))
     }
 
+    /// Says how the losses in the night at `index` differ from those of all earlier nights, if they do.
+    pub(super) fn novelty(&self, index: usize) -> Option<&'static str> {
+        let follows_crash = mostly_follow_crash(&self.nights[index])?;
+        let mut earlier = self.nights[..index].iter().filter(|night| !night.is_empty());
+        let text = if follows_crash {
+            "most runs lost writes only across a crash, unlike the earlier ones with this id"
+        } else {
+            "most runs lost writes that no crash had followed, unlike the earlier ones with this id"
+        };
+        earlier.all(|night| mostly_follow_crash(night) == Some(!follows_crash)).then_some(text)
+    }
+
     /// Returns the titles of the other failures in the runs of the latest night.
     pub(super) fn other_titles(&self) -> BTreeSet<&'a str> {
         let all = self.latest().iter().flat_map(|own| Occurrence::of_run(own.night, own.run));
@@ -170,6 +185,14 @@ impl<'a> FailureGroup<'a> {
     pub(super) fn full_id(&self) -> String {
         format!("{}@{}", self.name, short_hash(&self.subject))
     }
+}
+
+/// Returns whether most of these losses came only after a crash. `None` at a tie, or if the runs do not say.
+fn mostly_follow_crash(occurrences: &[Occurrence<'_>]) -> Option<bool> {
+    let answers = occurrences.iter().filter_map(|seen| seen.failure?.follows_crash);
+    [true, false].into_iter().find(|wanted| {
+        answers.clone().filter(|answer| answer == wanted).count() * 2 > occurrences.len()
+    })
 }
 
 /// Groups the failures of all `journals`, which are sorted oldest first.

@@ -91,10 +91,13 @@ fn objection(
 }
 
 /// Returns whether `ids` cover every symptom. An id covers its symptom if its fault came before the failure.
+///
+/// A lag needs no fault, so by chance the first stale read of a run comes before the fault of its id.
 fn covers_all(ids: &[&str], occurrences: &[Occurrence<'_>]) -> bool {
     let needs_no_fault = occurrences.iter().any(|seen| seen.run.suspects.is_empty());
     let is_covered = |seen: &Occurrence<'_>, symptom| {
         ids.iter().filter_map(|id| fault_in(id, seen, symptom)).any(|fault| match fault {
+            _ if seen.has_kind("stale-read") => true,
             "none" => needs_no_fault,
             // Earlier releases did not steer, so their plans have no entries for runs without the fault.
             _ => seen.run.faults.is_some() || seen.run.suspects.iter().any(|class| class == fault),

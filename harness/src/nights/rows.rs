@@ -84,16 +84,24 @@ struct Episode {
     gone: Option<usize>,
     /// The same for the previous episode.
     gone_before: Option<usize>,
+    /// How this episode differs from the earlier ones. It is no return then.
+    novelty: Option<&'static str>,
 }
 
 impl Episode {
     /// Returns the last episode of a failure. An occurrence after it was gone begins a new episode.
-    fn latest(nights: &[NightCounts<'_>]) -> Self {
+    fn latest(group: &FailureGroup<'_>, nights: &[NightCounts<'_>]) -> Self {
         let first = nights.iter().position(|night| night.failed > 0).unwrap_or_default();
-        let mut episode = Self { first, last: first, gone: None, gone_before: None };
+        let mut episode = Self { first, last: first, gone: None, gone_before: None, novelty: None };
         for (index, night) in nights.iter().enumerate().skip(first) {
             if night.failed > 0 && episode.gone.is_some() {
-                episode = Self { first: index, last: index, gone: None, gone_before: episode.gone };
+                episode = Self {
+                    first: index,
+                    last: index,
+                    gone: None,
+                    gone_before: episode.gone,
+                    novelty: group.novelty(index),
+                };
             } else if night.failed > 0 {
                 episode.last = index;
             } else if episode.chance(nights, &nights[episode.last + 1..=index]) <= GONE_CHANCE {
@@ -109,7 +117,7 @@ impl Episode {
             Some(_) => FailureStatus::Gone,
             None if self.last < tonight => FailureStatus::Absent,
             None if is_accepted => FailureStatus::Known,
-            None if self.gone_before.is_some() => FailureStatus::Back,
+            None if self.gone_before.is_some() && self.novelty.is_none() => FailureStatus::Back,
             None if self.first < tonight => FailureStatus::Old,
             None => FailureStatus::New,
         }
@@ -144,7 +152,7 @@ impl<'a> FailureRow<'a> {
     fn new(group: FailureGroup<'a>, journals: &[&'a NightJournal]) -> Self {
         let nights = count_runs(&group, journals);
         let tonight = nights.len() - 1;
-        let episode = Episode::latest(&nights);
+        let episode = Episode::latest(&group, &nights);
         let example = group.example();
         let listing_in = |night: usize| match example.verdict() {
             Verdict::Invalid => Listing::new(&group, &journals[night].header.plan, journals),
@@ -154,7 +162,8 @@ impl<'a> FailureRow<'a> {
         // An entry that is unchanged since before the failure came back must not accept the regression.
         let is_left_over =
             episode.gone_before.is_some() && listing.reason == listing_in(episode.first - 1).reason;
-        let earlier = nights[..tonight].iter().filter(|night| night.failed > 0);
+        let oldest = if episode.novelty.is_some() { episode.first } else { 0 };
+        let earlier = nights[oldest..tonight].iter().filter(|night| night.failed > 0);
         // A failure may come back through another bug.
         let cause = episode.gone_before.map_or(group.cause, |gone| group.cause_since(gone));
         let id = match (example.failure, listing.reason) {
@@ -224,10 +233,11 @@ impl<'a> FailureRow<'a> {
             let good = self.last_good.map_or("unknown".to_owned(), |night| night.label());
             notes
                 .push(("Since", format!("last good {good}, first bad {}", self.first_bad.label())));
+            notes.extend(self.episode.novelty.map(|text| ("Differs", text.to_owned())));
         }
         let advice = match self.status {
             FailureStatus::Gone => " · remove this `[[known]]` from the plan",
-            FailureStatus::Back => {
+            FailureStatus::New | FailureStatus::Back | FailureStatus::Old => {
                 " · listed before its return; change the `reason` to accept it again"
             }
             _ => "",
@@ -301,18 +311,17 @@ pub(super) fn compared_nights(
     journal: &NightJournal,
     mut earlier: impl Iterator<Item = NightJournal>,
 ) -> Vec<NightJournal> {
-    let ids_with = |status: FailureStatus, nights: &[NightJournal]| -> BTreeSet<String> {
-        let matching = rows(journal, nights).into_iter().filter(|row| row.status == status);
-        matching.map(|row| row.id).collect()
+    let accepted_after = |nights: &[NightJournal]| -> BTreeSet<String> {
+        let all = rows(journal, nights).into_iter();
+        all.filter(|row| row.status == FailureStatus::Known).map(|row| row.id).collect()
     };
     let mut nights = Vec::from_iter(earlier.by_ref().take(EARLIER_NIGHTS));
-    let accepted = ids_with(FailureStatus::Known, &nights);
+    let accepted = accepted_after(&nights);
     if accepted.is_empty() {
         return nights;
     }
     nights.extend(earlier);
-    let regressions = ids_with(FailureStatus::Back, &nights);
-    if accepted.is_disjoint(&regressions) {
+    if accepted.is_subset(&accepted_after(&nights)) {
         nights.truncate(EARLIER_NIGHTS);
     }
     nights

@@ -95,6 +95,26 @@ fn an_old_id_covers_a_loss_only_if_it_stood_for_one() {
 }
 
 #[test]
+fn an_old_id_covers_a_stale_read_before_its_fault() {
+    let early = RunRecord { suspects: Vec::new(), ..run(&[STALE], "partition") };
+    assert_eq!(judged(&planned("", OLD_ID, vec![early]), &[]), "valid: stale-read, 1, known");
+}
+
+#[test]
+fn a_loss_is_back_unless_it_is_seen_to_differ() {
+    let losing = |follows_crash| {
+        let mut run = run(&[LOSS], "partition");
+        run.failures[0].failure.follows_crash = follows_crash;
+        planned("", &id(LOSS), vec![run; 6])
+    };
+    for (before, status) in [(Some(true), "new"), (Some(false), "back"), (None, "back")] {
+        let earlier = [planned("", &id(LOSS), six_runs(&[])), losing(before)];
+        let expected = format!("invalid: lost-write, 6, {status}");
+        assert_eq!(judged(&losing(Some(false)), &earlier), expected);
+    }
+}
+
+#[test]
 fn an_entry_covers_only_one_workload() {
     let mut runs = vec![run(&[STALE], "kill"); 2];
     runs[1].id.combination = 1;

@@ -290,6 +290,26 @@ fn a_node_that_stays_down_may_hold_a_missed_write() {
 }
 
 #[test]
+fn stale_reads_excuse_only_the_reads_of_their_own_node() {
+    let stale = "write@x 1; read@x null; read@x null 1";
+    let stale_at_work = "write@x 1; n2:write@y 9; read@x null; read@x null 1";
+    let both = &["stale-read", "missed-write"][..];
+    for (start, rest, expected) in [
+        (stale, "n2:write@y 4; read null 2", &["stale-read"][..]),
+        (stale, "read null 2; n1:read null 2", &["stale-read", "lost-write"]),
+        (stale, "n2:cas [2,5]", both),
+        (stale, "write@x 4; read@x null 4; read null 2; read null 2", &["stale-read"]),
+        (stale_at_work, "write@y 4; n1:read null 2", both),
+    ] {
+        let document = judged("kv", &format!("{start}; write 2; write 3; {rest}"), &[]);
+        let mut found = document.checks[0].failures();
+        found.sort_by_key(|failure| failure.time);
+        let kinds = Vec::from_iter(found.iter().map(|failure| failure.signature.kind.as_str()));
+        assert_eq!(kinds, expected, "{rest}");
+    }
+}
+
+#[test]
 fn every_violation_has_a_kind_or_is_said_to_have_none() {
     // Either the first read is stale, or the delete has happened and the second one is.
     let ambiguous = "write 1; delete null timeout null; read null; write@x 2; n1:read null 1";

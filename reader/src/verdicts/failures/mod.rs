@@ -83,6 +83,9 @@ pub struct DistinctFailure {
     /// The classes of the faults that began before the first sign, or of all faults if it has no time.
     #[serde(default)]
     pub faults_before: BTreeSet<String>,
+    /// For a loss in registers or sets, whether a fault ended processes between each lost write and its first miss.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follows_crash: Option<bool>,
     /// The line that the nodes kept logging during a stall, after its count and its node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeated_line: Option<String>,
@@ -101,6 +104,7 @@ impl DistinctFailure {
             time: None,
             violation: None,
             faults_before: BTreeSet::new(),
+            follows_crash: None,
             repeated_line: None,
         }
     }

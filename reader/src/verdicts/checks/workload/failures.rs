@@ -115,6 +115,17 @@ impl Occurrence {
     }
 }
 
+/// Notes in each occurrence of a loss whether all losses among the `answers` came after a crash.
+pub(super) fn note_crashes(occurrences: &mut [Occurrence], answers: &[WrongAnswer<'_>]) {
+    let losses = answers.iter().filter(|answer| answer.is_loss());
+    let follows_crash = losses.map(|loss| loss.follows_crash).reduce(|a, b| a && b);
+    for Occurrence { failure, .. } in occurrences {
+        if failure.gravity == Gravity::DataLoss {
+            failure.follows_crash = follows_crash;
+        }
+    }
+}
+
 /// Returns, for each kind that no occurrence in `proven` has, its first answers on a few keys.
 pub(super) fn unproven_kinds<'a, 'h>(
     answers: &'a [WrongAnswer<'h>],

@@ -4,8 +4,9 @@
 //! lost. But one that never shows again may just have been overwritten, while a lagging node answered the read. So a
 //! loss also needs a [`Sign`] that no lag explains the miss.
 //!
-//! What a lag explains depends on the system. So a sign counts only if the changes that had it in this run have
-//! seldom shown again.
+//! What a lag explains depends on the system. So a sign proves a loss only if the changes that had it in this run have
+//! seldom shown again. A node *lags* if the changes that it missed have often shown again. Its misses need strong
+//! signs, while its stale reads excuse no other node.
 
 use super::super::circumstances::leader_at;
 use super::super::proof::{answer, precedes};
@@ -21,8 +22,10 @@ use std::collections::{BTreeMap, BTreeSet};
 const LONGEST_LAG_NANOS: u64 = 2_000_000_000;
 /// Polls may find a new leader this long after it has first answered.
 const POLL_DELAY_NANOS: u64 = 500_000_000;
-/// A sign is void if one in this many of its changes has shown again.
-const VOID_AT_ONE_IN: usize = 5;
+/// Changes show again often if one in this many does.
+const OFTEN_ONE_IN: usize = 5;
+/// Fewer changes than this, which only lagging nodes missed, may all have been overwritten by chance.
+const BEYOND_CHANCE: usize = 4;
 
 /// Something that speaks against a lag. The strongest sign comes first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,51 +43,85 @@ enum Sign {
     NewLeader,
     /// A node had crashed, and the leadership moved.
     Failover,
-    /// A node had crashed, and the change was missed while no fault was in effect.
+    /// A node had crashed since the change, and was back when the change was missed.
     Crash,
     WorkingNode,
     /// A node had shown this change or a later one, and kept missing it. A copy that only lags never goes back.
     WentBack,
+    /// A compare-and-set succeeded on the older value.
+    Replaced,
+}
+
+/// How many changes were missed, and how many of them showed again.
+#[derive(Default)]
+struct ReturnRate {
+    missed: usize,
+    returned: usize,
+}
+
+impl ReturnRate {
+    fn add(&mut self, change: &MissedChange<'_>) {
+        self.missed += 1;
+        self.returned += usize::from(change.has_returned);
+    }
+
+    fn is_high(&self) -> bool {
+        self.returned * OFTEN_ONE_IN >= self.missed
+    }
 }
 
 /// Returns each miss of the `scan` with its kind.
 pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<WrongAnswer<'a>> {
     let cluster = Cluster::new(scan, recording);
     let signs = Vec::from_iter(scan.missed.iter().map(|change| cluster.signs(change)));
-    let mut counts: BTreeMap<Sign, (usize, usize)> = BTreeMap::new();
+    let mut of_signs: BTreeMap<Sign, ReturnRate> = BTreeMap::new();
+    let mut of_nodes: BTreeMap<Option<NodeId>, ReturnRate> = BTreeMap::new();
     for (change, signs) in scan.missed.iter().zip(&signs) {
         for sign in signs {
-            let (returned, all) = counts.entry(*sign).or_default();
-            *returned += usize::from(change.has_returned);
-            *all += 1;
+            of_signs.entry(*sign).or_default().add(change);
+        }
+        for node in BTreeSet::from_iter(change.misses.iter().map(|miss| miss.node)) {
+            of_nodes.entry(node).or_default().add(change);
         }
     }
-    // A stale node may show what another node has lost, so such returns do not excuse a node that went back.
-    counts.retain(|sign, (returned, all)| {
-        *sign == Sign::WentBack || *returned * VOID_AT_ONE_IN < *all
-    });
     // A miss without a sign is taken for a stale read if another one is proven to be, or if nothing raises a doubt.
-    let has_stale_read = scan.missed.iter().any(|change| change.has_returned);
-    let has_doubt = !counts.is_empty() || scan.missed.iter().all(|change| change.is_ambiguous);
+    let has_doubt = !of_signs.is_empty() || scan.missed.iter().all(|change| change.is_ambiguous);
+    let doubts_all = has_doubt && !cluster.has_stale_read;
     let whole_until = first_lasting_crash(recording.observations).unwrap_or(u64::MAX);
     let mut answers = Vec::new();
-    for (change, signs) in scan.missed.iter().zip(signs) {
-        let kind = match signs.into_iter().find(|sign| counts.contains_key(sign)) {
+    for (change, mut signs) in scan.missed.iter().zip(signs) {
+        let is_reliable = |sign: &Sign| !of_signs[sign].is_high();
+        let may_be_lag =
+            change.misses.iter().all(|miss| !is_write(miss) && of_nodes[&miss.node].is_high());
+        let needed = if may_be_lag { BEYOND_CHANCE } else { 1 };
+        let is_frequent = |sign: &Sign| of_signs[sign].missed >= needed;
+        if may_be_lag {
+            signs.retain(|sign| is_reliable(sign) && cluster.evidence(*sign).is_some());
+            // A cache renews one key before another.
+            signs.retain(|sign| *sign != Sign::Overtaken || is_frequent(sign));
+        }
+        let strongest = signs.iter().find(|sign| is_reliable(sign) && is_frequent(sign));
+        let kind = match strongest.and_then(|sign| cluster.evidence(*sign)) {
+            _ if change.has_returned => AnswerKind::StaleRead { is_proven: true },
             // A node that never came back may still hold the change.
-            Some(_) if !change.has_returned && end(change.misses[0]) >= whole_until => {
-                AnswerKind::MissedWrite
+            Some(evidence) if end(change.misses[0]) < whole_until => {
+                AnswerKind::LostWrite(evidence)
             }
-            Some(sign) if !change.has_returned => {
-                cluster.evidence(sign).map_or(AnswerKind::MissedWrite, AnswerKind::LostWrite)
-            }
-            None if has_doubt && !has_stale_read => AnswerKind::MissedWrite,
-            _ => AnswerKind::StaleRead { is_proven: change.has_returned },
+            _ if doubts_all || !signs.is_empty() => AnswerKind::MissedWrite,
+            _ => AnswerKind::StaleRead { is_proven: false },
         };
+        let missed = Some(change.last_seen);
+        let follows_crash = cluster.crashes_before(change).next().is_some();
         for &operation in &change.misses {
-            answers.push(WrongAnswer { operation, kind, missed: Some(change.last_seen) });
+            answers.push(WrongAnswer { operation, kind, missed, follows_crash });
         }
     }
     answers
+}
+
+/// Returns whether the operation is an acknowledged change.
+fn is_write(operation: &Operation) -> bool {
+    answer(operation).is_some() && !matches!(operation.f.as_str(), "read" | "contains")
 }
 
 /// Returns the time of the first crash after which a node stayed down.
@@ -118,6 +155,8 @@ struct Cluster {
     serving: BTreeSet<Option<NodeId>>,
     acknowledged: NewestWrites,
     shown: NewestWrites,
+    /// Whether any missed change has shown again.
+    has_stale_read: bool,
 }
 
 impl Cluster {
@@ -137,9 +176,9 @@ impl Cluster {
             _ => None,
         });
         let answered = operations.iter().filter(|operation| answer(operation).is_some());
-        let writes = answered
-            .clone()
-            .filter(|operation| !matches!(operation.f.as_str(), "read" | "contains"));
+        let writes = operations.iter().filter(|operation| is_write(operation));
+        // A node may pass a compare-and-set on, so only reads show what its own copy holds.
+        let reads = scan.fresh.iter().filter(|read| !is_write(read.operation));
         Self {
             faults,
             crashes,
@@ -147,8 +186,16 @@ impl Cluster {
             started: started.collect(),
             serving: answered.map(|operation| operation.node).collect(),
             acknowledged: newest_writes(writes.map(|write| (write, write.start))),
-            shown: newest_writes(scan.fresh.iter().map(|read| (read.operation, read.earliest))),
+            shown: newest_writes(reads.map(|read| (read.operation, read.earliest))),
+            has_stale_read: scan.missed.iter().any(|change| change.has_returned),
         }
+    }
+
+    /// Returns the faults that ended processes between the making of a change and its first miss.
+    fn crashes_before(&self, change: &MissedChange<'_>) -> impl Iterator<Item = &Injection> {
+        let period = change.made..=end(change.misses[0]);
+        let between = self.faults.iter().filter(move |fault| period.contains(&fault.start.0));
+        between.filter(|fault| fault.ends_processes())
     }
 
     fn signs(&self, change: &MissedChange<'_>) -> BTreeSet<Sign> {
@@ -162,6 +209,9 @@ impl Cluster {
         let has_crash = self.faults.iter().any(|fault| {
             fault.ends_processes() && fault.overlaps(last_seen.invoked, first.invoked)
         });
+        let later_crashes =
+            self.crashes_before(change).filter(|crash| crash.start >= last_seen.invoked);
+        let restarted = later_crashes.filter_map(|crash| crash.end).min();
         let former_leader = self.leader(last_seen.invoked);
         let next_leader = self.leader(Nanos(end(first).saturating_add(POLL_DELAY_NANOS)));
         let mut signs = BTreeSet::new();
@@ -193,11 +243,16 @@ impl Cluster {
                 (Sign::Lasting, is_late && is_calm && is_working && is_repeated),
                 (Sign::NewLeader, is_new_leader),
                 (Sign::Failover, has_crash && next_leader != former_leader),
-                (Sign::Crash, has_crash && is_calm),
+                (Sign::Crash, restarted.is_some_and(|time| time < miss.invoked)),
                 (Sign::WorkingNode, is_working),
                 (Sign::WentBack, went_back && is_calm && precedes(first, miss)),
+                (Sign::Replaced, is_write(miss)),
             ];
             signs.extend(found.into_iter().filter(|(_, holds)| *holds).map(|(sign, _)| sign));
+        }
+        // Where reads can be stale, any node lags for a moment after a restart or an election.
+        if self.has_stale_read && !is_repeated && !has_outage {
+            signs.retain(|sign| !matches!(sign, Sign::NewLeader | Sign::Failover | Sign::Crash));
         }
         signs.retain(|sign| !change.is_ambiguous || *sign == Sign::Outage);
         signs
@@ -213,9 +268,7 @@ impl Cluster {
             Sign::WorkingLeader => "A new leader missed it after acknowledging later writes",
             Sign::Overtaken => "A node missed it after showing later writes",
             Sign::Lasting => "Seconds later, a node that took writes still missed it",
-            Sign::NewLeader | Sign::Failover | Sign::Crash | Sign::WorkingNode | Sign::WentBack => {
-                return None;
-            }
+            _ => return None,
         };
         Some(clause)
     }
