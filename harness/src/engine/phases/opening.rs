@@ -8,6 +8,7 @@ use crate::engine::context::RunContext;
 use crate::engine::observer::ClusterView;
 use crate::engine::promises::Programs;
 use crate::engine::waiting::{log_lines, wait};
+use crate::engine::worker::Session;
 use faults::disk::Confined;
 use history::NodeId;
 use parking_lot::Mutex;
@@ -22,6 +23,7 @@ use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use workloads::{Completion, api};
 
 /// How long the first election of a built-in system may take once the nodes are ready.
 const ELECTION_LIMIT: Duration = Duration::from_secs(20);
@@ -60,6 +62,7 @@ pub(in crate::engine) async fn open(run: &mut RunContext<'_>) -> Result<Programs
         return Err(Failure::environment(message).details(log_lines(run)));
     }
     super::formation::await_nodes(run, limit, had_setup).await?;
+    check_scripts(run, limit).await?;
     super::solo::compare(run).await?;
     let programs = Programs::open(run, limit).await?;
     if system.profile().faults.is_set_up_durable {
@@ -75,6 +78,34 @@ pub(in crate::engine) async fn open(run: &mut RunContext<'_>) -> Result<Programs
     let may_be_impossible = false;
     run.audits.audit(may_be_impossible).await?;
     Ok(programs)
+}
+
+/// Fails unless the client of the workload `api` offers what the scripts of the schedule ask for.
+async fn check_scripts(run: &RunContext<'_>, limit: Duration) -> Result<(), Failure> {
+    if run.plan.scripts.is_empty() {
+        return Ok(());
+    }
+    let mut session = Session::open(run.worker_context.clone(), None);
+    let attempts = async {
+        loop {
+            if let Completion::Ok(answer) = session.perform(&api::ask_for_offer()).await? {
+                return api::Offer::parse(&answer).map_err(Failure::usage);
+            }
+            tokio::time::sleep(SETUP_PAUSE).await;
+        }
+    };
+    let Some(offer) = wait(run, limit, || "for the offer".to_owned(), attempts).await? else {
+        let message = format!("the client made no offer within {} s", limit.as_secs());
+        return Err(Failure::environment(message).details(log_lines(run)));
+    };
+    let offer = offer?;
+    for (number, script) in (1..).zip(&run.plan.scripts) {
+        offer.check(script).map_err(|why| {
+            Failure::usage(format!("cannot play script {number} of the schedule: {why}"))
+                .hint("the answer to `offer` in the run's history lists all requests")
+        })?;
+    }
+    Ok(())
 }
 
 /// Returns whether the files that the servers wrote in their first start need a sync like any others.

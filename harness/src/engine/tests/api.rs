@@ -32,6 +32,38 @@ fn a_replica_that_stays_behind_breaks_only_a_claimed_limit() {
     }
 }
 
+/// Returns a schedule with one script, a kill after 2 s, and a pause after 7 s.
+fn schedule(step: &str) -> String {
+    let entry =
+        |at, fault| format!("{{at = '{at}s', fault = '{fault}', target = 'n2', for = '1s'}}");
+    let script = format!(r#"{{"kind":"cell","steps":[{step}]}}"#);
+    format!("scripts = ['{script}']\nentry = [{}, {}]", entry(2, "kill"), entry(7, "pause"))
+}
+
+#[test]
+fn a_script_must_fit_the_offer() {
+    for (step, exit) in [
+        (r#"{"name":"set","args":{"to":9}}"#, Exit::Valid),
+        (r#"{"name":"set"}"#, Exit::Valid),
+        (r#"{"name":"set","args":{"too":1}}"#, Exit::Usage),
+        (r#"{"name":"get"}"#, Exit::Usage),
+        ("", Exit::Usage),
+    ] {
+        system().schedule(&schedule(step)).run("--workload api --time 12s --rate 20").expect(exit);
+    }
+}
+
+#[test]
+fn a_class_is_untested_if_no_object_was_compared_across_it() {
+    let system = system().schedule(&schedule(r#"{"name":"set"}"#)).replying(|call| {
+        let is_read = matches!(call.operation, workloads::KvOperation::Read { .. });
+        let is_early = call.heals == 0 && !call.operation.key().starts_with("o0");
+        if is_read && is_early { Reply::Refuse("rejected") } else { Reply::Stale }
+    });
+    let run = system.run("--workload api --time 12s --rate 20").expect(Exit::Unknown);
+    assert_eq!(run.check("coverage").message, "no object was compared across the last kill");
+}
+
 #[test]
 fn the_faults_wait_until_a_passing_difference_is_proved() {
     let run = system()

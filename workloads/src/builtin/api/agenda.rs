@@ -3,7 +3,7 @@
 //! An object is read when it comes to rest, after the next faults, and now and then at random. A disputed object is read
 //! at doubling intervals. So the number of reads grows with the number of objects, and not with its square.
 
-use super::offer;
+use super::offer::{self, UNTOUCHED};
 use super::tracker::ObjectTracker;
 use crate::Invocation;
 use crate::generator::random::Random;
@@ -37,6 +37,8 @@ impl DueRead {
 struct NodeAgenda {
     unread: BTreeSet<usize>,
     last_asked: BTreeMap<usize, Nanos>,
+    /// The kinds for which the untouched object was asked for.
+    known_kinds: BTreeSet<String>,
     /// Whether the reader has taken an unread object, and has not yet come back for the next.
     is_reading: bool,
 }
@@ -100,7 +102,8 @@ impl Agenda {
         Some(self.take(node, position, now))
     }
 
-    /// Returns the most urgent read at `node`: of a disputed object, or else of the newest unread one.
+    /// Returns the most urgent read at `node`: of a disputed object, or else of the newest unread one. The untouched
+    /// object comes before the first of each kind.
     pub fn due_read(&mut self, node: NodeId, now: Nanos) -> Option<DueRead> {
         let own = self.nodes.get_mut(&node)?;
         own.is_reading = false;
@@ -116,6 +119,11 @@ impl Agenda {
         let due = self.tracker.disputed.keys().filter(is_due);
         let longest_due = due.min_by_key(|position| own.last_asked.get(position));
         let position = *longest_due.or(own.unread.last())?;
+        let kind = &self.tracker.objects[position].kind;
+        if own.known_kinds.insert(kind.clone()) {
+            let invocation = offer::read(kind, UNTOUCHED);
+            return Some(DueRead { invocation, disputed_for: Duration::ZERO });
+        }
         Some(self.take(node, position, now))
     }
 

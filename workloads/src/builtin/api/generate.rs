@@ -11,10 +11,9 @@ const LENGTHS: [u64; 5] = [5, 10, 20, 40, 80];
 /// How often a request is tried that certainly was not served. Its client may be pinned to a follower.
 const ATTEMPTS: u32 = 8;
 
-/// Creates the generator of a run. If there are `scripts`, the objects play them in turn.
+/// Creates the generator of a run. If there are `scripts`, which must pass [`Offer::check`], the objects play them in turn.
 #[must_use]
-pub fn generator(seed: u64, mut scripts: Vec<Script>) -> Box<dyn Generator> {
-    scripts.retain(|script| !script.steps.is_empty());
+pub fn generator(seed: u64, scripts: Vec<Script>) -> Box<dyn Generator> {
     Box::new(ApiGenerator {
         random: Random::new(seed, 0),
         scripts,
@@ -46,13 +45,13 @@ struct BusyObject {
 
 impl Generator for ApiGenerator {
     fn next(&mut self, caller: &Caller) -> Invocation {
-        let Some(offer) = &self.offer else { return offer::invocation() };
+        let Some(offer) = &self.offer else { return offer::ask_for_offer() };
         if caller.reads_only {
-            return self.reads.last().cloned().unwrap_or_else(offer::invocation);
+            return self.reads.last().cloned().unwrap_or_else(offer::ask_for_offer);
         }
         let object = self.waiting.pop().unwrap_or_else(|| {
             let Script { kind, steps } = match self.reads.len().checked_rem(self.scripts.len()) {
-                Some(turn) => self.scripts[turn].clone(),
+                Some(turn) => draw_arguments(self.scripts[turn].clone(), offer, &mut self.random),
                 None => draw_script(offer, &mut self.random),
             };
             let name = format!("o{}", self.reads.len() + 1);
@@ -95,6 +94,16 @@ impl Generator for ApiGenerator {
     fn final_reads(&self) -> Vec<Invocation> {
         self.reads.iter().rev().cloned().collect()
     }
+}
+
+/// Draws the arguments of the steps that have none.
+fn draw_arguments(mut script: Script, offer: &Offer, random: &mut Random) -> Script {
+    for step in script.steps.iter_mut().filter(|step| step.args.is_empty()) {
+        if let Some(template) = offer.template(&script.kind, &step.name) {
+            *step = template.step(&step.name, |size| random.below(size as u64) as usize);
+        }
+    }
+    script
 }
 
 /// Draws a script from a subset of one kind's requests. If all took part, some would always undo the others.

@@ -1,8 +1,8 @@
 //! Turns the tracked objects of a whole history into a verdict, and its proofs into sentences.
 
-use super::object::{Comparison, Dispute};
+use super::object::{Comparison, Dispute, ObjectRecord, Reading};
 use super::offer::{
-    FUNCTIONS, OFFER, Offer, STATE_LIMIT_BYTES, Script, Step, TOO_LARGE, is_rejected,
+    FUNCTIONS, OFFER, Offer, STATE_LIMIT_BYTES, Script, Step, TOO_LARGE, UNTOUCHED, is_rejected,
 };
 use super::tracker::{ObjectTracker, Proof, signature};
 use crate::decode::unknown_function;
@@ -11,7 +11,7 @@ use crate::promise::{
 };
 use crate::{DecodeError, Rule};
 use checker::{CheckResult, Violation};
-use history::{Event, History, Operation};
+use history::{Event, History, Nanos, Operation};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -41,6 +41,20 @@ pub struct Difference {
 #[must_use]
 pub fn differences(history: &History) -> Vec<Difference> {
     differences_in(&track(history), history)
+}
+
+/// Returns the periods across which objects were compared. A fault that began in none of them has tested nothing.
+#[must_use]
+pub fn compared_periods(history: &History) -> Vec<(Nanos, Nanos)> {
+    let tracker = track(history);
+    let mut periods = Vec::new();
+    for (object, reading) in tracker.rules.keys().flat_map(|kind| compared(&tracker, kind)) {
+        periods.extend(object.rests_since.map(|since| (since, reading.invoked)));
+    }
+    for proof in tracker.proofs.values() {
+        periods.push((tracker.objects[proof.object].begun, proof.dispute.since));
+    }
+    periods
 }
 
 fn track(history: &History) -> ObjectTracker {
@@ -75,10 +89,12 @@ pub(super) fn judge(history: &History) -> Result<CheckResult, DecodeError> {
 
 pub(super) fn facts(history: &History) -> Vec<(&'static str, Value)> {
     let tracker = track(history);
+    let uncompared = tracker.rules.keys().filter(|kind| compared(&tracker, kind).is_empty());
     vec![
         ("objects", json!(tracker.objects.len())),
         ("compared_after_fault", json!(compared_count(&tracker))),
         ("never_accepted", json!(never_accepted(&tracker, history))),
+        ("never_compared", json!(Vec::from_iter(uncompared))),
         ("self_changing", json!(self_changing(&tracker))),
     ]
 }
@@ -101,6 +117,9 @@ fn verdict_without_proof(tracker: &ObjectTracker) -> WorkloadVerdict {
     }
     let objects = pluralized(tracker.objects.len(), "object");
     match compared_count(tracker) {
+        0 if !tracker.compared.is_empty() => WorkloadVerdict::Unknown(format!(
+            "{objects}, but the compared states are all alike; `read` must show what the requests change"
+        )),
         0 if tracker.allows_losses => WorkloadVerdict::Unknown(format!(
             "{objects}, but the promise allows lost writes, and no two nodes were compared after a fault"
         )),
@@ -113,12 +132,26 @@ fn verdict_without_proof(tracker: &ObjectTracker) -> WorkloadVerdict {
     }
 }
 
-/// Counts the objects that were compared after a fault, by fields that were not left out later.
 fn compared_count(tracker: &ObjectTracker) -> usize {
-    let compared = tracker.compared.iter().filter(|(position, reading)| {
-        tracker.rules[&tracker.objects[**position].kind].has_content("", &reading.state)
-    });
-    compared.count()
+    tracker.rules.keys().map(|kind| compared(tracker, kind).len()).sum()
+}
+
+/// Returns the objects of a kind that were compared after a fault, by fields that were not left out later. Empty if the
+/// read shows the same for all of them, and for the untouched object.
+fn compared<'a>(tracker: &'a ObjectTracker, kind: &str) -> Vec<(&'a ObjectRecord, &'a Reading)> {
+    let rules = &tracker.rules[kind];
+    let mut reference = tracker.untouched.get(kind).map(|state| (UNTOUCHED, state));
+    let mut varies = false;
+    let mut compared = Vec::new();
+    for (position, reading) in &tracker.compared {
+        let object = &tracker.objects[*position];
+        if object.kind == kind && rules.has_content("", &reading.state) {
+            let (name, state) = *reference.get_or_insert((&object.name, &reading.state));
+            varies = varies || rules.tells_apart([name, &object.name], [state, &reading.state]);
+            compared.push((object, reading));
+        }
+    }
+    if varies { compared } else { Vec::new() }
 }
 
 fn never_accepted(tracker: &ObjectTracker, history: &History) -> Vec<String> {

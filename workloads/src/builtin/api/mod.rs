@@ -19,9 +19,10 @@ mod tracker;
 
 pub use agenda::{Agenda, DueRead};
 pub use generate::generator;
-pub use judge::{Difference, differences, listed};
+pub use judge::{Difference, compared_periods, differences, listed};
 pub use offer::{
-    NOT_JSON, OFFER, Offer, READ, REQUEST, STATE_LIMIT_BYTES, Script, Step, TOO_LARGE, rejected,
+    NOT_JSON, OFFER, Offer, READ, REQUEST, STATE_LIMIT_BYTES, Script, Step, TOO_LARGE,
+    ask_for_offer, rejected,
 };
 
 use crate::client::completion_of_error;
@@ -134,7 +135,7 @@ async fn perform(
     let mut invocation = invocation.clone();
     let is_recovery = invocation.f != OFFER && invocation.value.is_null();
     if is_recovery {
-        match client.request(&offer::invocation(), deadline).await.map(|json| Offer::parse(&json)) {
+        match client.request(&ask_for_offer(), deadline).await.map(|json| Offer::parse(&json)) {
             Ok(Ok(offer)) => invocation.value = offer.plainest_request(invocation.key_text()),
             Ok(Err(why)) => return Completion::Fail { error: why },
             Err(error) => return completion_of_error(error),

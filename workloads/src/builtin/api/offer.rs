@@ -24,6 +24,8 @@ pub const NOT_JSON: &str = "not-json";
 /// The field that holds one of these errors in the history, in place of the state.
 pub(super) const UNREADABLE: &str = "$unreadable";
 
+/// The object that gets no request. A read that cannot tell other objects from it tests nothing.
+pub(super) const UNTOUCHED: &str = "o0";
 /// The field that marks the last request of an object.
 pub(super) const LAST: &str = "last";
 pub(super) const CREATE: &str = "create";
@@ -39,7 +41,9 @@ pub(super) fn is_rejected(answer: &Value) -> bool {
     !matches!(answer["rejected"], Value::Null | Value::Bool(false))
 }
 
-pub(super) fn invocation() -> Invocation {
+/// Returns the operation that asks for the offer.
+#[must_use]
+pub fn ask_for_offer() -> Invocation {
     Invocation { f: OFFER, key: None, value: Value::Null }
 }
 
@@ -52,7 +56,7 @@ pub(super) fn read(kind: &str, object: &str) -> Invocation {
 pub struct Step {
     /// The name of the request in the offer.
     pub name: String,
-    /// The value of each argument.
+    /// The value of each argument. If a script gives none, they are drawn.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub args: BTreeMap<String, Value>,
 }
@@ -143,11 +147,33 @@ impl Offer {
         Ok(offer)
     }
 
+    /// Checks that a script uses only offered requests, each with all its arguments or none. Any value will do.
+    ///
+    /// # Errors
+    /// Names the first request that does not fit.
+    pub fn check(&self, Script { kind, steps }: &Script) -> Result<(), String> {
+        if steps.is_empty() {
+            return Err("it has no steps".to_owned());
+        }
+        for Step { name, args } in steps {
+            let Some(template) = self.template(kind, name) else {
+                return Err(format!("the client offers no request `{name}` for the kind `{kind}`"));
+            };
+            if !args.is_empty() && !args.keys().eq(template.args.keys()) {
+                return Err(format!("`{name}` takes the arguments {:?}", template.args.keys()));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn template(&self, kind: &str, request: &str) -> Option<&Template> {
+        let (_, template) = self.0.get(kind)?.templates().find(|(name, _)| *name == request)?;
+        Some(template)
+    }
+
     /// Returns the value of the operation that sends `step`.
     pub(super) fn request(&self, kind: &str, object: &str, step: &Step) -> Value {
-        let mut templates = self.0.get(kind).into_iter().flat_map(ObjectKind::templates);
-        let template = templates.find(|(name, _)| *name == step.name);
-        let spelling = template.and_then(|(_, template)| template.command.as_ref());
+        let spelling = self.template(kind, &step.name).and_then(|found| found.command.as_ref());
         let mut command = spelling.cloned().unwrap_or_else(|| format!("{} {object}", step.name));
         for (name, value) in &step.args {
             command = match spelling {

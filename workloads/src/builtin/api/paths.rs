@@ -1,6 +1,7 @@
 //! Finds the paths at which two states differ.
 
 use super::offer::ObjectKind;
+use history::value_text;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -49,6 +50,15 @@ impl PathRules {
         let mut paths = BTreeSet::new();
         self.collect("", Some(first), Some(second), &mut paths);
         paths
+    }
+
+    /// Returns whether the states of two objects differ in more than the `names` of these objects.
+    pub(super) fn tells_apart(&self, mut names: [&str; 2], states: [&Value; 2]) -> bool {
+        // `o1` is a part of `o12`, so the longer name becomes the shorter one.
+        names.sort_by_key(|name| name.len());
+        let [first, second] = states
+            .map(|state| value_text(state).replace(names[1], names[0]).parse().unwrap_or_default());
+        !self.differing(&first, &second).is_empty()
     }
 
     /// Adds the deepest paths at which two values differ, which lie at `path` in their states.

@@ -66,12 +66,14 @@ impl Recording {
 /// Makes a history of one object. `n1=5` is a read, `n1!5` a read and then a final one, and `n1=` a redirect.
 fn history(words: &str) -> History {
     let mut recording = Recording::default();
-    recording.call(NODES[0], &offer::invocation(), Kind::Ok, offered());
+    recording.call(NODES[0], &ask_for_offer(), Kind::Ok, offered());
+    recording.call(NODES[0], &offer::read("bag", "o0"), Kind::Ok, json!({"id": "o0"}));
     let add = Invocation::on_key(REQUEST, "o1", json!({"kind": "bag", "name": "add"}));
     for word in words.replace("kill", "start end").split(' ') {
         match word {
             "add" => recording.call(NODES[0], &add, Kind::Ok, Value::Null),
             "add?" => recording.call(NODES[0], &add, Kind::Info, Value::Null),
+            "no" => recording.call(NODES[0], &add, Kind::Ok, rejected("full")),
             "start" | "end" => recording.fault(word),
             _ => {
                 let node = word[..2].parse().unwrap();
@@ -99,6 +101,8 @@ fn only_a_lasting_difference_from_a_certain_state_is_a_violation() {
         ("add n1=2 n1=2", Unknown, "before a fault and compared after it"),
         ("add n1=2 start n1!3", Unknown, "before a fault"),
         ("add n1=null kill n1=null", Unknown, "before a fault"),
+        (r#"add n1={"id":"o1","seen":1} kill n1={"id":"o1"}"#, Unknown, "all alike"),
+        ("no n1=2 kill n1=2", Unknown, r#""never_compared",["bag"]"#),
         ("add? add n1=2 kill n1!3", Unknown, "before a fault"),
         ("add kill n1=2 kill n1!3", Unknown, "before a fault"),
         ("add n2=1 kill n1=2 n2!2 n1!2", Unknown, "before a fault"),
@@ -177,7 +181,7 @@ fn simulate(seed: u64, lag: u64, skipped: &str) -> History {
             if read.disputed_for >= limit {
                 read.mark_final();
             }
-            let times = &applied_at[&(node, read.invocation.key.clone())];
+            let times = applied_at.entry((node, read.invocation.key.clone())).or_default();
             let count = times.iter().filter(|time| **time <= tick).count();
             let state = (count > 0).then(|| json!({"count": count, "now": tick}));
             recording.call(node, &read.invocation, Kind::Ok, json!(state));

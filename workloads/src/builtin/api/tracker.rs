@@ -1,12 +1,13 @@
 //! Follows all objects through the events of a history, in one pass.
 
 use super::object::{Dispute, ObjectRecord, Reading};
-use super::offer::{LAST, OFFER, Offer, READ, REQUEST, UNREADABLE, is_rejected};
+use super::offer::{LAST, OFFER, Offer, READ, REQUEST, UNREADABLE, UNTOUCHED, is_rejected};
 use super::paths::PathRules;
 use crate::promise::FINAL;
 use crate::{OnlineError, OnlineJudge, is_redirect};
 use checker::registers::Model;
 use history::{Event, Header, Kind, Nanos, NodeId, Process};
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -43,7 +44,9 @@ pub(super) struct ObjectTracker {
     pub(super) proofs: BTreeMap<String, Proof>,
     /// The objects that were compared after a fault, with a state of each.
     pub(super) compared: BTreeMap<usize, Reading>,
-    /// The first object whose state could not be read, and the error.
+    /// The state of the untouched object, by kind.
+    pub(super) untouched: BTreeMap<String, Value>,
+    /// The first object with an unreadable state, and the error.
     pub(super) unreadable: Option<(usize, String)>,
     /// The newest object that each node has shown in this period.
     pub(super) newest_shown: BTreeMap<NodeId, usize>,
@@ -77,7 +80,12 @@ impl ObjectTracker {
             }
         } else {
             let (invocation, period) = self.open.remove(&event.process)?;
-            let position = *self.positions.get(invocation.key.as_ref()?)?;
+            let name = invocation.key.as_ref()?;
+            if name == UNTOUCHED && event.kind == Kind::Ok {
+                let kind = invocation.value["kind"].as_str()?;
+                self.untouched.insert(kind.to_owned(), event.value.clone());
+            }
+            let position = *self.positions.get(name)?;
             if event.f == REQUEST {
                 self.complete_request(position, invocation.index, period, event);
                 let is_last = event.kind == Kind::Ok && invocation.value[LAST] == true;

@@ -12,7 +12,7 @@ use checker::registers::Model;
 use faults::{Capability, Fault, OwnClass, Receipt, Round, Upgrade, registry};
 use history::{Nanos, Operation};
 use records::plan::PlanRecord;
-use workloads::Properties;
+use workloads::{Properties, api};
 
 /// What clients must have done around a fault with an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -144,6 +144,9 @@ impl<'a> Conditions<'a> {
         let extent = if is_outage && self.facts.nodes > 1 { " of all nodes" } else { "" };
         let condition = if is_outage { Condition::Survivor } else { Condition::of(class) };
         let forever = Nanos(u64::MAX);
+        if self.facts.history.header.workload == api::NAME && !writes.is_exposed_at(*start) {
+            return Some(format!("no object was compared across the last {class}{extent}"));
+        }
         if condition == Condition::Survivor {
             if !writes.has_write(Nanos(0), *start) {
                 return Some(format!(

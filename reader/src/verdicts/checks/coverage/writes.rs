@@ -8,7 +8,7 @@ use history::{Nanos, Operation, Outcome};
 use records::event::Phase;
 use serde_json::Value;
 use std::collections::HashMap;
-use workloads::{AnswerSource, Object, Properties};
+use workloads::{AnswerSource, Object, Properties, api};
 
 const FOREVER: Nanos = Nanos(u64::MAX);
 
@@ -30,12 +30,22 @@ pub(super) struct WriteTrace<'a> {
 }
 
 impl<'a> WriteTrace<'a> {
-    /// Collects the periods in which a write was exposed. Without faults, the history is not read.
+    /// Collects the periods in which a write was exposed.
     ///
     /// `is_refuted` says that the history is invalid. Its reads may then lack writes because these were lost.
     pub(super) fn new(facts: &Facts<'a>, properties: &Properties, is_refuted: bool) -> Self {
         let mut trace = Self::default();
         let work = facts.phase(Phase::Work);
+        let is_working = work.is_some() && facts.phase(Phase::FinalReads).is_none();
+        if facts.history.header.workload == api::NAME {
+            // Only a compared object shows that a request has written. The final reads will compare it again.
+            for (written, read) in api::compared_periods(facts.history) {
+                trace.acknowledged.push(written);
+                trace.exposed.push((written, if is_working { FOREVER } else { read }));
+            }
+            trace.acknowledged.sort_unstable();
+            return trace;
+        }
         let operations =
             if facts.injections.is_empty() { &[][..] } else { &facts.history.operations[..] };
         for operation in operations.iter().filter(|operation| Some(operation.invoked) >= work) {
@@ -47,7 +57,6 @@ impl<'a> WriteTrace<'a> {
             }
         }
         // The final reads of a run in progress will drain the queues. A register may be overwritten before they come.
-        let is_working = work.is_some() && facts.phase(Phase::FinalReads).is_none();
         if is_working {
             trace.exposed.extend(trace.queued.values().map(|written| (*written, FOREVER)));
         }

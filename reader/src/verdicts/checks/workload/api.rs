@@ -4,8 +4,9 @@ use crate::verdicts::fact::FactKey;
 use crate::verdicts::{Check, Verdict};
 use workloads::api::listed;
 
-const GAPS: [(FactKey<Vec<String>>, &str); 2] = [
+const GAPS: [(FactKey<Vec<String>>, &str); 3] = [
     (FactKey::new("never_accepted"), "these requests were never accepted"),
+    (FactKey::new("never_compared"), "no effect of a request was compared for these kinds"),
     (FactKey::new("self_changing"), "these fields changed by themselves, and were left out"),
 ];
 
