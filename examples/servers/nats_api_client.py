@@ -84,9 +84,8 @@ class Client:
         # A message arrives under its own subject, so it needs an inbox of its own.
         pull = b'{"batch":1,"expires":20000000}'
         message = await self.connection.request(f"$JS.API.CONSUMER.MSG.NEXT.{stream}.{consumer}", pull, self.timeout, old_style=True)
-        if not message.reply:
-            return {"error": {"code": 404, "description": "no message"}}
-        if reply := REPLIES[flag]:
+        # A fetch without a message is not rejected, because it moves the consumer past those that its filter skips.
+        if message.reply and (reply := REPLIES[flag]):
             await self.connection.request(message.reply, reply, self.timeout)
         return {}
 
