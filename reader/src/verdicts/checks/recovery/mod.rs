@@ -38,6 +38,9 @@ pub(super) fn recovery_of(
     shards: &[ShardRecord],
     kinds: &[KindProfile],
 ) -> Check {
+    let mut observations = facts.observations.to_vec();
+    observations.retain(|seen| !stalls::is_overcome_panic(facts, seen, properties.reads));
+    let facts = &Facts { observations: &observations, ..*facts };
     let machine = replay::replay(facts, claim(facts, properties, kinds), shards);
     let required = required(facts, properties, &machine);
     let last = (machine.period(), final_delays(facts, &machine));

@@ -1,7 +1,7 @@
 //! Tells the stalls of a calm period apart by what no longer worked.
 
 use crate::verdicts::Reason;
-use crate::verdicts::evidence::facts::{Facts, completed};
+use crate::verdicts::evidence::facts::{Facts, completed, ok_operations};
 use crate::verdicts::failures::DistinctFailure;
 use history::{Nanos, Outcome};
 use records::recovery::{Access, CalmPeriod, Delay, Duty, Service, time_between};
@@ -78,6 +78,19 @@ fn outage<'a>(
             Outage::Function(&function.name)
         }
         _ => Outage::SomeNodes,
+    })
+}
+
+/// Returns whether `seen` is a panic after which the same process still served a write. Its node is then not down.
+pub(super) fn is_overcome_panic(facts: &Facts<'_>, seen: &Observation, reads: &[&str]) -> bool {
+    let Observed::SurvivedPanic { node, .. } = seen.what else { return false };
+    let mut later = facts.observations.iter().filter(|other| other.time > seen.time);
+    let restart = later.find(|other| other.what == Observed::Ready { node });
+    ok_operations(&facts.history.operations).any(|(operation, end)| {
+        operation.node == Some(node)
+            && !reads.contains(&operation.f.as_str())
+            && operation.invoked > seen.time
+            && restart.is_none_or(|restart| end < restart.time)
     })
 }
 

@@ -476,4 +476,6 @@ fn a_stall_while_a_crashed_node_is_down_is_no_further_failure() {
     assert!(stalls(&crashed_at(3)).is_empty());
     assert_eq!(stalls(&crashed_at(3).seen(8, Observed::Ready { node })).len(), 1);
     assert_eq!(stalls(&crashed_at(25)).len(), 1);
+    let panic = Observed::SurvivedPanic { node: NodeId(1), log: Vec::new() };
+    assert_eq!(stalls(&without_writes().seen(3, panic).with(4..5, "write a ok")).len(), 1);
 }
