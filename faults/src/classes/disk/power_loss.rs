@@ -143,6 +143,13 @@ impl PowerLoss {
         how["first_start"] = json!(true);
     }
 
+    /// Returns whether a power loss had no effect only because all data was synced, as after the fix of a missing sync.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn found_all_synced(receipt: &Receipt) -> bool {
+        receipt.evidence["all_synced"] == true
+    }
+
     /// Returns what each disk reported when it lost power. Empty for other faults.
     #[must_use]
     pub fn disk_replies(receipt: &Receipt) -> Vec<NodeReply> {
@@ -356,18 +363,20 @@ fn prove(
     });
     // A stop between two disk operations tests the recovery, even if nothing is lost.
     let aims_at_disk = |aim: Aim| aim.any_of.iter().all(Moment::is_on_disk);
+    let mut is_all_synced = false;
     let (effective, reason) = if let Some(alive) = alive {
         (false, format!("process {} of {} was still there", alive.pid, alive.node))
     } else if let Some(reply) = mismatched_disk {
         (false, format!("the disk of {} does not match what should have survived", reply.node))
     } else if total.bytes + total.names == 0 && !context.entry.aim().is_some_and(aims_at_disk) {
+        is_all_synced = true;
         (false, "no unsynced data was lost".to_owned())
     } else if let Some(node) = restarted.and_then(|all| first_not_running(context.nodes, all)) {
         (false, format!("{node} was not seen running again"))
     } else {
         (true, describe_loss(total, &seen.files))
     };
-    let evidence = json!({ "killed": seen.killed, "lost": seen.lost, "files": seen.files, "crash_points": seen.crash_points, "restarted": restarted.unwrap_or_default() });
+    let evidence = json!({ "killed": seen.killed, "lost": seen.lost, "all_synced": is_all_synced, "files": seen.files, "crash_points": seen.crash_points, "restarted": restarted.unwrap_or_default() });
     Evidence { effective, reason, evidence }
 }
 

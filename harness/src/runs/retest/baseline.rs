@@ -1,6 +1,7 @@
 //! The run that a retest replays, how often it failed, and what a replay of it says about a failure.
 
 use super::counts::Outcome;
+use super::onset::Onset;
 use crate::batch::{FailureRate, RunCommand};
 use crate::nights::journal::NightJournal;
 use crate::runs::planning::replay_plan;
@@ -13,13 +14,15 @@ use runner::plans::Plan;
 /// The failed run itself, or the example of its shrunk schedule.
 pub(super) struct Baseline {
     pub(super) folder: RunFolder,
-    /// The failure that was shrunk, as the example has it. The example is the slowest run of the confirmation.
-    shrunk: Option<DistinctFailure>,
+    pub(super) is_shrunk: bool,
+    /// The followed failure as this run has it, if it was shrunk. An example is the slowest run of the confirmation.
+    followed: Option<DistinctFailure>,
 }
 
 impl Baseline {
-    pub(super) fn of_whole(run: &RunFolder) -> Self {
-        Self { folder: run.clone(), shrunk: None }
+    /// Without a `shrunk` failure, only complete replays pass: a single run does not say how late a failure may show.
+    pub(super) fn of_whole(run: &RunFolder, shrunk: Option<&DistinctFailure>) -> Self {
+        Self { folder: run.clone(), is_shrunk: false, followed: shrunk.cloned() }
     }
 
     pub(super) fn of_shrunk(run: &RunFolder, wanted: &DistinctFailure) -> Option<Self> {
@@ -32,11 +35,7 @@ impl Baseline {
         }
         let seen = wanted.among(&judging::read_failures(&folder))?.clone();
         let shrunk = DistinctFailure { signature: wanted.signature.clone(), ..seen };
-        Some(Self { folder, shrunk: Some(shrunk) })
-    }
-
-    pub(super) fn is_shrunk(&self) -> bool {
-        self.shrunk.is_some()
+        Some(Self { folder, is_shrunk: true, followed: Some(shrunk) })
     }
 
     /// Returns the command and the plan that replay this run in the current checkout.
@@ -58,9 +57,10 @@ impl Baseline {
         std::cmp::max_by_key(in_night, FailureRate::read(&self.folder, id), |rate| rate.failures)
     }
 
-    /// Returns what a replay says about `failure`. `original` are the failures of the failed run.
+    /// Returns what the replay in `run` says about `failure`. `original` are the failures of the failed run.
     pub(super) fn outcome(
         &self,
+        run: &RunFolder,
         replay: &VerdictDocument,
         failure: &DistinctFailure,
         original: &[DistinctFailure],
@@ -70,28 +70,17 @@ impl Baseline {
         }
         let reach = Reach::of(replay);
         let could_show = |wanted| reach.could_show(wanted) && !reach.halts_before(wanted, original);
-        let is_tested = match &self.shrunk {
-            None => could_show(failure),
+        let is_tested = match &self.followed {
+            Some(followed) if followed.signature == failure.signature => {
+                could_show(followed)
+                    || Onset::read(&self.folder, followed)
+                        .is_some_and(|onset| onset.is_outlasted(run, replay, followed))
+            }
             // The schedule of one failure may lack what another needs.
-            Some(shrunk) if shrunk.signature != failure.signature => false,
-            Some(shrunk) => could_show(shrunk) || outlasts(replay, shrunk),
+            _ => !self.is_shrunk && could_show(failure),
         };
         if is_tested { Outcome::Passed } else { Outcome::Undecided }
     }
-}
-
-/// Returns whether other failures began only after the replay had passed the faults of the `shrunk` failure, and twice
-/// its time. Such a replay counts even if its cluster then died.
-fn outlasts(replay: &VerdictDocument, shrunk: &DistinctFailure) -> bool {
-    let Some(due) = shrunk.time else { return false };
-    let is_later = |other: &DistinctFailure| {
-        other.time.is_some_and(|time| time.0 / 2 > due.0)
-            && shrunk.faults_before.is_subset(&other.faults_before)
-    };
-    let others = failures(replay);
-    let has_passed = shrunk.check_in(replay).is_some_and(|check| check.verdict == Verdict::Valid);
-    let has_served = replay.coverage.ok_during_faults > 0;
-    has_passed && has_served && !others.is_empty() && others.iter().all(is_later)
 }
 
 /// Returns how often the failure occurred among the runs with the same flags, if the run belongs to a night.

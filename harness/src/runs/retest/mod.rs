@@ -1,10 +1,12 @@
 //! Replays a failed run in the current checkout, until it can say whether one of its failures is fixed.
 //!
-//! `baseline` chooses the run to replay, `counts` decides, and `summary` answers for every failure. The new runs go into
-//! the folder of the failed one, so `results/latest` stays put during a bisection.
+//! `baseline` chooses the run to replay, `onset` judges a replay that another bug cut short, `counts` decides, and
+//! `summary` answers for every failure. The new runs go into the folder of the failed one, so `results/latest` stays put
+//! during a bisection.
 
 mod baseline;
 mod counts;
+mod onset;
 mod summary;
 
 use crate::args::RetestArgs;
@@ -21,9 +23,9 @@ use records::values::exit::{Exit, Failure};
 use std::path::Path;
 use summary::{Answer, Answers};
 
-/// How often the whole plan is replayed after the shrunk schedule has passed. Shrinking may have slid to another bug with
+/// How many decided runs the whole plan gets after the shrunk schedule has passed. Shrinking may have slid to another bug with
 /// the same signature.
-const WHOLE_RUNS: usize = 2;
+const WHOLE_RUNS: u32 = 2;
 
 /// Replays the run in `folder` until the counts suffice for the `wanted` failure, and prints which of the run's failures
 /// are fixed. `path` is the folder as it is shown.
@@ -37,18 +39,17 @@ pub(crate) fn retest(
     let signals = Signals::listen()?;
     let stamp = jiff::Timestamp::now().strftime("%Y%m%d-%H%M%S").to_string();
     let results = folder.retests().join(&stamp);
-    let replay = |baseline: Baseline, most_runs| {
-        Retest::new(&baseline, all, wanted, args.count)
-            .replay(most_runs, &results, args.jobs, &signals)
+    let replay = |baseline: Baseline, count| {
+        Retest::new(&baseline, all, wanted, count).replay(&results, args.jobs, &signals)
     };
     let mut answers = Answers::default();
     if let Some(shrunk) = Baseline::of_shrunk(folder, wanted) {
-        answers.shrunk = replay(shrunk, usize::MAX)?;
-        if answers.exit() == Exit::Valid {
-            answers.whole = replay(Baseline::of_whole(folder), WHOLE_RUNS)?;
+        answers.shrunk = replay(shrunk, args.count)?;
+        if answers.shrunk[0].counts.exit() == Exit::Valid {
+            answers.whole = replay(Baseline::of_whole(folder, Some(wanted)), Some(WHOLE_RUNS))?;
         }
     } else {
-        answers.whole = replay(Baseline::of_whole(folder), usize::MAX)?;
+        answers.whole = replay(Baseline::of_whole(folder, None), args.count)?;
     }
     let runs = RunFolder::at(path).retests().join(stamp);
     let text = match args.json {
@@ -84,25 +85,19 @@ impl<'a> Retest<'a> {
             Answer { failure: failure.clone(), is_new: false, counts }
         }));
         answers.sort_by_key(|answer| answer.failure != *wanted);
-        Self {
-            baseline,
-            original: all,
-            answers,
-            fails_fast: all.len() == 1 || baseline.is_shrunk(),
-        }
+        Self { baseline, original: all, answers, fails_fast: all.len() == 1 || baseline.is_shrunk }
     }
 
     /// Replays the baseline into `results` until the counts suffice, and records the rates.
     fn replay(
         mut self,
-        most_runs: usize,
         results: &Path,
         jobs: u16,
         signals: &Signals,
     ) -> Result<Vec<Answer>, Failure> {
         let (command, plan) = self.baseline.replay()?;
         let is_quiet = false;
-        let played = if self.baseline.is_shrunk() { "shrunk schedule" } else { "whole plan" };
+        let played = if self.baseline.is_shrunk { "shrunk schedule" } else { "whole plan" };
         let id = self.answers[0].failure.id();
         announce(is_quiet, "Looking for", &format!("{id}, with the {played}"));
         let mut jobs = Jobs::new(jobs, &plan);
@@ -110,8 +105,7 @@ impl<'a> Retest<'a> {
         let mut pool = RunPool::new(results, u16::MAX, signals)?;
         let mut ended = 0;
         while !signals.any() {
-            while pool.running() < jobs.limit().min(most_runs - ended)
-                && self.answers[0].counts.wants_run(pool.running())
+            while pool.running() < jobs.limit() && self.answers[0].counts.wants_run(pool.running())
             {
                 let command = command.clone().with_switch("fail-fast", self.fails_fast);
                 pool.add(self.fails_fast, command, plan.time);
@@ -125,7 +119,8 @@ impl<'a> Retest<'a> {
                 continue;
             };
             ended += 1;
-            let outcome = self.count(&document, fails_fast);
+            let outcome =
+                self.count(&RunFolder::at(&results.join(&document.run)), &document, fails_fast);
             let line = format!("{outcome}: {}", explanation::headline(&document));
             announce(is_quiet, &format!("Run {ended}"), &line);
         }
@@ -136,7 +131,12 @@ impl<'a> Retest<'a> {
     }
 
     /// Counts a run for every failure. Returns words for what it says about the followed one.
-    fn count(&mut self, document: &VerdictDocument, fails_fast: bool) -> &'static str {
+    fn count(
+        &mut self,
+        run: &RunFolder,
+        document: &VerdictDocument,
+        fails_fast: bool,
+    ) -> &'static str {
         let found = failures(document);
         let has_failure = !found.is_empty();
         for failure in found {
@@ -146,18 +146,19 @@ impl<'a> Retest<'a> {
             }
         }
         let was_cut_short = fails_fast && has_failure;
+        let mut outcomes = Vec::new();
         for answer in &mut self.answers {
-            match self.baseline.outcome(document, &answer.failure, self.original) {
-                // The later runs go on, so this one is no reason to give up.
-                Outcome::Undecided if was_cut_short => {}
-                outcome => answer.counts.add(outcome),
+            let outcome = self.baseline.outcome(run, document, &answer.failure, self.original);
+            // The later runs go on, so this one is no reason to give up.
+            if !was_cut_short || outcome != Outcome::Undecided {
+                answer.counts.add(outcome);
             }
+            outcomes.push(outcome);
         }
-        let outcome = self.baseline.outcome(document, &self.answers[0].failure, self.original);
-        if was_cut_short && outcome != Outcome::Failed {
+        if was_cut_short && outcomes[0] != Outcome::Failed {
             self.fails_fast = false;
         }
-        match outcome {
+        match outcomes[0] {
             Outcome::Failed => "failed",
             Outcome::Passed if has_failure => "passed, apart from another failure",
             Outcome::Passed => "passed",

@@ -61,7 +61,7 @@ pub(super) struct Answers {
 }
 
 impl Answers {
-    /// Returns one answer for each failure. A failure with the whole plan outweighs any passes of the shrunk schedule.
+    /// Returns one answer for each failure. The passes of the shrunk schedule count only if the whole plan passed too.
     fn merged(&self) -> Vec<&Answer> {
         let mut merged = Vec::from_iter(&self.shrunk);
         for answer in &self.whole {
@@ -70,6 +70,7 @@ impl Answers {
                 .position(|known| known.failure.signature == answer.failure.signature)
             {
                 Some(position) if answer.counts.failures > 0 => merged[position] = answer,
+                Some(0) if answer.counts.passes == 0 => merged[0] = answer,
                 Some(_) => {}
                 None => merged.push(answer),
             }
@@ -87,7 +88,8 @@ impl Answers {
         Some(match self.whole.first().map(|answer| &answer.counts) {
             None => "the shrunk schedule".to_owned(),
             Some(RunCounts { failures: 0, passes: 0, .. }) => {
-                "the shrunk schedule; the runs of the whole plan were undecided".to_owned()
+                "the shrunk schedule, which passed, and then the whole plan, which was undecided"
+                    .to_owned()
             }
             Some(RunCounts { failures: 0, passes, .. }) => {
                 let runs = status::count(*passes as u64, "run");
@@ -152,4 +154,23 @@ pub(super) fn json(answers: &Answers, folder: &Path) -> String {
         .map(|list| list.first().map(|answer| answer.counts.now()));
     let document = json!({"format": 1, "shrunk": shrunk, "whole": whole, "folder": folder, "failures": failures});
     format!("{document:#}\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use reader::verdicts::failures::{Gravity, Signature};
+
+    #[test]
+    fn a_fix_needs_a_pass_of_the_whole_plan_and_no_failure() {
+        let answer = |failures, passes| {
+            let failure = DistinctFailure::new(Signature::new("crash", ""), Gravity::Crash, "");
+            let before = FailureRate { failures: 10, runs: 10 };
+            let counts = RunCounts { before, failures, passes, ..RunCounts::default() };
+            vec![Answer { failure, is_new: false, counts }]
+        };
+        let exits = [answer(0, 1), answer(1, 1), answer(0, 0)]
+            .map(|whole| Answers { shrunk: answer(0, 8), whole }.exit());
+        assert_eq!(exits, [Exit::Valid, Exit::Invalid, Exit::Unknown]);
+    }
 }

@@ -69,6 +69,9 @@ impl Check {
     }
 }
 
+/// Set in `coverage` if some power loss found all data synced.
+pub(crate) const ALL_SYNCED: FactKey<bool> = FactKey::new("all_synced");
+
 /// Whether an isolation level or a consistency model holds.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct LevelResult {

@@ -3,12 +3,10 @@
 use super::crash::BEFORE_FUNCTIONS;
 use super::{DistinctFailure, Gravity, failures};
 use crate::verdicts::explanation::UNTOLD_KINDS;
-use crate::verdicts::{CheckName, Reason, Verdict, VerdictDocument};
+use crate::verdicts::{CheckName, Reason, Verdict, VerdictDocument, fact};
+use faults::{Fault, PowerLoss};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-
-/// Why a power loss that was carried out has no effect. That is what the fix of a missing sync achieves.
-const NOTHING_UNSYNCED: &str = "no unsynced data was lost";
 
 impl DistinctFailure {
     /// Returns this failure as another run has it. That run may have the evidence that tells what a missed write is.
@@ -78,11 +76,11 @@ impl Reach {
             });
             checks.extend(decided.map(|check| check.name.clone()));
         }
-        let effective =
-            document.coverage.faults.iter().filter(|(_, class)| {
-                class.effective > 0 || class.ineffective == [NOTHING_UNSYNCED]
-            });
-        let classes = effective.map(|(name, _)| name.clone()).collect();
+        let effective = document.coverage.faults.iter().filter(|(_, class)| class.effective > 0);
+        let mut classes = BTreeSet::from_iter(effective.map(|(name, _)| name.clone()));
+        if named(CheckName::Coverage).is_some_and(|check| check.has(fact::ALL_SYNCED)) {
+            classes.insert(PowerLoss.name().to_owned());
+        }
         Self { classes, is_covered, checks, failures: failures(document) }
     }
 

@@ -7,7 +7,7 @@ use crate::verdicts::checks::crash_states;
 use crate::verdicts::checks::promises;
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, Verdict};
+use crate::verdicts::{Check, Verdict, fact};
 use records::Observed;
 use records::plan::PlanRecord;
 
@@ -37,6 +37,9 @@ pub(in crate::verdicts) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     let mut check = combine(parts);
     if lacks_at_most_classes && (is_valid(&check) || !tests.missing.is_empty()) {
         check.set(CLASS_TESTS, tests);
+    }
+    if receipts.iter().any(faults::PowerLoss::found_all_synced) {
+        check.set(fact::ALL_SYNCED, true);
     }
     if !plan.has_only_programs() {
         outages::note_durability(&mut check, &conditions, &plan.fault_budget);

@@ -1,0 +1,114 @@
+//! How far a run had come when a failure showed. A replay that comes further has tested for that failure, even if another
+//! bug then kills its cluster.
+
+use faults::{PowerLoss, Receipt};
+use history::{Nanos, Outcome};
+use reader::verdicts::failures::{DistinctFailure, failures};
+use reader::verdicts::judging::{self, CheckInput};
+use reader::verdicts::{Verdict, VerdictDocument};
+use records::event::Phase;
+use records::{Observed, RunFolder};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The place of a failure's first sign among the faults. Clock times would differ from run to run.
+pub(super) struct Onset {
+    /// How many faults of each class had begun.
+    faults: BTreeMap<String, usize>,
+    /// The time since the last of them, or else since the start of the run.
+    delay_ns: u64,
+    /// The functions in the proof.
+    functions: BTreeSet<String>,
+}
+
+impl Onset {
+    /// Returns `None` unless the failure showed during the work. Nothing stands in for the final reads.
+    pub(super) fn read(run: &RunFolder, failure: &DistinctFailure) -> Option<Self> {
+        let sign = failure.time?;
+        let CheckInput { mut receipts, observations, history, .. } =
+            CheckInput::from_folder(run).ok()?;
+        let heal = Observed::Phase { phase: Phase::Heal };
+        observations.iter().find(|seen| seen.what == heal && seen.time >= sign)?;
+        receipts.retain(|receipt| receipt.injected <= sign && is_carried_out(receipt));
+        let mut faults = BTreeMap::new();
+        for class in &failure.faults_before {
+            let count = receipts.iter().filter(|receipt| receipt.fault == *class).count();
+            faults.insert(class.clone(), count.max(1));
+        }
+        let last_fault = receipts.iter().filter(|receipt| faults.contains_key(&receipt.fault));
+        let last_fault = last_fault.map(|receipt| receipt.injected.0).max().unwrap_or_default();
+        let document = judging::read_verdict(run)?;
+        let proof = failure.violation_in(&document).into_iter().flat_map(|proof| &proof.operations);
+        let proof = BTreeSet::from_iter(proof.map(|row| row.operation));
+        let proof = history.operations.iter().filter(|operation| proof.contains(&operation.index));
+        let functions = proof.map(|operation| operation.f.as_str().to_owned()).collect();
+        Some(Self { faults, delay_ns: sign.0 - last_fault, functions })
+    }
+
+    /// Returns whether the replay in `run` passed the check of `failure`, and came far enough before other failures.
+    pub(super) fn is_outlasted(
+        &self,
+        run: &RunFolder,
+        replay: &VerdictDocument,
+        failure: &DistinctFailure,
+    ) -> bool {
+        let others = failures(replay);
+        let check = failure.check_in(replay);
+        if others.is_empty() || check.is_none_or(|check| check.verdict != Verdict::Valid) {
+            return false;
+        }
+        let Ok(recorded) = CheckInput::from_folder(run) else { return false };
+        let halts = others.iter().filter(|other| other.halts_faults());
+        let halt = halts.map(|halt| halt.time.unwrap_or_default()).min();
+        let end = recorded.history.operations.last().map(|operation| operation.invoked);
+        let faults = recorded.receipts.iter().filter(|receipt| is_carried_out(receipt));
+        let mut faults = Vec::from_iter(faults.map(|fault| (fault.injected, fault.fault.as_str())));
+        faults.sort_unstable();
+        let mut served = Vec::new();
+        for operation in &recorded.history.operations {
+            if matches!(operation.outcome, Outcome::Ok { .. }) {
+                served.push((operation.invoked, operation.f.as_str()));
+            }
+        }
+        self.is_passed(&faults, &served, halt.or(end).unwrap_or_default())
+    }
+
+    /// Returns whether as many `faults` began, the functions were `served` after the delay, and twice the delay passed
+    /// before the `end`.
+    fn is_passed(&self, faults: &[(Nanos, &str)], served: &[(Nanos, &str)], end: Nanos) -> bool {
+        let mut due = self.delay_ns;
+        for (class, count) in &self.faults {
+            let mut of_class = faults.iter().filter(|(_, name)| name == class);
+            let Some((time, _)) = of_class.nth(count - 1) else { return false };
+            due = due.max(time.0 + self.delay_ns);
+        }
+        let late = served.iter().filter(|(time, _)| (due..end.0).contains(&time.0));
+        let late = BTreeSet::from_iter(late.map(|(_, function)| (*function).to_owned()));
+        due + self.delay_ns < end.0 && !late.is_empty() && self.functions.is_subset(&late)
+    }
+}
+
+fn is_carried_out(receipt: &Receipt) -> bool {
+    receipt.effective || PowerLoss::found_all_synced(receipt)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replay_must_serve_beyond_the_same_faults() {
+        let faults = [("kill".to_owned(), 2)].into();
+        let onset = Onset { faults, delay_ns: 5, functions: ["read".to_owned()].into() };
+        for (second_fault, read, end, expected) in [
+            ("kill", 26, 31, true),
+            ("pause", 26, 31, false),
+            ("kill", 24, 31, false),
+            ("kill", 32, 31, false),
+            ("kill", 26, 29, false),
+        ] {
+            let faults = [(Nanos(10), "kill"), (Nanos(20), second_fault)];
+            let served = [(Nanos(read), "read"), (Nanos(27), "write")];
+            assert_eq!(onset.is_passed(&faults, &served, Nanos(end)), expected, "{read} {end}");
+        }
+    }
+}
