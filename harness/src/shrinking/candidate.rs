@@ -170,21 +170,28 @@ impl Candidate {
         Self { time: Duration::from_secs(time.max(least).as_secs()), ..self.clone() }
     }
 
-    /// Returns a copy in which the faults that restart no node last longer by `extra`, if there are any. A failure that
-    /// needs a request in a brief state, such as a restarted node that is cut off, then becomes frequent.
-    pub(super) fn prolonged(&self, extra: Duration) -> Option<Self> {
+    /// Returns a copy that shows most failures sooner. Its faults wait for no moment and leave the load alone. Those that
+    /// restart no node, or outlast the others, last longer. Requests then meet brief states, such as a restarted node
+    /// that is cut off.
+    pub(super) fn coarsened(&self, plan: &Plan) -> Self {
         let mut faults = self.faults.clone();
+        let end = faults.iter().map(Entry::latest_end).max();
         for entry in &mut faults {
+            let outlasts_others = self.faults.len() > 1 && Some(entry.latest_end()) == end;
+            entry.set_aim(None);
+            entry.set_load_change(None);
             let class = faults::registry::by_name(&entry.fault);
-            if class.is_some_and(|class| class.heal_time() <= QUICK_HEAL) {
-                entry.duration += extra;
+            if outlasts_others || class.is_some_and(|class| class.heal_time() <= QUICK_HEAL) {
+                entry.duration += plan.attempt * 2;
             }
         }
         // If no leader was observed, the node of a single fault may have led, and may not lead in the next run.
-        if let [Entry { target: target @ Target::Node(_), .. }] = &mut faults[..] {
+        if let [Entry { target: target @ Target::Node(_), .. }] = &mut faults[..]
+            && !plan.pacing.is_leaderless
+        {
             *target = Target::Leader;
         }
-        (faults != self.faults).then(|| self.with_faults(faults))
+        Self { time: LEAST_TIME, ..self.clone() }.with_faults(faults)
     }
 
     pub(super) fn schedule_text(&self) -> String {

@@ -187,6 +187,8 @@ fn replayed_target(plan: &Plan, receipt: &Receipt, observations: &[Observation])
         Some(_) => Target::Leader,
         // The observed leader is that of the shard map, but a schedule means the leader of a busy shard.
         None if plan.shards.is_some() => receipt.target,
+        // Without a probe, the run took the only node that accepted writes.
+        None if receipt.target == Target::Leader && receipt.note.is_none() => Target::Leader,
         None => role(receipt.target, &receipt.nodes, leader_at(plan, observations, receipt)),
     }
 }

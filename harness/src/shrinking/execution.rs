@@ -182,6 +182,8 @@ impl<'a> RealTrials<'a> {
     /// Adds the outcome of a run to its trial.
     fn count(&mut self, trial: &mut Trial, run: &StartedRun, document: VerdictDocument) {
         let found = failures(&document);
+        // A smaller variant in which another failure comes first is no improvement.
+        let is_reduction = trial.goal == Goal::Search && !trial.change.is_empty();
         if let Some(seen) = self.wanted.among(&found) {
             trial.hits += 1;
             if !trial.candidate.scripts.is_empty() {
@@ -197,9 +199,14 @@ impl<'a> RealTrials<'a> {
                 trial.slowest = delay;
                 trial.example = Some(document);
             }
-        } else if run.fails_fast && !found.is_empty() {
+        } else if run.fails_fast && !found.is_empty() && !is_reduction {
             // Another failure has ended the run, perhaps before the wanted one could appear.
-            trial.candidate.fixed.flags.remove("fail-fast");
+            trial.cut_short += 1;
+            // One bug may give several kinds of wrong answers. Another short run is then cheaper than a full one.
+            let is_alike = found.iter().all(|other| other.check == self.wanted.check);
+            if !is_alike || trial.cut_short > 2 * trial.hits + 1 {
+                trial.candidate.fixed.flags.remove("fail-fast");
+            }
             return;
         } else {
             let faults_before = trial.candidate.classes();
@@ -231,13 +238,7 @@ impl<'a> RealTrials<'a> {
 
 /// Returns the position of the trial that gets the next run. `running` counts the runs in progress of each trial.
 fn next_trial(trials: &[Trial], running: &[usize]) -> Option<usize> {
-    let first_open = trials.iter().position(|trial| trial.missing_runs() > 0)?;
-    let wants_run = |at: &usize| {
-        let trial = &trials[*at];
-        // The most promising variant starts both runs that it needs at once.
-        let is_ahead = *at == first_open && trial.goal == Goal::Search && trial.runs() == 0;
-        running[*at] < trial.missing_runs() + usize::from(is_ahead)
-    };
+    let wants_run = |at: &usize| running[*at] < trials[*at].missing_runs();
     (0..trials.len()).filter(wants_run).min_by_key(|at| Reverse(trials[*at].hits))
 }
 

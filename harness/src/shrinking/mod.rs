@@ -35,7 +35,7 @@ use records::values::exit::{Exit, Failure};
 use records::values::text::shell_path;
 use runner::plans::Plan;
 
-/// How many schedules of the last faults are tried before a run without faults, and how many are also prolonged.
+/// How many schedules of the last faults are first tried in a coarse form, before a run without faults.
 const LIKELIEST_STARTS: usize = 4;
 
 /// Shrinks a failure of the run in `folder`, and writes the result there. `typed` is the value of `--failure`.
@@ -78,18 +78,19 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
     }
     let outages = episodes::outages(plan, &receipts, &observations);
     let schedules = episodes::schedules(plan, receipts, &observations);
-    let mut starts = Vec::new();
-    for (rank, faults) in schedules.into_iter().enumerate() {
-        let start = calm.with_faults(faults);
-        if rank < LIKELIEST_STARTS {
-            starts.extend(start.prolonged(plan.attempt * 2));
+    let exact = Vec::from_iter(schedules.into_iter().map(|faults| calm.with_faults(faults)));
+    let coarse = exact.iter().take(LIKELIEST_STARTS).map(|start| start.coarsened(plan));
+    let mut starts = Vec::from_iter(coarse);
+    for start in exact {
+        if !starts.contains(&start) {
+            starts.push(start);
         }
-        starts.push(start);
     }
     let position = starts.len().min(LIKELIEST_STARTS);
     starts.splice(position..position, [calm.clone()].into_iter().chain(calm.stretch(plan)));
-    // Lost data may be read only long after the crash that lost it.
-    let position = if wanted.gravity == Gravity::DataLoss { 0 } else { position };
+    // Lost data and resting objects may be read only long after the crash that changed them.
+    let shows_late = wanted.gravity == Gravity::DataLoss || !calm.scripts.is_empty();
+    let position = if shows_late { 0 } else { position };
     starts.splice(position..position, outages.into_iter().map(|faults| calm.with_faults(faults)));
     // Replicas often differ without any fault, and a script shows that in the shortest run.
     if !calm.scripts.is_empty() && calm.nodes > 1 {

@@ -30,6 +30,10 @@ pub(super) struct FailedRun {
 /// Says how the confirmation went. Fails if an unconfirmed result would replace an earlier `schedule`.
 pub(super) fn result(confirmation: &Trial, schedule: &Path) -> Result<String, Failure> {
     let size = confirmation.candidate.size();
+    let others = match confirmation.cut_short {
+        0 => String::new(),
+        runs => format!("; another failure ended {runs} more"),
+    };
     match confirmation.runs() {
         0 if schedule.exists() => {
             let text = format!(
@@ -41,7 +45,7 @@ pub(super) fn result(confirmation: &Trial, schedule: &Path) -> Result<String, Fa
             Err(Failure { exit: Exit::Unknown, ..failure })
         }
         0 => Ok(format!("Not confirmed: no run with {size} ended within the budget")),
-        runs => Ok(format!("Failed in {} of {runs} runs with {size}", confirmation.hits)),
+        runs => Ok(format!("Failed in {} of {runs} runs with {size}{others}", confirmation.hits)),
     }
 }
 

@@ -23,9 +23,6 @@ const MOST_FAULTS: usize = 16;
 /// Successive multipliers for the run length, tried until a candidate fails.
 const TIME_FACTORS: [u32; 4] = [1, 3, 9, 27];
 
-/// The kinds of variants, in the order in which they are tried.
-const STAGES: [fn(&Candidate) -> Vec<Variant>; 2] = [Candidate::fewer_faults, Candidate::plainer];
-
 /// The result of a search.
 #[derive(Debug)]
 pub(super) struct Shrunk {
@@ -90,8 +87,15 @@ impl Search<'_> {
     /// Shortens the script of `start`, if it has one, for as long as some part of it fails.
     fn reduce_requests(&mut self, mut start: Trial) -> Result<Trial, Failure> {
         while let Some(parts) = requests::with_parts(&start.candidate) {
-            let failed = winner(self.race(Goal::Scripts, [parts.into()])?);
+            // If not even the whole script fails, the run was too short for its parts.
+            let mut failed = winner(self.race(Goal::Scripts, [parts.clone().into()])?);
+            if failed.is_none() {
+                failed = winner(self.race(Goal::Scripts, [longer(&parts, 3).into()])?);
+            }
             let Some(shortest) = failed.and_then(|trial| trial.difference) else { break };
+            if shortest.script.steps.len() == requests::request_count(&start.candidate.scripts) {
+                break;
+            }
             start.candidate = requests::repeating(&start.candidate, shortest);
         }
         Ok(start)
@@ -103,21 +107,25 @@ impl Search<'_> {
         let mut best = start.candidate.clone();
         let mut accepted = vec![start];
         let mut rejected = BTreeSet::new();
-        for stage in STAGES {
-            while self.trials.has_time() {
-                let time = longest.min(recent_delay(&accepted) * TRIAL_MARGIN);
-                let mut variants = stage(&best);
-                variants.retain(|variant| !rejected.contains(&variant.change));
-                for variant in &mut variants {
-                    variant.candidate = variant.candidate.lasting(time);
-                }
-                let trials = self.race(Goal::Search, variants)?;
-                let decided = trials.iter().filter(|trial| trial.missing_runs() == 0);
-                rejected.extend(decided.map(|trial| trial.change.clone()));
-                let Some(smaller) = winner(trials) else { break };
-                best = smaller.candidate.clone();
-                accepted.push(smaller);
+        while self.trials.has_time() {
+            let time = longest.min(recent_delay(&accepted) * TRIAL_MARGIN);
+            let mut variants = best.fewer_faults();
+            variants.extend(best.plainer());
+            variants.retain(|variant| !rejected.contains(&variant.change));
+            for variant in &mut variants {
+                variant.candidate = variant.candidate.lasting(time);
             }
+            let trials = self.race(Goal::Search, variants)?;
+            let Some(position) = trials.iter().position(Trial::is_accepted) else { break };
+            for (rank, trial) in trials.iter().enumerate() {
+                // This variant started first, and has not failed once in the time of the winner's two runs.
+                let is_overtaken = rank < position && trial.hits == 0;
+                if is_overtaken || trial.missing_runs() == 0 {
+                    rejected.insert(trial.change.clone());
+                }
+            }
+            best = trials[position].candidate.clone();
+            accepted.push(trials[position].clone());
         }
         Ok(accepted)
     }

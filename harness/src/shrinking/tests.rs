@@ -136,6 +136,12 @@ fn each_part_of_a_load_is_dropped_by_itself() {
 }
 
 #[test]
+fn a_confirmation_ends_when_it_cannot_succeed() {
+    let trial = |misses| Trial { hits: 1, misses, ..Trial::new(Goal::Confirm, start(&[]).into()) };
+    assert_eq!([1, 2].map(|misses| trial(misses).missing_runs()), [8, 0]);
+}
+
+#[test]
 fn a_rare_bug_gets_runs_that_are_long_enough_and_no_false_cause() {
     let is_shrunk = |seed: &u64| {
         let Shrunk { confirmation, needs } = SimulatedBug::new(*seed, 10).shrunk();

@@ -39,6 +39,8 @@ pub(super) struct Trial {
     pub(super) misses: usize,
     /// The misses that could have shown the failure.
     pub(super) passes: usize,
+    /// The further runs that another failure has ended.
+    pub(super) cut_short: usize,
     /// The longest time that clients worked before the failure showed.
     pub(super) slowest: Duration,
     /// The verdict of that slowest run.
@@ -58,6 +60,7 @@ impl Trial {
             hits: 0,
             misses: 0,
             passes: 0,
+            cut_short: 0,
             slowest: Duration::ZERO,
             example: None,
             difference: None,
@@ -88,6 +91,7 @@ impl Trial {
             return 0;
         }
         match self.goal {
+            Goal::Confirm if self.hits > 0 && self.misses > CONFIRMATIONS - RELIABLE => 0,
             Goal::Confirm => CONFIRMATIONS.saturating_sub(self.runs()),
             Goal::Control if self.hits == 0 && self.misses - self.passes < CONTROL_RUNS => {
                 CONTROL_RUNS.saturating_sub(self.passes)
