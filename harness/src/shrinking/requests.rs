@@ -1,19 +1,22 @@
 //! Leaves out requests of the workload `api`.
 //!
 //! Objects are independent, so one run tries many parts of a script side by side. Its proof names the shortest part that
-//! failed, from which the next run starts.
+//! failed, from which the next run starts. The whole script is played last, so its failure shows that the parts had
+//! their chance.
 
 use super::candidate::Candidate;
+use faults::Random;
 use reader::verdicts::failures::DistinctFailure;
 use reader::verdicts::judging::CheckInput;
 use records::RunFolder;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 use workloads::api::{self, Difference, Script};
 
-/// How many random parts a run tries, and the chances in percent with which they keep a request.
-const RANDOM_PARTS: usize = 48;
-const KEPT_PERCENT: [u64; 4] = [30, 50, 70, 85];
+/// The most random parts that are drawn for a run, and the chances in percent with which they keep a request.
+const DRAWS: usize = 400;
+const KEPT_PERCENT: [u64; 5] = [30, 50, 30, 70, 85];
+/// No further part is drawn once the parts have so many requests.
+const MOST_REQUESTS: usize = 1000;
 /// A script of at most this length is also tried without each single request.
 const SHORT_SCRIPT: usize = 16;
 /// How often a run has time to play each part. A part is wasted if a fault interrupts it.
@@ -39,33 +42,50 @@ pub(super) fn repeating(candidate: &Candidate, difference: Difference) -> Candid
 pub(super) fn with_parts(candidate: &Candidate) -> Option<Candidate> {
     let script = candidate.scripts.first().filter(|script| script.steps.len() > 1)?;
     let scripts = parts(script);
-    let requests: usize = scripts.iter().map(|part| part.steps.len()).sum();
-    let time = Duration::from_secs(TURNS * requests as u64 / u64::from(candidate.rate.max(1)));
+    let requests = TURNS * request_count(&scripts) as u64;
+    let time = Duration::from_secs(requests / u64::from(candidate.rate.max(1)));
     let mut variant = Candidate { scripts, ..candidate.lasting(time.max(candidate.time)) };
     // The first part that fails need not be the shortest.
     variant.fixed.flags.remove("fail-fast");
     Some(variant)
 }
 
-/// Returns distinct shorter scripts. The random ones keep the first request, which usually creates the object.
+/// Returns distinct shorter scripts, and then the whole one.
 fn parts(script: &Script) -> Vec<Script> {
     let length = script.steps.len();
     let mut parts = Vec::new();
-    let mut add = |keeps: &dyn Fn(usize) -> bool| {
-        let kept = (0..length).filter(|at| keeps(*at)).map(|at| script.steps[at].clone());
-        let part = Script { kind: script.kind.clone(), steps: kept.collect() };
-        if part.steps.len() < length && !parts.contains(&part) {
-            parts.push(part);
-        }
-    };
     if length <= SHORT_SCRIPT {
         for removed in 0..length {
-            add(&|at| at != removed);
+            parts.push(script.clone());
+            parts[removed].steps.remove(removed);
         }
     }
-    let hasher = BuildHasherDefault::<DefaultHasher>::default();
-    for (part, percent) in (0..RANDOM_PARTS).zip(KEPT_PERCENT.iter().cycle()) {
-        add(&|at| at == 0 || hasher.hash_one((length, part, at)) % 100 < *percent);
+    let mut random = Random::new(length as u64, 0);
+    for percent in KEPT_PERCENT.into_iter().cycle().take(DRAWS) {
+        let part = random_part(script, percent, &mut random);
+        let is_new = part.steps.len() < length && !parts.contains(&part);
+        if is_new && request_count(&parts) < MOST_REQUESTS {
+            parts.push(part);
+        }
     }
+    parts.push(script.clone());
     parts
+}
+
+/// Keeps the first request, which usually creates the object, and each other one with a chance of `percent`.
+fn random_part(script: &Script, percent: u64, random: &mut Random) -> Script {
+    let mut steps = script.steps[1..].to_vec();
+    steps.retain(|_| random.chance(percent));
+    steps.insert(0, script.steps[0].clone());
+    // Some requests are needed only because another names what they made, such as a third entry. So the run draws new
+    // arguments for one request.
+    if random.chance(50) {
+        let position = random.below(steps.len() as u64) as usize;
+        steps[position].args.clear();
+    }
+    Script { kind: script.kind.clone(), steps }
+}
+
+pub(super) fn request_count(scripts: &[Script]) -> usize {
+    scripts.iter().map(|script| script.steps.len()).sum()
 }

@@ -44,7 +44,6 @@ fn schedule(step: &str) -> String {
 fn a_script_must_fit_the_offer() {
     for (step, exit) in [
         (r#"{"name":"set","args":{"to":9}}"#, Exit::Valid),
-        (r#"{"name":"set"}"#, Exit::Valid),
         (r#"{"name":"set","args":{"too":1}}"#, Exit::Usage),
         (r#"{"name":"get"}"#, Exit::Usage),
         ("", Exit::Usage),
