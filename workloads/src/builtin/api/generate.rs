@@ -1,6 +1,8 @@
 //! Draws a script for each object, and hands its requests to the clients, one at a time.
 
-use super::offer::{self, CREATE, DROP, LAST, OFFER, Offer, REQUEST, Script, Step, Template};
+use super::offer::{
+    self, CREATE, DROP, LAST, OFFER, ObjectKind, Offer, REQUEST, Script, Step, Template,
+};
 use crate::generator::random::Random;
 use crate::{Caller, Completion, Generator, Invocation};
 use std::collections::{BTreeMap, VecDeque};
@@ -110,12 +112,7 @@ fn draw_arguments(mut script: Script, offer: &Offer, random: &mut Random) -> Scr
 fn draw_script(offer: &Offer, random: &mut Random) -> Script {
     let kinds = Vec::from_iter(&offer.0);
     let (name, kind) = kinds[random.weighted(kinds.iter().map(|(_, kind)| weight(kind.weight)))];
-    let quarters = 1 + random.below(3);
-    let mut subset = Vec::new();
-    while subset.is_empty() {
-        subset.extend(&kind.requests);
-        subset.retain(|(_, request)| weight(request.weight) > 1 || random.below(4) < quarters);
-    }
+    let mut subset = draw_subset(kind, random);
     let bound = LENGTHS[random.below(LENGTHS.len() as u64) as usize];
     let length = bound - random.below(bound / 2 + 1);
     let create = kind.create.as_ref().map(|template| (CREATE, template));
@@ -131,11 +128,23 @@ fn draw_script(offer: &Offer, random: &mut Random) -> Script {
         {
             templates.push((DROP, drop));
             templates.extend(if number < length { create } else { None });
+            // The same requests would overwrite what the drop has left behind.
+            subset = draw_subset(kind, random);
         }
     }
     let mut choose = |size: usize| random.below(size as u64) as usize;
     let steps = templates.iter().map(|(name, template)| template.step(name, &mut choose));
     Script { kind: name.clone(), steps: steps.collect() }
+}
+
+fn draw_subset<'a>(kind: &'a ObjectKind, random: &mut Random) -> Vec<(&'a String, &'a Template)> {
+    let quarters = 1 + random.below(3);
+    let mut subset = Vec::new();
+    while subset.is_empty() {
+        subset.extend(&kind.requests);
+        subset.retain(|(_, request)| weight(request.weight) > 1 || random.below(4) < quarters);
+    }
+    subset
 }
 
 fn weight(stated: Option<NonZeroU16>) -> u64 {
