@@ -86,10 +86,11 @@ impl Agenda {
         self.work_ended = Some(now);
     }
 
-    /// Asks for the newest objects to be read again.
+    /// Asks for the newest objects to be read again, and for the untouched one if no node has shown it.
     pub fn revisit_recent(&mut self) {
         for node in self.nodes.values_mut() {
             node.unread.extend(self.resting.iter().rev().take(RECENT));
+            node.known_kinds.retain(|kind| self.tracker.untouched.contains_key(kind));
         }
     }
 

@@ -81,7 +81,7 @@ impl ObjectTracker {
         } else {
             let (invocation, period) = self.open.remove(&event.process)?;
             let name = invocation.key.as_ref()?;
-            if name == UNTOUCHED && event.kind == Kind::Ok {
+            if name == UNTOUCHED && event.kind == Kind::Ok && event.value[UNREADABLE].is_null() {
                 let kind = invocation.value["kind"].as_str()?;
                 self.untouched.insert(kind.to_owned(), event.value.clone());
             }
