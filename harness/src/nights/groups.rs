@@ -157,9 +157,9 @@ impl<'a> FailureGroup<'a> {
         let follows_crash = mostly_follow_crash(&self.nights[index])?;
         let mut earlier = self.nights[..index].iter().filter(|night| !night.is_empty());
         let text = if follows_crash {
-            "most runs lost writes only across a crash, unlike the earlier ones with this id"
+            "in most runs, writes went missing only across a crash, unlike earlier with this id"
         } else {
-            "most runs lost writes that no crash had followed, unlike the earlier ones with this id"
+            "in most runs, writes went missing with no crash in between, unlike earlier with this id"
         };
         earlier.all(|night| mostly_follow_crash(night) == Some(!follows_crash)).then_some(text)
     }

@@ -83,7 +83,7 @@ pub struct DistinctFailure {
     /// The classes of the faults that began before the first sign, or of all faults if it has no time.
     #[serde(default)]
     pub faults_before: BTreeSet<String>,
-    /// For a loss in registers or sets, whether a fault ended processes between each lost write and its first miss.
+    /// For a loss in registers or sets, whether each write that seems lost was first missed after a later crash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follows_crash: Option<bool>,
     /// The line that the nodes kept logging during a stall, after its count and its node.

@@ -115,10 +115,10 @@ impl Occurrence {
     }
 }
 
-/// Notes in each occurrence of a loss whether all losses among the `answers` came after a crash.
+/// Notes in each occurrence of a loss whether all signs of a loss in the `answers` came after a crash.
 pub(super) fn note_crashes(occurrences: &mut [Occurrence], answers: &[WrongAnswer<'_>]) {
-    let losses = answers.iter().filter(|answer| answer.is_loss());
-    let follows_crash = losses.map(|loss| loss.follows_crash).reduce(|a, b| a && b);
+    let follows_crash =
+        answers.iter().filter_map(|answer| answer.follows_crash).reduce(|a, b| a && b);
     for Occurrence { failure, .. } in occurrences {
         if failure.gravity == Gravity::DataLoss {
             failure.follows_crash = follows_crash;

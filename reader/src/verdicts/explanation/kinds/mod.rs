@@ -40,8 +40,8 @@ pub(crate) struct WrongAnswer<'a> {
     pub(crate) kind: AnswerKind,
     /// The operation that had made or shown the change which the answer lacks.
     pub(crate) missed: Option<&'a Operation>,
-    /// Whether a fault had ended processes since that change was made.
-    pub(crate) follows_crash: bool,
+    /// Whether a fault had ended processes since that change was made. `None` if nothing points to its loss.
+    pub(crate) follows_crash: Option<bool>,
 }
 
 /// Returns the wrong answers on the keys of `violations`, in the order of the history. The system must promise

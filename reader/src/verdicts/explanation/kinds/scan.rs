@@ -200,7 +200,7 @@ impl<'a> Scan<'a> {
     }
 
     fn classify(&mut self, operation: &'a Operation, kind: AnswerKind) {
-        self.classified.push(WrongAnswer { operation, kind, missed: None, follows_crash: false });
+        self.classified.push(WrongAnswer { operation, kind, missed: None, follows_crash: None });
     }
 
     /// Scans one register, or one element of a set.
