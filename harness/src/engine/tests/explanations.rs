@@ -135,5 +135,5 @@ fn explanations_are_true_and_name_the_planted_cause() {
         named.push(is_named);
     }
     let count = named.iter().filter(|is_named| **is_named).count();
-    assert!(count > 0 && count * 10 >= named.len() * 8, "named in {count} of {}", named.len());
+    assert!(count > 0 && count * 10 >= named.len() * 9, "named in {count} of {}", named.len());
 }

@@ -2,18 +2,19 @@
 //!
 //! The faults are chosen by their times and targets alone. Whether the failure needs them is for `shrink` to measure.
 
+use super::circumstances::leader_at;
 use super::effects::{effects, listed};
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use faults::{Fault, OwnClass, Receipt, registry};
 use history::{Nanos, NodeId};
-use records::Observed;
 use records::values::text::{and_more, duration, label};
+use records::{Observation, Observed};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How many of the last faults before the failure are named.
 const LAST_FAULTS: usize = 3;
-/// How many of the first faults are named since things were last seen to be right.
+/// How many of the first faults, and of the first restarts, are named since things were last seen to be right.
 const FIRST_FAULTS: usize = 2;
 /// How many files of a node are named.
 const NAMED_FILES: usize = 2;
@@ -47,7 +48,7 @@ impl Prelude {
     ) -> Self {
         let all = effects(facts.injections, facts.observations);
         let earlier = Vec::from_iter(all.into_iter().filter_map(|fault| fault.seen_at(to)));
-        let (named, others) = choose(&earlier, nodes, from, to);
+        let (named, others) = choose(&earlier, nodes, from, to, facts.observations);
         let fault = if !named.is_empty() {
             Vec::from_iter(named.iter().map(|fault| describe(fault, receipts, to, facts)))
                 .join("\n")
@@ -83,13 +84,21 @@ fn choose<'a>(
     nodes: &[NodeId],
     from: Option<Nanos>,
     to: Nanos,
+    observations: &[Observation],
 ) -> (Vec<&'a Injection>, Vec<&'a Injection>) {
     let mut by_end = Vec::from_iter(faults);
     by_end.sort_by_key(|fault| fault.end.map_or(to, |end| end.min(to)));
     let last = by_end.into_iter().rev().take(LAST_FAULTS);
     let since = faults.iter().filter(|fault| from.is_some_and(|from| fault.overlaps(from, to)));
     let hits = |fault: &&Injection| fault.targets().iter().any(|node| nodes.contains(node));
-    let first = since.filter(|fault| nodes.is_empty() || hits(fault)).take(FIRST_FAULTS);
+    let since = since.filter(|fault| nodes.is_empty() || hits(fault));
+    let may_hit_leader = |fault: &&Injection| {
+        leader_at(fault.start, observations).is_none_or(|(_, leader)| fault.nodes.contains(&leader))
+    };
+    let restarts = since.clone().filter(|fault| fault.ends_processes());
+    let restarts = restarts.filter(|fault| hits(fault) || may_hit_leader(fault));
+    let pause = since.clone().filter(hits).find(|fault| fault.fault == faults::Pause.name());
+    let first = since.take(FIRST_FAULTS).chain(restarts.take(FIRST_FAULTS)).chain(pause);
     let last_restart = faults.iter().filter(hits).rfind(|fault| fault.ends_processes());
     let named = Vec::from_iter(first.chain(last_restart).chain(last));
     faults.iter().partition(|fault| named.contains(fault))
