@@ -375,7 +375,7 @@ impl Candidate {
         let fewest = self.clients.min(LEAST_CLIENTS);
         let rate = self.lower_rate();
         let mut variants = Vec::new();
-        for clients in [self.clients.div_ceil(4), self.clients.div_ceil(2)] {
+        for clients in [fewest, self.clients.div_ceil(4)] {
             let clients = clients.max(fewest);
             let change = format!("with {clients} clients");
             variants.push(Self { clients, ..self.clone() }.described(change));

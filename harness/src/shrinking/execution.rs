@@ -1,7 +1,7 @@
 //! Runs candidates on real nodes with different seeds, and counts how often the wanted failure recurs.
 
 use super::requests;
-use super::trial::{CONFIRMATIONS, Goal, Trial, Trials};
+use super::trial::{CONFIRMATIONS, Goal, Trial, Trials, is_won};
 use crate::args::ShrinkArgs;
 use crate::batch::{Jobs, RunPool, Throttle};
 use crate::engine::Signals;
@@ -119,7 +119,7 @@ impl<'a> RealTrials<'a> {
     fn execute(&mut self, trials: &mut [Trial], goal: Goal) -> Result<(), Failure> {
         let mut pool = RunPool::new(&self.folder, u16::MAX, &self.signals)?;
         let mut running = vec![0; trials.len()];
-        while !trials.iter().any(Trial::is_accepted) && !self.time_left(goal).is_zero() {
+        while !is_won(trials) && !self.time_left(goal).is_zero() {
             while pool.running() < self.jobs.limit()
                 && let Some(position) = next_trial(trials, &running)
             {
@@ -184,7 +184,9 @@ impl<'a> RealTrials<'a> {
         let found = failures(&document);
         // A smaller variant in which another failure comes first is no improvement.
         let is_reduction = trial.goal == Goal::Search && !trial.change.is_empty();
-        if let Some(seen) = self.wanted.among(&found) {
+        let seen = self.wanted.among(&found);
+        trial.has_halted |= found.iter().any(|other| other.halts_faults() && Some(other) != seen);
+        if let Some(seen) = seen {
             trial.hits += 1;
             if !trial.candidate.scripts.is_empty() {
                 let folder = RunFolder::at(&self.folder.join(&document.run));
@@ -202,9 +204,8 @@ impl<'a> RealTrials<'a> {
         } else if run.fails_fast && !found.is_empty() && !is_reduction {
             // Another failure has ended the run, perhaps before the wanted one could appear.
             trial.cut_short += 1;
-            // One bug may give several kinds of wrong answers. Another short run is then cheaper than a full one.
-            let is_alike = found.iter().all(|other| other.check == self.wanted.check);
-            if !is_alike || trial.cut_short > 2 * trial.hits + 1 {
+            // Further short runs are cheaper than full ones, unless the other failure mostly comes first.
+            if trial.cut_short > 2 * trial.hits + 1 {
                 trial.candidate.fixed.flags.remove("fail-fast");
             }
             return;
@@ -239,7 +240,8 @@ impl<'a> RealTrials<'a> {
 /// Returns the position of the trial that gets the next run. `running` counts the runs in progress of each trial.
 fn next_trial(trials: &[Trial], running: &[usize]) -> Option<usize> {
     let wants_run = |at: &usize| running[*at] < trials[*at].missing_runs();
-    (0..trials.len()).filter(wants_run).min_by_key(|at| Reverse(trials[*at].hits))
+    let contenders = trials.iter().position(Trial::is_accepted).unwrap_or(trials.len());
+    (0..contenders).filter(wants_run).min_by_key(|at| Reverse(trials[*at].hits))
 }
 
 fn describe(Trial { candidate, .. }: &Trial) -> String {

@@ -64,7 +64,7 @@ fn record_cause(shrunk: &Shrunk, run: &FailedRun) -> Result<Option<MeasuredCause
         classes: Vec::from_iter(confirmation.candidate.classes()),
         needs: needs.clone(),
         failures: confirmation.hits,
-        runs: confirmation.runs(),
+        runs: confirmation.runs() + confirmation.cut_short,
         control_runs: needs.len() * CONTROL_RUNS,
         example: example.run.clone(),
     };

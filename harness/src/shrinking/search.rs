@@ -43,7 +43,7 @@ pub(super) fn shrink(
     starts: &[Candidate],
     trials: &mut dyn Trials,
 ) -> Result<Option<Shrunk>, Failure> {
-    let mut search = Search { trials, sufficient: BTreeSet::new() };
+    let mut search = Search { trials, sufficient: BTreeSet::new(), has_halted: false };
     let Some(start) = search.reproduce(starts)? else { return Ok(None) };
     let start = search.reduce_requests(start)?;
     let accepted = search.reduce(start)?;
@@ -55,6 +55,8 @@ struct Search<'a> {
     trials: &'a mut dyn Trials,
     /// The classes of each candidate that has failed at least once.
     sufficient: BTreeSet<BTreeSet<String>>,
+    /// See [`Trial::has_halted`].
+    has_halted: bool,
 }
 
 impl Search<'_> {
@@ -68,6 +70,7 @@ impl Search<'_> {
         self.trials.race(&mut trials)?;
         let failed = trials.iter().filter(|trial| trial.hits > 0);
         self.sufficient.extend(failed.map(|trial| trial.candidate.classes()));
+        self.has_halted |= trials.iter().any(|trial| trial.has_halted);
         Ok(trials)
     }
 
@@ -110,7 +113,10 @@ impl Search<'_> {
         while self.trials.has_time() {
             let time = longest.min(recent_delay(&accepted) * TRIAL_MARGIN);
             let mut variants = best.fewer_faults();
-            variants.extend(best.plainer());
+            // A cluster that dies cannot make up for a lighter load by more rounds.
+            if !self.has_halted {
+                variants.extend(best.plainer());
+            }
             variants.retain(|variant| !rejected.contains(&variant.change));
             for variant in &mut variants {
                 variant.candidate = variant.candidate.lasting(time);
@@ -118,9 +124,8 @@ impl Search<'_> {
             let trials = self.race(Goal::Search, variants)?;
             let Some(position) = trials.iter().position(Trial::is_accepted) else { break };
             for (rank, trial) in trials.iter().enumerate() {
-                // This variant started first, and has not failed once in the time of the winner's two runs.
-                let is_overtaken = rank < position && trial.hits == 0;
-                if is_overtaken || trial.missing_runs() == 0 {
+                // A variant that the winner has overtaken fails rarely or slowly.
+                if rank <= position || trial.missing_runs() == 0 && !trial.is_accepted() {
                     rejected.insert(trial.change.clone());
                 }
             }

@@ -4,7 +4,7 @@ use super::candidate::{Candidate, Variant};
 use super::execution::MeasuredRun;
 use super::search::{Shrunk, shrink};
 use super::steps::{fault, steps};
-use super::trial::{Goal, Trial, Trials};
+use super::trial::{Goal, Trial, Trials, is_won};
 use crate::batch::RunCommand;
 use faults::{Entry, Random, Target, Trigger};
 use reader::verdicts::failures::{DistinctFailure, Gravity, Signature};
@@ -139,6 +139,15 @@ fn each_part_of_a_load_is_dropped_by_itself() {
 fn a_confirmation_ends_when_it_cannot_succeed() {
     let trial = |misses| Trial { hits: 1, misses, ..Trial::new(Goal::Confirm, start(&[]).into()) };
     assert_eq!([1, 2].map(|misses| trial(misses).missing_runs()), [8, 0]);
+}
+
+#[test]
+fn a_race_waits_for_a_larger_step_that_fails_as_quickly() {
+    let new = Trial::new(Goal::Search, start(&[]).into());
+    let trial =
+        |hits, seconds| Trial { hits, slowest: Duration::from_secs(seconds), ..new.clone() };
+    let earlier = [trial(1, 5), trial(1, 8), trial(0, 0)];
+    assert_eq!(earlier.map(|first| is_won(&[first, trial(2, 4)])), [false, true, true]);
 }
 
 #[test]

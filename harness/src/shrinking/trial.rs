@@ -41,6 +41,8 @@ pub(super) struct Trial {
     pub(super) passes: usize,
     /// The further runs that another failure has ended.
     pub(super) cut_short: usize,
+    /// Whether some run had another failure that may have ended its faults.
+    pub(super) has_halted: bool,
     /// The longest time that clients worked before the failure showed.
     pub(super) slowest: Duration,
     /// The verdict of that slowest run.
@@ -61,6 +63,7 @@ impl Trial {
             misses: 0,
             passes: 0,
             cut_short: 0,
+            has_halted: false,
             slowest: Duration::ZERO,
             example: None,
             difference: None,
@@ -102,9 +105,17 @@ impl Trial {
     }
 }
 
+/// Returns whether a race is won. An earlier trial is a larger step, so it is awaited if it fails about as quickly.
+pub(super) fn is_won(trials: &[Trial]) -> bool {
+    let Some(position) = trials.iter().position(Trial::is_accepted) else { return false };
+    let limit = trials[position].slowest * 3 / 2;
+    let is_close = |trial: &Trial| trial.hits > trial.misses && trial.slowest <= limit;
+    !trials[..position].iter().any(is_close)
+}
+
 /// Runs candidates.
 pub(super) trait Trials {
-    /// Adds runs to the trials, preferring the first ones, until one is accepted, all are decided, or the budget is
+    /// Adds runs to the trials, preferring the first ones, until the race is won, all are decided, or the budget is
     /// spent. May change a candidate's flags to expose the failure.
     fn race(&mut self, trials: &mut [Trial]) -> Result<(), Failure>;
 

@@ -69,6 +69,8 @@ struct Retest<'a> {
     answers: Vec<Answer>,
     /// Whether runs end at their first failure. Another failure must not end them before the followed one appears.
     fails_fast: bool,
+    /// How many runs another failure has ended too early.
+    cut_short: usize,
 }
 
 impl<'a> Retest<'a> {
@@ -85,7 +87,13 @@ impl<'a> Retest<'a> {
             Answer { failure: failure.clone(), is_new: false, counts }
         }));
         answers.sort_by_key(|answer| answer.failure != *wanted);
-        Self { baseline, original: all, answers, fails_fast: all.len() == 1 || baseline.is_shrunk }
+        Self {
+            baseline,
+            original: all,
+            answers,
+            fails_fast: all.len() == 1 || baseline.is_shrunk,
+            cut_short: 0,
+        }
     }
 
     /// Replays the baseline into `results` until the counts suffice, and records the rates.
@@ -149,14 +157,15 @@ impl<'a> Retest<'a> {
         let mut outcomes = Vec::new();
         for answer in &mut self.answers {
             let outcome = self.baseline.outcome(run, document, &answer.failure, self.original);
-            // The later runs go on, so this one is no reason to give up.
+            // Later runs can go on, so this one is no reason to give up.
             if !was_cut_short || outcome != Outcome::Undecided {
                 answer.counts.add(outcome);
             }
             outcomes.push(outcome);
         }
-        if was_cut_short && outcomes[0] != Outcome::Failed {
-            self.fails_fast = false;
+        if was_cut_short && outcomes[0] == Outcome::Undecided {
+            self.cut_short += 1;
+            self.fails_fast &= self.cut_short <= 2 * self.answers[0].counts.passes + 1;
         }
         match outcomes[0] {
             Outcome::Failed => "failed",

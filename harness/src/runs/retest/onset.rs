@@ -3,7 +3,7 @@
 
 use faults::{PowerLoss, Receipt};
 use history::{Nanos, Outcome};
-use reader::verdicts::failures::{DistinctFailure, failures};
+use reader::verdicts::failures::{DistinctFailure, Gravity, failures};
 use reader::verdicts::judging::{self, CheckInput};
 use reader::verdicts::{Verdict, VerdictDocument};
 use records::event::Phase;
@@ -23,6 +23,10 @@ pub(super) struct Onset {
 impl Onset {
     /// Returns `None` unless the failure showed during the work. Nothing stands in for the final reads.
     pub(super) fn read(run: &RunFolder, failure: &DistinctFailure) -> Option<Self> {
+        // A stall shows only long after its first sign, and a crash may hide it.
+        if failure.gravity == Gravity::Stall {
+            return None;
+        }
         let sign = failure.time?;
         let CheckInput { mut receipts, observations, history, .. } =
             CheckInput::from_folder(run).ok()?;
@@ -59,8 +63,11 @@ impl Onset {
         let Ok(recorded) = CheckInput::from_folder(run) else { return false };
         let halts = others.iter().filter(|other| other.halts_faults());
         let halt = halts.map(|halt| halt.time.unwrap_or_default()).min();
-        let end = recorded.history.operations.last().map(|operation| operation.invoked);
-        let faults = recorded.receipts.iter().filter(|receipt| is_carried_out(receipt));
+        let last = recorded.history.operations.last().map(|operation| operation.invoked);
+        let end = halt.or(last).unwrap_or_default();
+        let faults = recorded.receipts.iter().filter(|receipt| {
+            is_carried_out(receipt) && receipt.healed.is_some_and(|healed| healed < end)
+        });
         let mut faults = Vec::from_iter(faults.map(|fault| (fault.injected, fault.fault.as_str())));
         faults.sort_unstable();
         let mut served = Vec::new();
@@ -69,11 +76,10 @@ impl Onset {
                 served.push((operation.invoked, operation.f.as_str()));
             }
         }
-        self.is_passed(&faults, &served, halt.or(end).unwrap_or_default())
+        self.is_passed(&faults, &served, end)
     }
 
-    /// Returns whether as many `faults` began, the functions were `served` after the delay, and twice the delay passed
-    /// before the `end`.
+    /// Returns whether as many `faults` were played, and the functions were `served` between the delay and the `end`.
     fn is_passed(&self, faults: &[(Nanos, &str)], served: &[(Nanos, &str)], end: Nanos) -> bool {
         let mut due = self.delay_ns;
         for (class, count) in &self.faults {
@@ -83,7 +89,7 @@ impl Onset {
         }
         let late = served.iter().filter(|(time, _)| (due..end.0).contains(&time.0));
         let late = BTreeSet::from_iter(late.map(|(_, function)| (*function).to_owned()));
-        due + self.delay_ns < end.0 && !late.is_empty() && self.functions.is_subset(&late)
+        !late.is_empty() && self.functions.is_subset(&late)
     }
 }
 
@@ -104,7 +110,6 @@ mod tests {
             ("pause", 26, 31, false),
             ("kill", 24, 31, false),
             ("kill", 32, 31, false),
-            ("kill", 26, 29, false),
         ] {
             let faults = [(Nanos(10), "kill"), (Nanos(20), second_fault)];
             let served = [(Nanos(read), "read"), (Nanos(27), "write")];
