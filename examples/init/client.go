@@ -56,6 +56,8 @@ func perform(address string, timeout time.Duration, op operation) outcome {
 		return outcome{"type": "ok", "value": number}
 	case op.F != "read" && answer == "OK":
 		return outcome{"type": "ok"}
+	case answer == "NOT_LEADER":
+		return outcome{"type": "fail", "error": "not-leader"} // The harness then finds the leader.
 	case answer == "MISMATCH":
 		return outcome{"type": "fail", "error": "mismatch"}
 	}

@@ -42,6 +42,7 @@ function perform(address, timeout, { f, key, value }) {
  */
 function outcomeOf(f, answer) {
   if (f === "read" && /^(NONE|-?\d+)$/.test(answer)) return { type: "ok", value: answer === "NONE" ? null : Number(answer) };
+  if (answer === "NOT_LEADER") return { type: "fail", error: "not-leader" }; // The harness then finds the leader.
   if (answer === "MISMATCH") return { type: "fail", error: "mismatch" };
   return f !== "read" && answer === "OK" ? { type: "ok" } : { type: "info", error: "no-answer" };
 }

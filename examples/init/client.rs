@@ -31,6 +31,8 @@ fn perform(address: &str, timeout: Duration, operation: &Value) -> Result<Value>
     Ok(match answer.trim() {
         "OK" => json!({"type": "ok"}),
         "MISMATCH" => json!({"type": "fail", "error": "mismatch"}),
+        // The harness then finds the leader.
+        "NOT_LEADER" => json!({"type": "fail", "error": "not-leader"}),
         "NONE" => json!({"type": "ok", "value": null}),
         number => json!({"type": "ok", "value": number.parse::<i64>()?}),
     })

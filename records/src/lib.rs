@@ -15,6 +15,7 @@
 //! | `logs` | what did a node print, and why did it end? |
 //! | `event` | what does a run report while it goes on? |
 //! | `recovery` | has the system recovered? Both crates apply this rule. |
+//! | `writers` | which node leads, judging by the writes? Both crates apply this rule too. |
 //! | `values` | which small values do all parts use? |
 //! | `released` | how do earlier releases and other programs see an observation? |
 //!
@@ -31,6 +32,7 @@ pub mod plan;
 pub mod recovery;
 pub mod released;
 pub mod values;
+pub mod writers;
 
 pub use files::observation::{
     Absence, CallerStats, Counters, Crash, CrashKind, ExitCause, Observation, ObservationHeader,

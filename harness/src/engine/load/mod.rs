@@ -165,7 +165,7 @@ impl Load for ClientLoad {
 
     fn progress(&self, run: &RunContext<'_>, elapsed: Duration) -> Event {
         let seen = run.worker_context.recorder.take_throughput();
-        let leader = run.view.leader();
+        let leader = if run.view.tells_leaders() { run.view.leader() } else { None };
         Event::Progress(WorkProgress {
             elapsed,
             total: run.plan.time_limit_at(elapsed),

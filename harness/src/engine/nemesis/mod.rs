@@ -125,6 +125,16 @@ impl NemesisHooks {
         kind.map_or(&self.view, |kind| &kind.view)
     }
 
+    /// Returns the node that alone accepts writes, unless the probes of the main kind tell the leader.
+    fn unprobed_leader(&self) -> Option<NodeId> {
+        if self.view.tells_leaders() { None } else { self.recorder.service().writers().leader() }
+    }
+
+    /// Returns how often the writes have moved to another node, unless the probes of the main kind tell the leader.
+    fn unprobed_changes(&self) -> u64 {
+        if self.view.tells_leaders() { 0 } else { self.recorder.service().writers().changes() }
+    }
+
     /// Returns a handle that is notified after each heal. In a run with rounds, some heals are skipped.
     pub(super) fn healed(&self) -> Arc<Notify> {
         Arc::clone(&self.healed)
@@ -207,7 +217,9 @@ impl NemesisHooks {
     /// fault gets this time. Returns `None` if the others went on without the node.
     pub(super) async fn await_takeover(&self, node: NodeId) -> Option<Duration> {
         let view = self.view_of(node);
-        let watch = TakeoverWatch::new(node, self.recorder.now(), view.leaders());
+        let leaders =
+            if self.unprobed_leader() == Some(node) { Vec::new() } else { view.leaders() };
+        let watch = TakeoverWatch::new(node, self.recorder.now(), leaders);
         loop {
             tokio::time::sleep(FAST_POLL).await;
             let service = self.recorder.service();
@@ -369,9 +381,9 @@ impl RunObserver for NemesisHooks {
     }
 
     /// Returns the node that a fault aimed at the leader hits. With shards, that is the leader of the group in focus.
-    /// If no node claims to lead, it is the only node that has accepted writes lately.
+    /// If the probes name no leader, it is the node that alone accepts writes.
     fn leader(&self) -> Option<NodeId> {
-        if let Some(leader) = self.groups.focused_leader() {
+        if let Some(leader) = self.groups.focused_leader().or_else(|| self.unprobed_leader()) {
             return Some(leader);
         }
         let state = self.state.lock();
@@ -382,16 +394,20 @@ impl RunObserver for NemesisHooks {
         }
         drop(state);
         let reported = self.view.leader().map(|leader| leader.node);
-        reported.or_else(|| self.recorder.service().last_sole_writer())
+        reported.or_else(|| self.recorder.service().writers().leader())
     }
 
     fn leaders(&self) -> Vec<NodeId> {
         let has_several = self.state.lock().has_several_leaders;
-        if has_several { self.view.leaders() } else { Vec::new() }
+        if has_several && self.unprobed_leader().is_none() {
+            self.view.leaders()
+        } else {
+            Vec::new()
+        }
     }
 
     fn leader_changes(&self) -> u64 {
-        self.groups.leader_changes() + self.view.watch_leader_changes()
+        self.groups.leader_changes() + self.view.watch_leader_changes() + self.unprobed_changes()
     }
 
     fn leader_of(&self, kind: &NodeKind) -> Option<NodeId> {
@@ -400,7 +416,9 @@ impl RunObserver for NemesisHooks {
     }
 
     fn leader_changes_of(&self, kind: &NodeKind) -> u64 {
-        kind.nodes.first().map_or(0, |node| self.view_of(*node).watch_leader_changes())
+        let Some(node) = kind.nodes.first() else { return 0 };
+        let unprobed = if self.kinds[0].nodes.contains(node) { self.unprobed_changes() } else { 0 };
+        self.view_of(*node).watch_leader_changes() + unprobed
     }
 
     fn change_load(&self, load: LoadChange) {

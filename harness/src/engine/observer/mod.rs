@@ -110,6 +110,8 @@ struct Changes {
     count: u64,
     /// The nodes whose last answer was that they lead, the newest claim last. A silent node keeps its place.
     claims: Vec<NodeId>,
+    /// Whether a node has ever reported that it follows, or a term.
+    has_elections: bool,
 }
 
 impl Changes {
@@ -145,6 +147,12 @@ impl ClusterView {
     #[must_use]
     pub fn leader(&self) -> Option<Leader> {
         *self.leader.borrow()
+    }
+
+    /// Returns whether the probes tell leaders from other nodes. They do not if no node or every node claims to lead.
+    pub(crate) fn tells_leaders(&self) -> bool {
+        let changes = self.changes.lock();
+        changes.has_elections || changes.claims.len() == 1
     }
 
     /// Waits for a leader. Returns `None` if the nodes say that they have no leaders.
@@ -255,6 +263,7 @@ impl ClusterView {
         let mut is_new_claim = false;
         if let Some(status) = status {
             statuses.insert(node, status.clone());
+            changes.has_elections |= status.role == Role::Follower || status.term > 0;
             if status.role != Role::Leader {
                 changes.claims.retain(|other| *other != node);
             } else if !changes.claims.contains(&node) {

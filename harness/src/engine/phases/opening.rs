@@ -234,7 +234,9 @@ async fn elect(run: &RunContext<'_>, view: &ClusterView, limit: Duration) -> Res
             .details(log_lines(run))
             .hint(format!("the logs of all nodes are in {}", run.folder.root().display())));
     };
-    if let Some(leader) = leader {
+    if let Some(leader) = leader
+        && view.tells_leaders()
+    {
         run.emit(Event::Elected { leader: leader.node, term: leader.term });
     }
     Ok(())

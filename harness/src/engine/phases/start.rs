@@ -311,6 +311,7 @@ fn worker_context(
         plan.consistency.as_deref(),
         system.profile().clients.is_store,
     );
+    let may_miss_leader = plan.has_client_program() && !system.profile().clients.is_standard;
     let of_system = || -> NewClient {
         let host = deployment.clients_host();
         Arc::new(move |settings, observers| system.client_on(host.as_ref(), settings, observers))
@@ -322,6 +323,7 @@ fn worker_context(
         } else {
             Vec::new()
         },
+        may_miss_leader,
         addresses,
         attempt: plan.attempt,
         leases: plan.lease_drift_ppm.is_some(),
@@ -394,6 +396,7 @@ struct SystemClients {
     addresses: BTreeMap<NodeId, SocketAddr>,
     /// All nodes if each process must stay with one node; otherwise empty.
     session_nodes: Vec<NodeId>,
+    may_miss_leader: bool,
     attempt: Duration,
     /// Whether read-only clients use lease reads. All other reads, including the final ones, are quorum reads.
     leases: bool,
@@ -419,6 +422,10 @@ impl Clients for SystemClients {
 
     fn session_nodes(&self) -> &[NodeId] {
         &self.session_nodes
+    }
+
+    fn may_miss_leader(&self) -> bool {
+        self.may_miss_leader
     }
 }
 

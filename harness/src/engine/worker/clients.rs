@@ -25,6 +25,12 @@ pub trait Clients: Send + Sync {
         false
     }
 
+    /// Returns whether the clients are the user's, and so may not look for the leader.
+    #[doc(hidden)]
+    fn may_miss_leader(&self) -> bool {
+        false
+    }
+
     /// Takes back a client that was created for `node`. [`Self::client`] may return it again if it is reusable.
     fn release(&self, node: Option<NodeId>, client: Box<dyn KvClient>) {
         let _ = (node, client);

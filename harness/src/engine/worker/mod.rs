@@ -12,6 +12,7 @@ pub(crate) mod affinity;
 mod clients;
 pub(crate) mod handover;
 mod inspector;
+mod leader_search;
 mod pace;
 pub(crate) mod renewals;
 mod reuse;
@@ -39,6 +40,11 @@ use workloads::{Caller, Completion, Generator, WeightFactors};
 const FIRST_PAUSE_AFTER_FAIL: Duration = Duration::from_millis(10);
 /// The maximum backoff after a definite failure.
 const LONGEST_PAUSE_AFTER_FAIL: Duration = Duration::from_millis(160);
+/// How many operations a worker leaves to the others after its follower has redirected it. At a low rate, the backoff
+/// alone would let the followers use up most operations.
+const TURNS_AFTER_REDIRECT: u32 = 50;
+/// The limit of that pause, because the follower may become the leader.
+const LONGEST_PAUSE_AFTER_REDIRECT: Duration = Duration::from_millis(500);
 /// How long the work waits for its clients to become ready.
 const PREPARE_LIMIT: Duration = Duration::from_secs(60);
 
@@ -99,7 +105,8 @@ impl Worker {
             let completion = self.pace.with_ballast(session.perform(&invocation)).await?;
             self.generator().complete(&caller, &invocation, &completion);
             if matches!(&completion, Completion::Fail { error } if is_refusal(error)) {
-                tokio::time::sleep(pause).await;
+                let rest = self.rest_after(&session, &completion);
+                tokio::time::sleep(pause.max(rest)).await;
                 pause = (pause * 2).min(LONGEST_PAUSE_AFTER_FAIL);
             } else {
                 pause = FIRST_PAUSE_AFTER_FAIL;
@@ -108,6 +115,14 @@ impl Worker {
         // After the work, every function that has failed must be drawn again.
         self.generator().scale_weights(WeightFactors::default());
         Ok(())
+    }
+
+    /// Returns how long the worker leaves its turns to the others after a refusal.
+    fn rest_after(&self, session: &Session, completion: &Completion) -> Duration {
+        if !session.stays_with_follower(completion) {
+            return Duration::ZERO;
+        }
+        (self.pace.mean_gap() * TURNS_AFTER_REDIRECT).min(LONGEST_PAUSE_AFTER_REDIRECT)
     }
 
     fn generator(&self) -> std::sync::MutexGuard<'_, Box<dyn Generator>> {

@@ -76,6 +76,11 @@ impl Pace {
         Self { mean_seconds: self.mean_seconds * f64::from(BURST), burst: BURST, ..self }
     }
 
+    /// Returns the mean time between two operations at the planned rate.
+    pub(super) fn mean_gap(&self) -> Duration {
+        Duration::from_secs_f64(self.mean_seconds) / self.burst
+    }
+
     /// Keeps the workers from taking start times until the result is dropped.
     pub(crate) async fn hold(&self) -> RwLockWriteGuard<'_, ()> {
         self.gate.write().await

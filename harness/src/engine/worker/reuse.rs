@@ -47,6 +47,10 @@ impl Clients for ClientPool {
         self.may_redirect
     }
 
+    fn may_miss_leader(&self) -> bool {
+        self.clients.may_miss_leader()
+    }
+
     fn release(&self, node: Option<NodeId>, client: Box<dyn KvClient>) {
         let mut idle = self.idle.lock();
         let idle = idle.entry(node).or_default();

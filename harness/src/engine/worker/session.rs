@@ -1,11 +1,13 @@
 //! Performs operations with a client, and records them under a process number.
 //!
 //! If the order within each process is judged, a process must stay with one node; see [`super::affinity`]. A client that
-//! would follow the leader is then pinned to one node after the other, and is a new process on each.
+//! would follow the leader is then pinned to one node after the other, and is a new process on each. Otherwise it is
+//! pinned only if it does not find the leader; see [`super::leader_search`].
 //!
 //! A client may fail by itself, as on a dead connection. So it is replaced before its failures can accuse a node.
 
 use super::clients::Clients;
+use super::leader_search::{LeaderSearch, has_stateless_clients};
 use super::reuse::HeldClient;
 use super::role::ClientRole;
 use history::{Nanos, NodeId, Process};
@@ -35,12 +37,23 @@ pub struct WorkerContext {
     pub deadline: Duration,
 }
 
+/// How a session chooses its node.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Placement {
+    /// The session keeps its node, or always leaves the choice to its client.
+    Fixed,
+    /// The session takes the next node if its own does not serve.
+    InTurn,
+    /// The client chooses. If it keeps missing the leader, it is pinned there for as long as that node serves.
+    Leader,
+}
+
 /// A client and its current process number. Performs operations sequentially.
 pub struct Session {
     context: WorkerContext,
     node: Option<NodeId>,
-    /// Whether the session chose `node` itself, and chooses another one if the node does not serve.
-    can_move: bool,
+    placement: Placement,
+    search: LeaderSearch,
     /// How many of the last operations were refused.
     refusals: u32,
     reader: bool,
@@ -75,13 +88,22 @@ impl Session {
     fn start(context: WorkerContext, node: Option<NodeId>, reader: bool) -> Self {
         let process = context.recorder.new_process();
         let first = first_node(context.clients.session_nodes(), process);
-        let can_move = node.is_none() && first.is_some();
+        let placement = if node.is_some() {
+            Placement::Fixed
+        } else if first.is_some() {
+            Placement::InTurn
+        } else if context.clients.may_miss_leader() && has_stateless_clients(context.workload) {
+            Placement::Leader
+        } else {
+            Placement::Fixed
+        };
         let node = node.or(first);
         let client = HeldClient::new(&context.clients, node, reader);
         Self {
             context,
             node,
-            can_move,
+            placement,
+            search: LeaderSearch::default(),
             refusals: 0,
             reader,
             single_attempts: false,
@@ -123,6 +145,12 @@ impl Session {
         self.context.clients.may_redirect() && (names_other || is_redirect(error))
     }
 
+    /// Returns whether the session must stay with a node that has just redirected it to a working leader.
+    pub(super) fn stays_with_follower(&self, completion: &Completion) -> bool {
+        let stays = self.placement == Placement::Fixed && self.node.is_some();
+        stays && self.search.has_just_missed() && self.was_redirected(completion)
+    }
+
     /// Performs and records one operation, once the client is ready. After an unknown outcome or a move to another
     /// node, the next operation belongs to a new process.
     ///
@@ -153,12 +181,13 @@ impl Session {
         };
         let node = self.client.node().or(asked);
         let is_retired = self.context.recorder.complete(operation, &completion, node)?.retired;
+        self.search.add(node, &completion, &self.context.recorder);
         self.restart_if_needed(&completion, is_retired);
         Ok(completion)
     }
 
-    /// Restarts the session if its process `is_retired`, if its failing client is due to be replaced, or if so many
-    /// operations in a row were refused that it should move to another node.
+    /// Restarts the session if its process `is_retired`, if its failing client is due to be replaced, or if it
+    /// should move to another node.
     fn restart_if_needed(&mut self, completion: &Completion, is_retired: bool) {
         let is_refused = matches!(completion, Completion::Fail { error } if is_refusal(error));
         self.refusals = if is_refused { self.refusals.saturating_add(1) } else { 0 };
@@ -167,9 +196,24 @@ impl Session {
         if self.is_renewed {
             self.renewed = self.context.recorder.now();
         }
-        let should_move = self.can_move && self.refusals >= REFUSALS_PER_MOVE;
-        if is_retired || self.is_renewed || should_move {
-            self.restart();
+        let must_restart = is_retired || self.is_renewed;
+        let node = self.next_node(must_restart || self.refusals >= REFUSALS_PER_MOVE);
+        if must_restart || node != self.node {
+            self.restart(node);
+        }
+    }
+
+    /// Returns the node for the next operation. `is_failing` says that the present node does not serve.
+    fn next_node(&mut self, is_failing: bool) -> Option<NodeId> {
+        match self.placement {
+            Placement::InTurn if is_failing => {
+                let nodes = self.context.clients.session_nodes();
+                let next = nodes.iter().skip_while(|node| Some(**node) != self.node).nth(1);
+                next.or(nodes.first()).copied()
+            }
+            Placement::Leader if is_failing => self.search.take_leader(),
+            Placement::Leader => self.search.take_leader().or(self.node),
+            Placement::Fixed | Placement::InTurn => self.node,
         }
     }
 
@@ -189,20 +233,16 @@ impl Session {
         }
     }
 
-    /// Continues as a new process, on the next node if the session can move. The client is replaced unless it is
-    /// reusable.
-    fn restart(&mut self) {
-        if self.can_move {
-            let nodes = self.context.clients.session_nodes();
-            let next = nodes.iter().skip_while(|node| Some(**node) != self.node).nth(1);
-            self.node = next.or(nodes.first()).copied();
-        }
+    /// Continues as a new process, on `node`. The client is replaced unless it is reusable and stays on its node.
+    fn restart(&mut self, node: Option<NodeId>) {
+        let has_moved = node != self.node;
+        self.node = node;
         self.refusals = 0;
         self.process = self.context.recorder.new_process();
         self.other_processes.clear();
         if self.is_renewed {
             self.client.renew(self.node, self.reader);
-        } else if self.can_move || !self.client.is_reusable() {
+        } else if has_moved || !self.client.is_reusable() {
             self.client = HeldClient::new(&self.context.clients, self.node, self.reader);
         }
         if self.single_attempts {

@@ -6,6 +6,7 @@ use history::{Event, Kind};
 use history::{NodeId, Process};
 use records::recovery::{Claim, Input};
 use records::values::seed::Seed;
+use runner::plans::ClientCounts;
 use runner::recording::recorder::Recorder;
 use runner::recording::recorder::RunClock;
 use serde_json::json;
@@ -219,6 +220,79 @@ async fn a_session_leaves_a_refusing_node_as_a_new_process_and_stays_after_confl
 #[tokio::test(start_paused = true)]
 async fn operations_that_go_to_another_node_have_their_own_process() {
     assert_eq!(processes_and_nodes(Some(NodeId(3)), "rwrw").await, "c0n3 c1n3 c0n3 c1n3");
+}
+
+/// Clients of three nodes, of which only the leader serves. A client that may choose asks the nodes in turn.
+#[derive(Clone)]
+struct NaiveClient {
+    leader: watch::Receiver<NodeId>,
+    pinned: Option<NodeId>,
+    calls: u16,
+}
+
+impl Clients for NaiveClient {
+    fn client(&self, pinned: Option<NodeId>, _reader: bool) -> Box<dyn KvClient> {
+        Box::new(Self { pinned, ..self.clone() })
+    }
+
+    fn may_miss_leader(&self) -> bool {
+        true
+    }
+}
+
+impl KvClient for NaiveClient {
+    fn call<'a>(
+        &'a mut self,
+        operation: &'a KvOperation,
+        _deadline: Duration,
+    ) -> BoxFuture<'a, Result<KvAnswer, ClientError>> {
+        self.calls += 1;
+        let asks_follower = self.node() != Some(*self.leader.borrow());
+        Box::pin(std::future::ready(match operation {
+            _ if asks_follower => Err(ClientError::definite("not-leader", "")),
+            KvOperation::Read { .. } => Ok(KvAnswer::Value(None)),
+            _ => Ok(KvAnswer::Done),
+        }))
+    }
+
+    fn node(&self) -> Option<NodeId> {
+        self.pinned.or(Some(NodeId(self.calls % 3 + 1)))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn most_operations_reach_each_new_leader_and_every_follower_is_asked() {
+    let (elect, leader) = watch::channel(NodeId(1));
+    let clients = with_reuse(Arc::new(NaiveClient { leader, pinned: None, calls: 0 }), true);
+    let context = WorkerContext { clients, ..context(&Arc::default()) };
+    let settings = Settings { seed: 7, keys: 3, retire_operations: 300, retire_unknown: 10 };
+    let generator = Arc::new(Mutex::new(context.workload.generator(&settings).unwrap()));
+    let pace = Arc::new(Pace::new(40.0, Seed(7).stream("pace")));
+    let nodes = [1, 2, 3].map(NodeId);
+    let (_stop, end) = watch::channel(false);
+    for (number, role) in roles(ClientCounts::divide(10, 3), &nodes).into_iter().enumerate() {
+        let worker = Worker {
+            number,
+            role,
+            single_attempts: false,
+            pace: Arc::clone(&pace),
+            generator: Arc::clone(&generator),
+            context: context.clone(),
+        };
+        tokio::spawn(worker.run(end.clone()));
+    }
+    for leader in nodes {
+        elect.send_replace(leader);
+        let before = context.recorder.events_from(0).len();
+        tokio::time::sleep(Duration::from_secs(20)).await;
+        let events = context.recorder.events_from(0).split_off(before);
+        for follower in nodes.into_iter().filter(|node| *node != leader) {
+            let is_refusal =
+                |event: &&Event| event.kind == Kind::Fail && event.node == Some(follower);
+            let refused = events.iter().filter(is_refusal).count();
+            assert!((40..90).contains(&refused), "{follower} refused {refused} of 800 operations");
+        }
+    }
 }
 
 /// Clients that need [`START`] to become ready, and leave the outcome of every write unknown.

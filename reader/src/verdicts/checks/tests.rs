@@ -545,3 +545,28 @@ fn restart_on_is_suggested_only_after_a_plain_exit() {
     assert_eq!(hints(leads(2, 1), traceback), 0);
     assert_eq!(hints(exit(ExitCause::Fault), "no coordinator"), 1);
 }
+
+#[test]
+fn writes_show_the_leader_changes_if_every_node_claims_to_lead() {
+    let claims = ["n1", "n2"].map(|node| {
+        let status = json!({"time": 0, "type": "status", "node": node, "role": "leader",
+            "term": 0, "commit": 0, "last": 0});
+        serde_json::from_value::<Observation>(status).unwrap()
+    });
+    let mut observations = claims.to_vec();
+    observations.push(Observation { time: Nanos(1), what: Observed::Phase { phase: Phase::Work } });
+    let faults = [kill(10, Some(12), None)];
+    for (refusal, time, expected) in
+        [("rejected", 3, Some(1)), ("rejected", 11, None), ("not-leader", 11, Some(1))]
+    {
+        let mut operations = vec![("write", 2, time, time, Kind::Fail)];
+        operations.extend([("write", 1, 1, 2, Kind::Ok); 5]);
+        operations.extend([("write", 2, 20, 21, Kind::Ok); 5]);
+        let mut history = history(&operations);
+        if let Outcome::Fail { error, .. } = &mut history.operations[5].outcome {
+            *error = Some(refusal.into());
+        }
+        let facts = facts(&history, &faults, &observations, &[]);
+        assert_eq!(facts.count_leader_changes(), expected, "{refusal} at {time}");
+    }
+}

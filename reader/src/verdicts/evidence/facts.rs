@@ -5,8 +5,7 @@ use faults::{Cause, Fault, Link, OwnClass, PartitionShape, registry};
 use history::{History, Nanos, NodeId, Operation, Outcome};
 use records::event::Phase;
 use records::recovery::{LostTime, WaitRecord};
-use records::{Observation, Observed, Role};
-use std::collections::BTreeSet;
+use records::{Observation, Observed};
 use std::time::Duration;
 use workloads::{ModelEffects, Properties, Workload};
 
@@ -203,44 +202,6 @@ impl<'a> Facts<'a> {
         work.is_some_and(|work| {
             self.history.operations.iter().all(|operation| operation.invoked >= work)
         })
-    }
-
-    /// Returns whether a node ever claimed to lead. If not, changes of leader cannot be counted.
-    pub(crate) fn has_leaders(&self) -> bool {
-        self.observations
-            .iter()
-            .any(|observation| matches!(observation.status(), Some((_, Role::Leader, _))))
-    }
-
-    /// Returns the observed changes of leader as (time, node, term). Leaders that appear before the work, and the first
-    /// leader, do not count. In a system without terms, a change is a node that begins to claim the role.
-    #[must_use]
-    pub(crate) fn leader_changes(&self) -> Vec<(Nanos, NodeId, u64)> {
-        let work_start = self.phase(Phase::Work).unwrap_or_default();
-        let mut latest_leader: Option<NodeId> = None;
-        let mut latest_term = 0;
-        let mut claimants = BTreeSet::new();
-        let mut changes = Vec::new();
-        for observation in self.observations {
-            let Some((node, role, term)) = observation.status() else { continue };
-            if role != Role::Leader {
-                claimants.remove(&node);
-                continue;
-            }
-            let is_new_claim = claimants.insert(node);
-            // In a system without terms, the term is always 0.
-            let is_newer = term > latest_term || (latest_term == 0 && is_new_claim);
-            if !is_newer {
-                continue;
-            }
-            let replaces_other_node = latest_leader.is_some_and(|leader| leader != node);
-            if replaces_other_node && observation.time >= work_start {
-                changes.push((observation.time, node, term));
-            }
-            latest_leader = Some(node);
-            latest_term = term;
-        }
-        changes
     }
 }
 

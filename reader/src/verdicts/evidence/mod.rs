@@ -1,12 +1,13 @@
 //! The input of every check.
 //!
-//! `facts` has the history and the observations, `injection` reads the faults from their receipts, and `damage`
-//! describes the records that are not whole.
+//! `facts` has the history and the observations, `injection` reads the faults from their receipts, `leaders` counts
+//! the changes of leader, and `damage` describes the records that are not whole.
 
 pub(super) mod damage;
 pub(crate) mod facts;
 #[doc(hidden)]
 pub mod injection;
+mod leaders;
 
 use super::Check;
 use damage::Damage;

@@ -30,6 +30,7 @@ pub(in crate::verdicts) fn check(evidence: &Evidence<'_>) -> Option<Check> {
         && (is_valid(&classes) || passes_with(&tests.tested, evidence, plan));
     parts.push(classes);
     parts.push(super::classes::part(plan, &conditions));
+    parts.extend(failover::unprobed_leaders(watched, plan));
     parts.extend([failover, upgrades]);
     if plan.pacing.strikes_moments {
         parts.extend(evidence.further.moments.as_ref().map(moments::struck));

@@ -3,7 +3,7 @@
 
 use super::optional::{are_awaited, are_optional};
 use super::parts::summary;
-use super::warn_of_one_leader;
+use super::{counted, warn_of_one_leader};
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::fact::FactKey;
 use crate::verdicts::{Check, Verdict, VerdictDocument};
@@ -12,10 +12,10 @@ use records::event::Phase;
 use records::plan::PlanRecord;
 use records::recovery::time_between;
 use records::values::duration::{short, text};
-use records::{Observation, Observed};
+use records::{Observation, Observed, Role};
 use std::time::Duration;
 
-/// The fact of the check `coverage` that is false if no node ever claimed to lead.
+/// The fact of the check `coverage` that is false if the changes of leader cannot be counted.
 const LEADERS_OBSERVED: FactKey<bool> = FactKey::new("leaders_observed");
 
 impl VerdictDocument {
@@ -93,7 +93,7 @@ pub(in crate::verdicts) fn part(
 ) -> Check {
     let mut check = summary("");
     warn_of_omitted(&mut check, facts, plan);
-    if !facts.has_leaders() {
+    if facts.count_leader_changes().is_none() {
         check.set(LEADERS_OBSERVED, false);
     }
     let mut times: Vec<Duration> = receipts.iter().filter_map(Receipt::failover).collect();
@@ -128,6 +128,19 @@ pub(in crate::verdicts) fn part(
         check.message = format!("median failover time {}", short(median));
     }
     check
+}
+
+/// Says what is known of the leader changes in a cluster from a file that may have a leader, but has no useful probe.
+pub(super) fn unprobed_leaders(facts: &Facts<'_>, plan: &PlanRecord) -> Option<Check> {
+    let is_leaderless = plan.pacing.is_leaderless || !facts.nodes_with(Role::Running).is_empty();
+    let may_fail_over = facts.nodes > 1 && !is_leaderless && !facts.injections.is_empty();
+    if !may_fail_over || !plan.has_client_program() || facts.has_leaders() {
+        return None;
+    }
+    Some(match facts.count_leader_changes() {
+        Some(count) => summary(counted(count, "leader change") + ", judging by the writes"),
+        None => summary("leader changes cannot be told without a `probe` that names the leader"),
+    })
 }
 
 /// Returns whether a receipt or an observed change of leader shows a failover during a partition.

@@ -369,7 +369,7 @@ fn measure(facts: &Facts<'_>, reads: &[&str]) -> Coverage {
         elections_without_winner: totals.map(|totals| totals.leaderless_elections),
         ok_during_faults: ok_during_faults.count() as u64,
         ok_after_heal: ok_after_heal as u64,
-        leader_changes: facts.leader_changes().len() as u64,
+        leader_changes: facts.count_leader_changes().unwrap_or(0),
         reads_across_leader_change: reads_across_leader_change(facts, reads),
         marks: marks(facts),
     }
