@@ -36,7 +36,7 @@ pub mod writers;
 
 pub use files::observation::{
     Absence, CallerStats, Counters, Crash, CrashKind, ExitCause, Observation, ObservationHeader,
-    Observed, RecordedStatus, Role,
+    Observed, RecordedStatus, RepeatCounts, Role,
 };
 pub use files::revision::{Revision, RevisionHeader};
 pub use files::statement::{

@@ -22,6 +22,13 @@ pub(super) struct Exchange {
     pub(super) lines: Vec<String>,
 }
 
+impl Exchange {
+    pub(super) fn has_repeat(&self) -> bool {
+        let remark = format!("! {}", records::RepeatCounts::REMARK);
+        self.lines.iter().any(|line| line.starts_with(&remark))
+    }
+}
+
 /// Stores the exchanges that explain a verdict in its document. `find` returns what was sent and received for the
 /// operation that was invoked at a given time.
 pub fn attach(

@@ -131,6 +131,7 @@ impl From<Observed> for Released {
                 Self::Finding { node, text: finding_text(&text, request.as_deref()) }
             }
             Observed::NeverFollowed { node, absence } => Self::Note { text: absence.describe(node) },
+            Observed::Repeats { counts } => Self::Note { text: counts.describe() },
             Observed::NoPeerTraffic => Self::Note { text: NO_PEER_TRAFFIC.to_owned() },
         }
     }

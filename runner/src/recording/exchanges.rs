@@ -11,6 +11,7 @@ use records::values::secrets::masked;
 use records::values::text::label;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The maximum length of a line, in characters.
 const LINE_LIMIT: usize = 300;
@@ -21,6 +22,7 @@ const LOG_LIMIT_BYTES: usize = 32 << 20;
 
 tokio::task_local! {
     static LINES: RefCell<Vec<String>>;
+    static CURRENT: Exchange;
 }
 
 /// Notes a request of the current operation.
@@ -33,7 +35,7 @@ pub(crate) fn received(text: impl FnOnce() -> String) {
     note('<', text);
 }
 
-/// Notes a doubt about how the last answer was read.
+/// Notes a doubt about how the last answer was read, or why a request is sent again.
 pub(crate) fn remark(text: &str) {
     note('!', || text.to_owned());
 }
@@ -52,9 +54,29 @@ fn note(direction: char, text: impl FnOnce() -> String) {
     });
 }
 
+/// The place of one operation in the log.
+#[derive(Clone)]
+pub(crate) struct Exchange {
+    log: ExchangeLog,
+    invoked: Nanos,
+}
+
+impl Exchange {
+    /// Returns the exchange of this task's operation. Elsewhere, returns one that nothing reads.
+    pub(crate) fn current() -> Self {
+        let unread = |_| Self { log: ExchangeLog::default(), invoked: Nanos(0) };
+        CURRENT.try_with(Self::clone).unwrap_or_else(unread)
+    }
+
+    /// Adds what a client notes during `work`.
+    pub(crate) async fn extend<T>(&self, work: impl Future<Output = T>) -> T {
+        self.log.record(self.invoked, work).await
+    }
+}
+
 /// The exchanges of the newest operations of a run.
-#[derive(Default)]
-pub(crate) struct ExchangeLog(Mutex<Texts>);
+#[derive(Clone, Default)]
+pub(crate) struct ExchangeLog(Arc<Mutex<Texts>>);
 
 #[derive(Default)]
 struct Texts {
@@ -71,19 +93,24 @@ impl ExchangeLog {
             self.insert(invoked, LINES.with(RefCell::take).join("\n"));
             outcome
         };
-        LINES.scope(RefCell::default(), recorded).await
+        let exchange = Exchange { log: self.clone(), invoked };
+        CURRENT.scope(exchange, LINES.scope(RefCell::default(), recorded)).await
     }
 
     pub(crate) fn get(&self, invoked: Nanos) -> Option<String> {
         self.0.lock().by_invocation.get(&invoked).cloned()
     }
 
-    /// Keeps the text of an operation, and drops the oldest texts beyond `LOG_LIMIT_BYTES`.
-    fn insert(&self, invoked: Nanos, text: String) {
+    /// Adds to the text of an operation, and drops the oldest texts beyond `LOG_LIMIT_BYTES`.
+    fn insert(&self, invoked: Nanos, mut text: String) {
         if text.is_empty() {
             return;
         }
         let mut texts = self.0.lock();
+        if let Some(earlier) = texts.by_invocation.remove(&invoked) {
+            texts.bytes -= earlier.len();
+            text = format!("{earlier}\n{text}");
+        }
         texts.bytes += text.len();
         texts.by_invocation.insert(invoked, text);
         while texts.bytes > LOG_LIMIT_BYTES

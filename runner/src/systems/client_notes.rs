@@ -1,5 +1,6 @@
 //! Side information from clients: revisions, and the behaviour of external client programs.
 
+use super::RepeatSchedule;
 use crate::recording::recorder::RevisionLog;
 use history::NodeId;
 use std::sync::Arc;
@@ -52,6 +53,12 @@ pub trait ClientNotes: Send + Sync {
     /// Returns whether the client program is known to write the line `ready`.
     fn has_ready_line(&self) -> bool {
         false
+    }
+
+    /// Returns the schedule of repeated requests, or `None` while no request may be sent twice.
+    #[doc(hidden)]
+    fn repeats(&self) -> Option<Arc<RepeatSchedule>> {
+        None
     }
 
     /// Records that the client wrote `bytes` to its standard error.

@@ -47,6 +47,9 @@ pub struct ClientProfile {
     /// Whether a system file has chosen the client with `protocol`.
     #[doc(hidden)]
     pub is_standard: bool,
+    /// Whether the system claims to execute a repeated request only once.
+    #[doc(hidden)]
+    pub detects_repeats: bool,
     /// The functions for which a file describes a request, if its built-in client takes descriptions.
     pub(crate) described: Option<Vec<&'static str>>,
     /// What must succeed once before the first operation, if the nodes do not do it themselves.
@@ -69,6 +72,7 @@ impl Default for ClientProfile {
             has_leases: false,
             is_program: false,
             is_standard: false,
+            detects_repeats: false,
             described: None,
             set_up: None,
             connector: None,

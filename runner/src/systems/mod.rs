@@ -53,6 +53,7 @@ mod profile;
 #[cfg(feature = "reference")]
 pub mod reference;
 mod registry;
+mod retry_timer;
 mod status;
 mod workplace;
 
@@ -72,7 +73,7 @@ pub use companion::Companion;
 #[doc(hidden)]
 pub use connector::Connector;
 #[doc(hidden)]
-pub use described::{Lifecycle, NodeFile, RetriedCommand, is_file};
+pub use described::{Lifecycle, NodeFile, RepeatSchedule, RetriedCommand, is_file};
 pub use nodes::{
     Addressing, FixedAddresses, INCARNATIONS, NodeAddresses, NodeCommand, NodeProfile,
     NodeSettings, NodeSpec, ProtocolMarks, READY_FD, Timing,

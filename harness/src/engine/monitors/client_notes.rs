@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use records::values::exit::Failure;
 use records::values::secrets::MaskedWriter;
 use runner::recording::recorder::Journal;
-use runner::systems::{ClientNotes, Finding};
+use runner::systems::{ClientNotes, Finding, RepeatSchedule};
 use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -50,6 +50,8 @@ pub(in crate::engine) struct RunNotes {
     last_error: Mutex<Option<String>>,
     not_a_client: watch::Sender<Option<Failure>>,
     log: Mutex<Log>,
+    /// Present only during the work, so that no repeat changes the state under the final reads.
+    repeats: Mutex<Option<Arc<RepeatSchedule>>>,
 }
 
 /// A log file, created lazily on the first write.
@@ -71,7 +73,19 @@ impl RunNotes {
             first: Mutex::default(),
             last_error: Mutex::default(),
             not_a_client: watch::channel(None).0,
+            repeats: Mutex::default(),
             log: Mutex::new(Log { path: log, file: None, left: LOG_LIMIT_BYTES }),
+        }
+    }
+
+    /// Lets the clients repeat all functions but these.
+    pub(in crate::engine) fn begin_repeats(&self, reads: &'static [&'static str]) {
+        *self.repeats.lock() = Some(Arc::new(RepeatSchedule::new(reads)));
+    }
+
+    pub(in crate::engine) fn end_repeats(&self) {
+        if let Some(schedule) = self.repeats.lock().take() {
+            self.journal.record(records::Observed::Repeats { counts: schedule.counts() });
         }
     }
 
@@ -158,6 +172,10 @@ impl ClientNotes for RunNotes {
 
     fn answered(&self) {
         self.answered.store(true, Ordering::Relaxed);
+    }
+
+    fn repeats(&self) -> Option<Arc<RepeatSchedule>> {
+        self.repeats.lock().clone()
     }
 
     fn said_ready(&self) {

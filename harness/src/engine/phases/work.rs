@@ -46,6 +46,9 @@ pub(in crate::engine) async fn work(
         () = interrupted => Vec::new(),
     };
     run.enter(Phase::Work);
+    if run.deployment.tested_system().profile().clients.detects_repeats {
+        run.notes.begin_repeats(run.workload.properties().reads);
+    }
     run.emit(Event::Working { faults: run.plan.faults.clone() });
     let start = Instant::now();
     let (stop, stopped) = watch::channel(false);
@@ -54,6 +57,7 @@ pub(in crate::engine) async fn work(
     let ending = crash_states::try_during(run, moments, await_end(run, start, &mut workers)).await;
     stop.send_replace(true);
     drivers.end_work();
+    run.notes.end_repeats();
     if let Some(from) = run.nemesis_hooks.waiting_since() {
         run.journal.note_wait(WaitRecord::Round { from });
     }

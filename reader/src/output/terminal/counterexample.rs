@@ -108,14 +108,17 @@ fn exhibit_lines(document: &VerdictDocument, style: &Style) -> Vec<String> {
     lines
 }
 
-/// Renders what the clients sent and received. Without `--verbose`, only the first exchanges are shown.
+/// Renders what the clients sent and received. Without `--verbose`, only the first exchanges are shown, and the first
+/// ones with a repeat.
 fn exchange_lines(document: &VerdictDocument, style: &Style) -> Vec<String> {
     let mut shown = exchanges::stored(&document.checks);
     if shown.is_empty() {
         return Vec::new();
     }
     if !log::is_verbose() {
-        shown.truncate(SHOWN_EXCHANGES);
+        let rest = shown.split_off(SHOWN_EXCHANGES.min(shown.len()));
+        shown
+            .extend(rest.into_iter().filter(exchanges::Exchange::has_repeat).take(SHOWN_EXCHANGES));
     }
     let mut lines = vec![String::new(), style.hanging("  ", &style.dim(exchanges::TITLE))];
     for exchange in shown {

@@ -28,3 +28,26 @@ pub struct CallerStats {
     /// The 99th percentile of the response times, in microseconds.
     pub p99_us: u32,
 }
+
+/// How a store has met the requests that clients sent again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RepeatCounts {
+    pub answered: u64,
+    pub refused: u64,
+    /// The longest time from the end of an operation to one of these repeats.
+    pub longest_delay_s: u64,
+}
+
+impl RepeatCounts {
+    /// The beginning of the remark that marks a repeat in a proof.
+    pub const REMARK: &str = "sent again";
+
+    pub fn describe(self) -> String {
+        let noun = if self.answered == 1 { "repeat" } else { "repeats" };
+        let mut text = format!("{} {noun} answered", self.answered);
+        if self.refused > 0 {
+            text += &format!(" and {} refused", self.refused);
+        }
+        format!("{text}, up to {} s late", self.longest_delay_s)
+    }
+}

@@ -9,7 +9,7 @@
 mod counts;
 mod crash;
 
-pub use counts::{CallerStats, Counters};
+pub use counts::{CallerStats, Counters, RepeatCounts};
 pub use crash::{Crash, CrashKind, RecordedStatus};
 
 use crate::event::Phase;
@@ -295,6 +295,11 @@ pub enum Observed {
     },
     /// The network carried every packet of the run, and saw none from one node to another.
     NoPeerTraffic,
+    /// The work has ended on a system that claims to detect repeated requests.
+    Repeats {
+        /// The repeats of the whole work.
+        counts: RepeatCounts,
+    },
     /// A remark for the reader of the report, such as a warning. No code decides by its text.
     Note {
         /// The text of the note.

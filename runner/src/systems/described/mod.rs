@@ -15,6 +15,7 @@
 //! | `request` | the operations that a client is asked for, and their results |
 //! | `client` | a client that runs as a separate process |
 //! | `standard` | the built-in clients of standard protocols |
+//! | `repeats` | the ids of requests, and when either kind of client sends a request again |
 //! | `ignoring` | adds the file's `api.ignore` to either kind of client |
 //! | `probe` | reads a node's role by running a command |
 //!
@@ -32,6 +33,7 @@ mod file;
 mod ignoring;
 mod lifecycle;
 mod probe;
+mod repeats;
 mod request;
 pub(super) mod standard;
 mod template;
@@ -42,6 +44,7 @@ pub use super::clients::ClientKind;
 pub(crate) use file::lifecycle::is_variable_name;
 pub(super) use file::{keys, parse};
 pub use lifecycle::{Lifecycle, NodeFile, RetriedCommand};
+pub use repeats::RepeatSchedule;
 pub use request::Request;
 
 use super::compose::{Project, is_compose_file};
@@ -286,7 +289,9 @@ impl DescribedSystem {
         let command = self.description.client.as_ref().expect("a test uses its own client");
         let program =
             Program { host: host.cloned(), ..self.lifecycle.fill(command, values).into() };
-        Box::new(ChildClient::new(program, settings, Arc::clone(&observers.notes)))
+        let mut client = ChildClient::new(program, settings, Arc::clone(&observers.notes));
+        client.gets_ids = self.description.claims.detects_repeats.is_some();
+        Box::new(client)
     }
 
     fn ask_version(&self) -> String {

@@ -112,6 +112,25 @@ impl Request for ModelRequest<'_> {
     }
 }
 
+/// The fields of an operation that has ended. Any answer fits, because nothing depends on it.
+pub(super) struct EndedRequest<'a>(pub(super) &'a Value);
+
+impl Request for EndedRequest<'_> {
+    type Output = ();
+
+    fn fields(&self) -> Value {
+        self.0.clone()
+    }
+
+    fn ok(&self, _: Option<&Value>) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn mismatch(&self) -> Option<()> {
+        Some(())
+    }
+}
+
 /// Returns the steps of a transaction, with each read value replaced by null.
 fn without_reads(steps: &Value) -> Value {
     let blank = |step: &Value| match step.as_array().map(Vec::as_slice) {

@@ -25,13 +25,15 @@ pub(in crate::verdicts) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     parts.extend(stall(evidence, plan));
     let failover = failover::part(watched, plan, receipts);
     let upgrades = upgrades::part(facts, plan, receipts);
+    let repeats = super::repeats::part(facts.observations);
     let tests = ClassTests::new(plan, &conditions, is_valid(&failover));
-    let lacks_at_most_classes = parts.iter().chain([&upgrades]).all(is_valid)
+    let lacks_at_most_classes = parts.iter().chain([&upgrades]).chain(&repeats).all(is_valid)
         && (is_valid(&classes) || passes_with(&tests.tested, evidence, plan));
     parts.push(classes);
     parts.push(super::classes::part(plan, &conditions));
     parts.extend(failover::unprobed_leaders(watched, plan));
     parts.extend([failover, upgrades]);
+    parts.extend(repeats);
     if plan.pacing.strikes_moments {
         parts.extend(evidence.further.moments.as_ref().map(moments::struck));
     }

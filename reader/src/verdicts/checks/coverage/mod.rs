@@ -14,6 +14,7 @@ mod optional;
 pub(super) mod outages;
 mod parts;
 pub(super) mod programs;
+mod repeats;
 #[cfg(test)]
 mod tests;
 pub(crate) mod unreached;

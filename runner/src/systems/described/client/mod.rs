@@ -28,7 +28,8 @@ pub(super) mod child;
 pub(super) mod protocol;
 mod readiness;
 
-use super::request::{ModelRequest, Request};
+use super::repeats::{Repeater, RequestId};
+use super::request::{EndedRequest, ModelRequest, Request};
 use crate::systems::process::Program;
 use crate::systems::{ClientNotes, ClientSettings, Finding, Route};
 use child::{Process, Reply, UnsolicitedOutput};
@@ -65,6 +66,9 @@ pub(super) struct ChildClient {
     id: u64,
     /// The node that the answer to the current operation named.
     answered: Option<NodeId>,
+    /// Whether requests have the fields for ids. Older programs may reject them.
+    pub(super) gets_ids: bool,
+    repeater: Repeater,
 }
 
 /// A process, and what it has read and said so far.
@@ -76,6 +80,8 @@ struct Conversation {
     has_said_ready: bool,
     /// The last `reuse` that the process has written.
     allows_reuse: bool,
+    /// Whether the process has said `ids`.
+    sends_ids: bool,
     /// Since when the answer to the last operation is overdue.
     late_since: Option<Instant>,
 }
@@ -89,6 +95,7 @@ impl Conversation {
         let Some(ready) = protocol::ready(line) else { return false };
         self.has_said_ready = true;
         self.allows_reuse = ready.reuse;
+        self.sends_ids = ready.ids;
         notes.said_ready();
         true
     }
@@ -131,6 +138,8 @@ impl ChildClient {
             has_model,
             nodes,
             pinned,
+            gets_ids: false,
+            repeater: Repeater::new(&notes),
             notes,
             conversation: None,
             id: 0,
@@ -154,6 +163,7 @@ impl ChildClient {
             asked: 0,
             has_said_ready: false,
             allows_reuse: false,
+            sends_ids: false,
             late_since: None,
         })
     }
@@ -180,10 +190,35 @@ impl ChildClient {
         Finding { node: self.pinned.or(self.answered), what, text, stderr_lines, is_late: false }
     }
 
-    /// Sends an operation to the process and waits for its answer. A process that breaks the protocol is ended.
+    /// Sends an operation to the process, as often as the repeater says.
     async fn perform<R: Request>(
         &mut self,
         operation: &R,
+        deadline: Instant,
+    ) -> Result<R::Output, ClientError> {
+        let sends_ids =
+            self.conversation.as_ref().is_some_and(|conversation| conversation.sends_ids);
+        let mut request = self.repeater.open(operation.fields(), sends_ids, deadline);
+        if let Some((late, end)) = self.repeater.late_repeat(&request) {
+            late.record(self.send(&EndedRequest(&late.operation), &late.id, true, end)).await;
+        }
+        loop {
+            let outcome = self.send(operation, &request.id, request.is_repeat, deadline).await;
+            let outcome = outcome.map(|output| (self.answered, output));
+            if let Some(outcome) = self.repeater.record(&mut request, outcome).await {
+                let (node, output) = outcome?;
+                self.answered = node;
+                return Ok(output);
+            }
+        }
+    }
+
+    /// Sends an operation to the process and waits for its answer. A process that breaks the protocol is ended.
+    async fn send<R: Request>(
+        &mut self,
+        operation: &R,
+        id: &RequestId,
+        is_repeat: bool,
         deadline: Instant,
     ) -> Result<R::Output, ClientError> {
         self.answered = None;
@@ -201,13 +236,25 @@ impl ChildClient {
         };
         conversation.asked += 1;
         self.id += 1;
-        let request = protocol::request(self.id, operation);
+        let mut fields = operation.fields();
+        if self.gets_ids {
+            fields["client"] = id.client.clone();
+            fields["request"] = id.number.into();
+            fields["repeat"] = is_repeat.into();
+        }
+        let request = protocol::request(self.id, fields);
         let reply = timeout_at(deadline, conversation.ask(&request, &*self.notes)).await;
         let (code, why) = match reply {
             Ok(Reply::Line(line)) => match self.parse_answer(&line, &mut conversation, operation) {
                 Ok(outcome) => {
                     self.notes.answered();
-                    self.conversation = Some(conversation);
+                    // Without `reuse`, a process relies on being replaced after `info`, also before a repeat.
+                    let is_info =
+                        matches!(&outcome, Err(error) if error.class == ErrorClass::Indefinite);
+                    let is_spent = is_info && conversation.sends_ids && !conversation.allows_reuse;
+                    if !is_spent {
+                        self.conversation = Some(conversation);
+                    }
                     return outcome;
                 }
                 Err(why) => ("client-answer", why),
@@ -309,6 +356,10 @@ impl KvClient for ChildClient {
                 || conversation.late_since.is_some()
         };
         self.conversation.as_ref().is_some_and(is_reusable)
+    }
+
+    fn stop_retrying(&mut self) {
+        self.repeater.is_stopped = true;
     }
 
     /// A pinned client may follow a redirect, so the node that its answer names comes first.

@@ -24,6 +24,9 @@
 //! `{"type":"ready"}`. With `"reuse":true` in that line or in an answer, the process may go on after an
 //! unknown outcome, and for other logical clients. Other fields are ignored.
 //!
+//! If the file has the key `detects_repeats`, a request also has a `client` id, a `request` number and the flag
+//! `repeat`. Only a process that has said `"ids":true` in the line `ready` gets repeats.
+//!
 //! An answer in any other form proves nothing, even if parts of it can be understood.
 
 use crate::systems::described::request::Request;
@@ -69,9 +72,8 @@ pub(super) fn init(
     init.to_string()
 }
 
-/// Returns the request for an operation.
-pub(super) fn request(id: u64, operation: &impl Request) -> String {
-    let mut fields = operation.fields();
+/// Returns the request for an operation with these fields.
+pub(super) fn request(id: u64, mut fields: Value) -> String {
     fields["id"] = json!(id);
     value_text(&fields)
 }
@@ -81,6 +83,8 @@ pub(super) fn request(id: u64, operation: &impl Request) -> String {
 pub(super) struct Ready {
     /// Whether the process may be reused.
     pub(super) reuse: bool,
+    /// Whether the process passes the ids of requests on to the store.
+    pub(super) ids: bool,
 }
 
 /// Parses the line `ready`. Returns `None` for any other line.
@@ -90,7 +94,8 @@ pub(super) fn ready(line: &str) -> Option<Ready> {
         return None;
     }
     let value: Value = serde_json::from_str(line).ok()?;
-    (value["type"] == "ready").then(|| Ready { reuse: value["reuse"] == true })
+    (value["type"] == "ready")
+        .then(|| Ready { reuse: value["reuse"] == true, ids: value["ids"] == true })
 }
 
 /// What matters in an answer that came after its operation had ended as `info`.
@@ -283,7 +288,7 @@ mod tests {
             (cas(), r#"{"f":"cas","id":7,"key":"k","value":[1,2]}"#),
             (delete, r#"{"f":"delete","id":7,"key":"a\"b"}"#),
         ] {
-            assert_eq!(request(7, &operation), expected);
+            assert_eq!(request(7, operation.fields()), expected);
         }
     }
 
@@ -316,7 +321,7 @@ mod tests {
         let line = format!(r#"{{"id":7,"type":"ok","value":{id}}}"#);
         let lease =
             answer(&line, 7, &invoke("grant", Value::Null), &BTreeSet::new()).unwrap().outcome;
-        let renewal = request(8, &invoke("renew", json!({"lease": lease.unwrap()})));
+        let renewal = request(8, invoke("renew", json!({"lease": lease.unwrap()})).fields());
         assert_eq!(renewal, format!(r#"{{"f":"renew","id":8,"value":{{"lease":{id}}}}}"#));
     }
 

@@ -26,6 +26,8 @@ pub(in super::super) struct Claims {
     pub(super) survives_damage: bool,
     /// Whether an upgraded node may return to the version that it ran before.
     pub(super) survives_downgrade: bool,
+    /// Whether a repeated request is executed only once. `None` if the file lacks the key.
+    pub(in super::super) detects_repeats: Option<bool>,
     /// Whether the file has the key `powers`.
     lists_capabilities: bool,
     pub(super) clocks: ClockClaim,
@@ -59,6 +61,7 @@ impl Claims {
             "durable" => Some(&mut self.durable),
             "survives_damage" => Some(&mut self.survives_damage),
             "survives_downgrade" => Some(&mut self.survives_downgrade),
+            "detects_repeats" => self.detects_repeats.as_mut(),
             _ => None,
         }
     }
@@ -78,6 +81,7 @@ impl Claims {
 
     /// Adds the claims to the system's profile.
     pub(in super::super) fn add_to(&self, profile: &mut Profile) {
+        profile.clients.detects_repeats = self.detects_repeats == Some(true);
         let faults = &mut profile.faults;
         self.clocks.add_to(faults);
         faults.is_set_up_durable = true;

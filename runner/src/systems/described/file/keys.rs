@@ -148,6 +148,10 @@ pub(super) static KEYS: &[Key] = &[
     Key::of_system("survives_downgrade", |entry, file| set(&mut file.claims.survives_downgrade, entry.parse()))
         .example("survives_downgrade = true")
         .meaning("[claim](../test/claims.md): an upgraded node may return to its earlier version"),
+    Key::of_system("detects_repeats", |entry, file| set(&mut file.claims.detects_repeats, entry.parse().map(Some)))
+        .example("detects_repeats = true")
+        .rules(&[MayNameVariable, NeedsOwnClient])
+        .meaning("[claim](../test/claims.md#repeated-requests): a client's repeated request is executed only once"),
     Key::of_system("clock_skew", |entry, file| set(&mut file.claims.clocks.skew, entry.parse()))
         .example(r#"clock_skew = "any", or a bound such as "500ms", or "none""#)
         .meaning("[claim](../test/claims.md): how wrong a node's clock may be"),

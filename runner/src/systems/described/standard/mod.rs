@@ -45,6 +45,11 @@ pub(crate) trait Protocol: Send + Sync {
     /// Creates a client; see [`System::client`](crate::systems::System::client).
     fn client(&self, settings: &ClientSettings, observers: &ClientObservers) -> Box<dyn KvClient>;
 
+    /// Returns whether the request of some change carries its number.
+    fn sends_ids(&self) -> bool {
+        false
+    }
+
     /// Returns whether a node can be asked for its role.
     fn has_roles(&self) -> bool {
         true
@@ -80,7 +85,12 @@ pub(super) fn clients(
     table: &ClientKey,
     file: &Description,
 ) -> Result<ClientProfile, String> {
-    let mut clients = ClientProfile { is_standard: true, ..protocol.clients() };
+    let detects_repeats = file.claims.detects_repeats == Some(true);
+    if detects_repeats && !protocol.sends_ids() {
+        let why = "`detects_repeats` is claimed, but no write has an id; put `{client}` and `{id}` into the requests of HTTP or gRPC, or remove the claim";
+        return Err(table.wrong(why));
+    }
+    let mut clients = ClientProfile { is_standard: true, detects_repeats, ..protocol.clients() };
     if !file.lists_workloads && file.operations.is_none() {
         return Ok(clients);
     }

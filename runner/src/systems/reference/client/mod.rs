@@ -23,6 +23,7 @@ use super::attempt_log::{AttemptLog, OperationState};
 use super::channel;
 use super::probe::node_id;
 use super::shards::keys;
+use crate::systems::retry_timer::{RetryTimer, SHORTEST_ATTEMPT};
 use crate::systems::{ClientSettings, Route};
 use bytes::Bytes;
 use cluster::proto::kv_client::KvClient as Stub;
@@ -39,17 +40,8 @@ use workloads::{
     BoxFuture, ClientError, ErrorClass, KvAnswer, KvClient, KvOperation, Store, WatchBatch,
 };
 
-/// The initial backoff between attempts. It doubles each time.
-const FIRST_PAUSE: Duration = Duration::from_millis(20);
-/// The maximum backoff between attempts.
-const LONGEST_PAUSE: Duration = Duration::from_millis(160);
-/// How many consecutive leader hints the client follows without backing off.
-const MAX_HINTS: u32 = 2;
 /// How long to ignore leader hints to a node after an attempt on it times out.
 const TIMEOUT_COOLDOWN: Duration = Duration::from_secs(1);
-/// The minimum timeout of an attempt. If less time is left, an operation makes only its first
-/// attempt.
-const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
 
 /// A client of the reference cluster; see the [module](self).
 #[derive(Debug)]
@@ -80,38 +72,6 @@ struct Session {
     id: u64,
     /// The sequence number of the last operation in this session.
     sequence: u64,
-}
-
-/// The retry state of one operation: its deadline, its next backoff, and the number of hints
-/// followed since the last backoff.
-struct RetryTimer {
-    deadline: Instant,
-    pause: Duration,
-    hints: u32,
-}
-
-impl RetryTimer {
-    fn until(deadline: Instant) -> Self {
-        Self { deadline, pause: FIRST_PAUSE, hints: 0 }
-    }
-
-    /// Returns the time until the deadline, or `None` if it is too short for another attempt.
-    fn left(&self) -> Option<Duration> {
-        let left = self.deadline.saturating_duration_since(Instant::now());
-        (left >= SHORTEST_ATTEMPT).then_some(left)
-    }
-
-    fn may_follow_hint(&mut self) -> bool {
-        self.hints += 1;
-        self.hints <= MAX_HINTS
-    }
-
-    async fn pause(&mut self) {
-        let end = (Instant::now() + self.pause).min(self.deadline);
-        tokio::time::sleep_until(end).await;
-        self.pause = (self.pause * 2).min(LONGEST_PAUSE);
-        self.hints = 0;
-    }
 }
 
 impl ReferenceClient {
@@ -357,7 +317,7 @@ impl ReferenceClient {
     /// Selects the node to ask next, and pauses if necessary.
     async fn recover(&mut self, error: &AttemptError, retry_timer: &mut RetryTimer) {
         let is_hinted = self.choose_target(error);
-        if is_hinted && retry_timer.may_follow_hint() {
+        if is_hinted && retry_timer.may_skip_pause() {
             return;
         }
         if error.row != TIMEOUT {

@@ -3,10 +3,16 @@
 //! A pinned client begins each operation at its own node. Another client stays with a node until that one fails.
 //!
 //! Invariants:
-//! - A request is sent again only after a node has answered with a redirect, which says that nothing happened.
+//! - A request is sent again only after a node has answered with a redirect, which says that nothing happened, or
+//!   if the file claims that the store detects repeats; see `numbered`.
 //! - An error is definite only if the request was not sent, or if the node said so.
 //! - A connection is used again only after a whole answer, so a late answer is never taken for that of a later request.
 
+mod numbered;
+
+pub(super) use numbered::CLIENT_ID;
+
+use super::super::repeats::{Repeater, RequestId};
 use super::super::request::{ModelRequest, Request};
 use super::open_writes::{OpenWrite, OpenWrites};
 use super::{HostNames, results};
@@ -40,13 +46,27 @@ pub(super) struct Call<'a> {
     pub(super) f: &'a str,
     pub(super) key: Option<&'a str>,
     pub(super) value: &'a Value,
+    pub(super) id: &'a RequestId,
     /// Whether a node has redirected the operation because its key is being moved.
     pub(super) is_key_moving: bool,
     /// The time limit of the request.
     pub(super) limit: Duration,
 }
 
-impl Call<'_> {
+impl<'a> Call<'a> {
+    /// Creates the call for an operation with these fields.
+    fn new(settings: &ClientSettings, fields: &'a Value, id: &'a RequestId) -> Self {
+        Self {
+            workload: settings.workload,
+            f: fields["f"].as_str().unwrap_or_default(),
+            key: fields["key"].as_str(),
+            value: &fields["value"],
+            id,
+            is_key_moving: false,
+            limit: settings.attempt,
+        }
+    }
+
     /// Returns the value that a `cas` expects.
     pub(super) fn expected(&self) -> Option<&Value> {
         self.value.get("from").or(self.value.get(0))
@@ -109,6 +129,16 @@ pub(super) trait Transport: Send + Sync + 'static {
         None
     }
 
+    /// Returns whether the request for `call` fills the placeholder `name` from its [`RequestId`].
+    fn sends_id(&self, _call: &Call<'_>, _name: &str) -> bool {
+        false
+    }
+
+    /// Returns whether the store assigns client ids, in answer to the function [`CLIENT_ID`].
+    fn assigns_client_ids(&self) -> bool {
+        false
+    }
+
     /// Sends an operation once. After an error, the outcome is unknown and the connection useless.
     fn send(
         &self,
@@ -131,6 +161,7 @@ pub(super) struct RoutingClient<T: Transport> {
     settings: ClientSettings,
     hosts: Arc<HostNames>,
     notes: Arc<dyn ClientNotes>,
+    repeater: Repeater,
     /// The idle connections, each with the time at which it was opened.
     idle: BTreeMap<NodeId, (T::Connection, Instant)>,
     /// The nodes whose last connection broke or timed out.
@@ -159,6 +190,7 @@ impl<T: Transport> RoutingClient<T> {
             settings: settings.clone(),
             hosts: Arc::clone(hosts),
             notes: Arc::clone(&observers.notes),
+            repeater: Repeater::new(&observers.notes),
             idle: BTreeMap::new(),
             lost: BTreeSet::new(),
             first,
@@ -174,20 +206,14 @@ impl<T: Transport> RoutingClient<T> {
         time_limit: Duration,
     ) -> Result<R::Output, ClientError> {
         let fields = operation.fields();
-        let mut call = Call {
-            workload: self.settings.workload,
-            f: fields["f"].as_str().unwrap_or_default(),
-            key: fields["key"].as_str(),
-            value: &fields["value"],
-            is_key_moving: false,
-            limit: self.settings.attempt,
-        };
+        let id = RequestId::of_new_client();
+        let mut call = Call::new(&self.settings, &fields, &id);
         let end = Instant::now() + time_limit;
         let write = self.begin_write(&call);
         let (node, reply) = if call.f == "cas" && self.transport.compares_versions() {
             self.read_and_swap(&mut call, write.as_deref(), end).await?
         } else {
-            self.follow(&mut call, end).await?
+            self.deliver(&mut call, end).await?
         };
         self.end_write(write, &reply);
         let outcome = match reply {
@@ -202,9 +228,7 @@ impl<T: Transport> RoutingClient<T> {
                 return operation.mismatch().ok_or_else(|| ClientError::definite(MISMATCH, ""));
             }
             Reply::Conflict => return Err(ClientError::definite(CONFLICT, "")),
-            Reply::Redirect { .. } => {
-                Err(ClientError::definite("redirect", "no node that was asked is in charge"))
-            }
+            Reply::Redirect { .. } => Err(redirected()),
             Reply::Error(error) => Err(error),
         };
         outcome.inspect_err(|error| self.note_error(node, call.f, error))
@@ -239,7 +263,7 @@ impl<T: Transport> RoutingClient<T> {
         end: Instant,
     ) -> Result<(NodeId, Reply), ClientError> {
         let mut read = Call { f: "read", value: &Value::Null, ..*cas };
-        let (read_node, reply) = self.follow(&mut read, end).await?;
+        let (read_node, reply) = self.deliver(&mut read, end).await?;
         let found = match reply {
             Reply::Done(value) => results::of_value(read.workload, read.f, &value),
             Reply::Missing => Some(Value::Null),
@@ -254,7 +278,7 @@ impl<T: Transport> RoutingClient<T> {
             other => return Ok((read_node, other)),
         };
         let has_other_value = found.is_some() && found.as_ref() != cas.expected();
-        let answered = self.follow(cas, end).await?;
+        let answered = self.deliver(cas, end).await?;
         let is_change = cas.expected() != cas.new_value();
         let may_be_redundant = write.is_some_and(|write| write.may_be_redundant(found.as_ref()));
         match answered {
@@ -379,6 +403,10 @@ impl<T: Transport> RoutingClient<T> {
     }
 }
 
+fn redirected() -> ClientError {
+    ClientError::definite("redirect", "no node that was asked is in charge")
+}
+
 fn not_sent(why: String) -> ClientError {
     ClientError::definite("no-connection", why)
 }
@@ -427,6 +455,10 @@ impl<T: Transport> KvClient for RoutingClient<T> {
 
     fn is_reusable(&self) -> bool {
         true
+    }
+
+    fn stop_retrying(&mut self) {
+        self.repeater.is_stopped = true;
     }
 
     fn node(&self) -> Option<NodeId> {

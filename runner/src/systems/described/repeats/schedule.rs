@@ -1,0 +1,142 @@
+//! Chooses the requests of a run that are repeated on purpose, and counts all repeats.
+
+use super::id::RequestId;
+use crate::recording::exchanges::{self, Exchange};
+use parking_lot::Mutex;
+use records::RepeatCounts;
+use records::recovery::is_redirect;
+use serde_json::Value;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::time::Instant;
+use workloads::{ClientError, ErrorClass};
+
+/// One in this many answers is treated as lost.
+const ANSWERS_PER_DROP: u64 = 10;
+/// How often an answered request is kept for a late repeat.
+const KEEP_INTERVAL: Duration = Duration::from_millis(500);
+/// The delays of late repeats, which take turns.
+const DELAYS_S: [u64; 4] = [1, 4, 10, 25];
+/// No older request is repeated, because a store may let its ids expire.
+const AGE_LIMIT: Duration = Duration::from_secs(50);
+/// The most requests that wait for a late repeat.
+const MAX_WAITING: usize = 256;
+
+/// What the clients of a run share about repeats.
+pub struct RepeatSchedule {
+    /// The functions that change nothing.
+    reads: &'static [&'static str],
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    answers: u64,
+    kept: usize,
+    last_kept_at: Option<Instant>,
+    waiting: Vec<LateRepeat>,
+    counts: RepeatCounts,
+}
+
+/// The request of an operation that has ended.
+pub(in super::super) struct LateRepeat {
+    pub(in super::super) id: RequestId,
+    pub(in super::super) operation: Value,
+    ended_at: Instant,
+    delay: Duration,
+    exchange: Exchange,
+    schedule: Weak<RepeatSchedule>,
+}
+
+impl RepeatSchedule {
+    pub fn new(reads: &'static [&'static str]) -> Self {
+        Self { reads, state: Mutex::default() }
+    }
+
+    pub fn counts(&self) -> RepeatCounts {
+        self.state.lock().counts
+    }
+
+    pub(super) fn is_change(&self, operation: &Value) -> bool {
+        self.reads.iter().all(|read| operation["f"] != *read)
+    }
+
+    /// Counts an answer, and returns whether to treat it as lost.
+    pub(super) fn drops_answer(&self) -> bool {
+        let mut state = self.state.lock();
+        state.answers += 1;
+        state.answers % ANSWERS_PER_DROP == 1
+    }
+
+    /// Keeps a request for a late repeat if its outcome `is_unknown`, or if none was kept lately. Returns whether it did.
+    pub(super) fn keep(
+        self: &Arc<Self>,
+        id: &RequestId,
+        operation: &Value,
+        is_unknown: bool,
+    ) -> bool {
+        let mut state = self.state.lock();
+        let is_due = state.last_kept_at.is_none_or(|time| time.elapsed() >= KEEP_INTERVAL);
+        // The second effect of a `delete` looks like a lost write, and the proof would not show the `delete`.
+        let is_wanted = is_unknown || is_due && operation["f"] != "delete";
+        if !is_wanted || state.waiting.len() == MAX_WAITING {
+            return false;
+        }
+        let delay = Duration::from_secs(DELAYS_S[state.kept % DELAYS_S.len()]);
+        state.kept += 1;
+        state.last_kept_at = Some(Instant::now());
+        state.waiting.push(LateRepeat {
+            id: id.clone(),
+            operation: operation.clone(),
+            ended_at: Instant::now(),
+            delay,
+            exchange: Exchange::current(),
+            schedule: Arc::downgrade(self),
+        });
+        true
+    }
+
+    pub(super) fn take_due(&self) -> Option<LateRepeat> {
+        let waiting = &mut self.state.lock().waiting;
+        waiting.retain(|repeat| repeat.ended_at.elapsed() < AGE_LIMIT);
+        let place = waiting.iter().position(|repeat| repeat.ended_at.elapsed() >= repeat.delay)?;
+        Some(waiting.remove(place))
+    }
+
+    /// Counts a repeat if the store has answered or refused it.
+    pub(super) fn count<T>(&self, outcome: &Result<T, ClientError>, delay: Duration) {
+        let counts = &mut self.state.lock().counts;
+        match outcome {
+            Ok(_) => counts.answered += 1,
+            Err(error) if is_refusal(error) => counts.refused += 1,
+            Err(_) => return,
+        }
+        counts.longest_delay_s = counts.longest_delay_s.max(delay.as_secs());
+    }
+}
+
+impl LateRepeat {
+    /// Awaits the sending of this repeat, and adds it to the exchange of its own operation.
+    pub(in super::super) async fn record<T>(
+        &self,
+        send: impl Future<Output = Result<T, ClientError>>,
+    ) {
+        let delay = self.ended_at.elapsed();
+        let seconds = delay.as_secs_f64();
+        let remark =
+            format!("{} {seconds:.1} s after the operation had ended", RepeatCounts::REMARK);
+        // The run may end during the repeat, so the remark is stored first.
+        self.exchange.extend(async { exchanges::remark(&remark) }).await;
+        let outcome = self.exchange.extend(send).await;
+        if let Some(schedule) = self.schedule.upgrade() {
+            schedule.count(&outcome, delay);
+        }
+    }
+}
+
+/// Returns whether a node has refused a request for another reason than its role.
+pub(super) fn is_refusal(error: &ClientError) -> bool {
+    let is_unsent =
+        ["no-connection", "client-not-ready", "client-not-started"].contains(&error.code);
+    error.class == ErrorClass::Definite && !is_unsent && !is_redirect(error.code)
+}

@@ -1,0 +1,84 @@
+//! Tests of repeats against a scripted store, in simulated time.
+
+use super::*;
+use crate::recording::exchanges::ExchangeLog;
+use crate::systems::Finding;
+use history::Nanos;
+use serde_json::json;
+
+/// The notes of a run in which the claim holds.
+pub(in super::super) struct Claimed(Arc<RepeatSchedule>);
+
+impl Claimed {
+    pub(in super::super) fn notes() -> Arc<dyn ClientNotes> {
+        Arc::new(Self(Arc::new(RepeatSchedule::new(&["read"]))))
+    }
+}
+
+impl ClientNotes for Claimed {
+    fn finding(&self, _: Finding) {}
+
+    fn answered(&self) {}
+
+    fn log_output(&self, _: &[u8]) {}
+
+    fn repeats(&self) -> Option<Arc<RepeatSchedule>> {
+        Some(Arc::clone(&self.0))
+    }
+}
+
+fn open(repeater: &mut Repeater, f: &str) -> OpenRequest<&'static str> {
+    repeater.open(json!({ "f": f }), true, Instant::now() + Duration::from_secs(2))
+}
+
+/// Gives the copies of a request these outcomes, and refuses all further ones. Returns the outcome of the request.
+async fn play(repeater: &mut Repeater, f: &str, script: &[&'static str]) -> &'static str {
+    let mut request = open(repeater, f);
+    let mut script = script.iter().copied();
+    loop {
+        let outcome = match script.next().unwrap_or("refused") {
+            code @ "refused" => Err(ClientError::definite(code, "")),
+            code @ ("timeout" | WRONG_ANSWER) => {
+                Err(ClientError { class: ErrorClass::Indefinite, code, message: String::new() })
+            }
+            answer => Ok(answer),
+        };
+        if let Some(outcome) = repeater.record(&mut request, outcome).await {
+            return outcome.unwrap_or_else(|error| error.code);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_an_answer_to_a_repeat_changes_the_outcome() {
+    for (f, script, expected) in [
+        ("cas", &["timeout", "refused", "swapped"][..], "swapped"),
+        ("cas", &["timeout", "refused"], "timeout"),
+        ("cas", &["refused", "swapped"], "refused"),
+        ("cas", &["swapped", "mismatch"], "mismatch"),
+        ("cas", &["swapped", "refused"], "swapped"),
+        ("cas", &[WRONG_ANSWER, "swapped"], WRONG_ANSWER),
+        ("read", &["timeout", "3"], "timeout"),
+    ] {
+        let mut repeater = Repeater::new(&Claimed::notes());
+        assert_eq!(play(&mut repeater, f, script).await, expected, "{script:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_repeat_has_the_last_number_of_its_client_and_shows_in_the_proof() {
+    let notes = Claimed::notes();
+    let mut repeater = Repeater::new(&notes);
+    let log = ExchangeLog::default();
+    // The first answer of a run is treated as lost.
+    assert!(notes.repeats().unwrap().drops_answer());
+    log.record(Nanos(1), play(&mut repeater, "write", &["done"])).await;
+    tokio::time::sleep(Duration::from_secs(7)).await;
+    let next = open(&mut repeater, "write");
+    let (late, _) = repeater.late_repeat(&next).unwrap();
+    assert_ne!(late.id.client, next.id.client);
+    log.record(Nanos(2), late.record(async { Ok(()) })).await;
+    assert_eq!(log.get(Nanos(1)).unwrap(), "! sent again 7.0 s after the operation had ended");
+    let counts = notes.repeats().unwrap().counts();
+    assert_eq!(counts.describe(), "1 repeat answered, up to 7 s late");
+}
