@@ -5,6 +5,7 @@ use crate::network::link::Link;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
 
 /// An active rule.
@@ -44,6 +45,11 @@ impl ActiveRule {
         lost
     }
 
+    /// Returns the delay of reply `number` on a link. The other seed makes it independent of the request's delay.
+    pub(super) fn reply_delay(&self, link: Link, number: u64) -> Duration {
+        self.rule.fate(self.seed.wrapping_add(1), link, number).delay
+    }
+
     /// Returns the random stream for replay decisions on a link at tick `moment`.
     pub(super) fn draws(&self, link: Link, moment: u64) -> crate::random::Random {
         super::rule::stream(!self.seed, link, moment)
@@ -53,13 +59,23 @@ impl ActiveRule {
 /// All active rules, keyed by the id of the fault that set them.
 #[derive(Debug, Default)]
 pub(super) struct ActiveRules {
+    /// Whether rules do only what gRPC allows: nothing is repeated, and a stream has its order and no holes.
+    pub(super) keeps_grpc_promises: bool,
     active: Mutex<BTreeMap<u64, Arc<ActiveRule>>>,
     changes: watch::Sender<u64>,
 }
 
 impl ActiveRules {
+    pub(super) fn new(keeps_grpc_promises: bool) -> Self {
+        Self { keeps_grpc_promises, ..Self::default() }
+    }
+
     /// Activates a rule on the given links. If a link has several rules, the one with the highest id applies.
-    pub(super) fn begin(&self, id: u64, links: BTreeSet<Link>, rule: MessageRule, seed: u64) {
+    pub(super) fn begin(&self, id: u64, links: BTreeSet<Link>, mut rule: MessageRule, seed: u64) {
+        if self.keeps_grpc_promises {
+            rule.duplicate = 0.0;
+            rule.replay = false;
+        }
         let active = ActiveRule { rule, seed, links, counts: Mutex::default() };
         self.active.lock().insert(id, Arc::new(active));
         self.changes.send_modify(|changes| *changes += 1);

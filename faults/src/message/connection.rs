@@ -2,13 +2,18 @@
 //!
 //! The relay answers the dialling node only after the target has answered a ping. Over a held link, a new
 //! connection therefore hangs as it would without a relay. If either connection ends, so does the other.
+//! The bytes of any other protocol are only copied.
 
 use super::call;
+use super::pings::{Pings, SETTINGS, Socket, TYPE};
 use super::relay_link::RelayLink;
+use crate::packets::RELAY_TTL;
 use bytes::Bytes;
 use h2::client::SendRequest;
 use h2::{Ping, client, server};
+use std::io;
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
@@ -26,43 +31,84 @@ const FLUSH_TIME: Duration = Duration::from_millis(2);
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 4 << 20;
 /// The maximum number of concurrent calls on a connection.
-const MAX_CALLS: u32 = 128;
+const MAX_CALLS: u32 = 4096;
 /// The limit on cancelled calls per connection. It is above the HTTP/2 library's default, because callers cancel every
 /// call whose reply the relay drops.
 const MAX_RESETS: usize = 4096;
+/// How every HTTP/2 connection without TLS begins.
+const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+/// How a TLS connection begins: the type of a handshake record, and the major version.
+const TLS_START: [u8; 2] = [22, 3];
 
-type CallerConnection = server::Connection<TcpStream, Bytes>;
-type TargetConnection = client::Connection<TcpStream, Bytes>;
+/// The HTTP/2 connections with both nodes.
+struct Connections {
+    /// Opens calls at the target.
+    sender: SendRequest<Bytes>,
+    target: client::Connection<Socket, Bytes>,
+    caller: server::Connection<Socket, Bytes>,
+    _pings: JoinSet<()>,
+}
 
-async fn dial(relay: &RelayLink) -> std::io::Result<TcpStream> {
+async fn dial(relay: &RelayLink) -> io::Result<TcpStream> {
     let Some(namespace) = &relay.namespace else { return TcpStream::connect(relay.upstream).await };
-    TcpSocket::from_std_stream(namespace.stream_socket()?.into()).connect(relay.upstream).await
+    let socket = std::net::TcpStream::from(namespace.stream_socket()?);
+    socket.set_ttl(RELAY_TTL.into())?;
+    TcpSocket::from_std_stream(socket).connect(relay.upstream).await
 }
 
 /// Relays one connection until either side closes it.
-/// `down` is the connection from the dialling node, and `up` is the connection to the target.
-pub(super) async fn relay_connection(relay: Arc<RelayLink>, down: TcpStream) {
-    let connecting = timeout(CONNECT_LIMIT, dial(&relay)).await;
-    let Ok(Ok(up)) = connecting else { return };
-    let no_delay = down.set_nodelay(true).and_then(|()| up.set_nodelay(true));
-    let Ok(Ok(Some((sender, up, down)))) = timeout(HANDSHAKE_LIMIT, handshake(up, down)).await
-    else {
-        return;
-    };
-    if no_delay.is_ok() {
-        relay.set_sender(sender.clone());
-        serve(relay, sender, up, down).await;
+pub(super) async fn relay_connection(
+    relay: Arc<RelayLink>,
+    mut caller: TcpStream,
+) -> io::Result<()> {
+    let mut target = timeout(CONNECT_LIMIT, dial(&relay)).await??;
+    caller.set_nodelay(true)?;
+    target.set_nodelay(true)?;
+    if !is_http2(&relay, &caller, &target).await? {
+        if tokio::io::copy_bidirectional(&mut caller, &mut target).await.is_err() {
+            // Pass the reset on.
+            caller.set_zero_linger()?;
+            target.set_zero_linger()?;
+        }
+    } else if let Ok(Some(connections)) =
+        timeout(HANDSHAKE_LIMIT, handshake(target, caller)).await?
+    {
+        relay.set_sender(connections.sender.clone());
+        tokio::select! {
+            () = relay.breaks.notified() => {}
+            () = serve(&relay, connections) => {}
+        }
     }
+    Ok(())
+}
+
+/// Looks at the first bytes of a connection without taking them, and notes any protocol other than plain HTTP/2. The
+/// wait ends with the connection.
+async fn is_http2(relay: &RelayLink, caller: &TcpStream, target: &TcpStream) -> io::Result<bool> {
+    let mut start = [0; PREFACE.len()];
+    let mut greeting = [0; TYPE + 1];
+    let bytes = tokio::select! {
+        biased;
+        bytes = caller.peek(&mut start) => bytes?,
+        // An HTTP/2 server may send its settings first.
+        bytes = target.peek(&mut greeting) => match greeting {
+            [0, 0, _, SETTINGS] => caller.peek(&mut start).await?,
+            _ => bytes?,
+        },
+    };
+    if start.starts_with(&TLS_START) {
+        relay.note_untouched("TLS");
+    } else if bytes > 0 && start != *PREFACE {
+        relay.note_untouched("a protocol other than HTTP/2");
+    }
+    Ok(start == *PREFACE)
 }
 
 /// Performs the HTTP/2 handshake with the target and then, once the target has answered, with the dialling node.
-///
-/// Returns the handle that opens calls at the target, and both connections. Returns `None` if the
-/// target closes its connection first.
-async fn handshake(
-    target: TcpStream,
-    caller: TcpStream,
-) -> Result<Option<(SendRequest<Bytes>, TargetConnection, CallerConnection)>, h2::Error> {
+/// Returns `None` if the target closes its connection first.
+async fn handshake(target: TcpStream, caller: TcpStream) -> Result<Option<Connections>, h2::Error> {
+    let (target_pings, target) = Pings::take_from(target, 0);
+    let (caller_pings, caller) = Pings::take_from(caller, PREFACE.len() as u64);
     let (sender, mut target) = client::Builder::new()
         .initial_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
@@ -71,10 +117,10 @@ async fn handshake(
         .max_local_error_reset_streams(Some(MAX_RESETS))
         .handshake(target)
         .await?;
-    let Some(mut pings) = target.ping_pong() else { return Ok(None) };
+    let Some(mut to_target) = target.ping_pong() else { return Ok(None) };
     tokio::select! {
         ended = &mut target => return ended.map(|()| None),
-        pong = pings.ping(Ping::opaque()) => { pong?; }
+        pong = to_target.ping(Ping::opaque()) => { pong?; }
     }
     let caller = server::Builder::new()
         .initial_window_size(STREAM_WINDOW)
@@ -85,20 +131,18 @@ async fn handshake(
         .max_local_error_reset_streams(Some(MAX_RESETS))
         .handshake(caller);
     let mut caller = std::pin::pin!(caller);
-    let caller = tokio::select! {
+    let mut caller = tokio::select! {
         ended = &mut target => return ended.map(|()| None),
         caller = &mut caller => caller?,
     };
-    Ok(Some((sender, target, caller)))
+    let Some(to_caller) = caller.ping_pong() else { return Ok(None) };
+    let exchange = Pings::exchange((caller_pings, to_caller), (target_pings, to_target));
+    Ok(Some(Connections { sender, target, caller, _pings: JoinSet::from_iter([exchange]) }))
 }
 
 /// Forwards calls until the caller closes its connection, or until shortly after the target does.
-async fn serve(
-    relay: Arc<RelayLink>,
-    sender: SendRequest<Bytes>,
-    mut target: TargetConnection,
-    mut caller: CallerConnection,
-) {
+async fn serve(relay: &Arc<RelayLink>, connections: Connections) {
+    let Connections { sender, mut target, mut caller, _pings } = connections;
     let mut calls = JoinSet::new();
     let mut close_at = None;
     // Calls that lost their target. They are kept, because dropping one would reset it, whereas the
@@ -119,7 +163,12 @@ async fn serve(
             }
             accepted = caller.accept() => {
                 let Some(Ok((request, respond))) = accepted else { return };
-                calls.spawn(call::forward_call(Arc::clone(&relay), sender.clone(), request, respond));
+                // After the target's GOAWAY, the caller needs a new connection for new calls.
+                let readiness = sender.clone().poll_ready(&mut Context::from_waker(Waker::noop()));
+                if matches!(readiness, Poll::Ready(Err(_))) {
+                    caller.graceful_shutdown();
+                }
+                calls.spawn(call::forward_call(Arc::clone(relay), sender.clone(), request, respond));
             }
             Some(call) = calls.join_next() => unanswered.extend(call.ok().flatten()),
             () = sleep_until(close_at.unwrap_or_else(Instant::now)), if close_at.is_some() => return,

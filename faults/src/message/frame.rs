@@ -11,6 +11,12 @@ pub(super) const MESSAGE_LIMIT_BYTES: usize = 1 << 20;
 /// The size of the compression flag and the length.
 const PREFIX_BYTES: usize = 5;
 
+/// Returns whether these are the headers of a gRPC request or reply.
+pub(super) fn is_grpc(headers: &http::HeaderMap) -> bool {
+    let kind = headers.get(http::header::CONTENT_TYPE).map(http::HeaderValue::as_bytes);
+    kind.is_some_and(|kind| kind.starts_with(b"application/grpc"))
+}
+
 /// A piece of the data, as returned by a [`Framer`].
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Piece {
@@ -33,9 +39,7 @@ pub(super) struct Framer {
 impl Framer {
     /// Creates a framer for a call with these headers.
     pub(super) fn of(headers: &http::HeaderMap) -> Self {
-        let kind = headers.get(http::header::CONTENT_TYPE).map(http::HeaderValue::as_bytes);
-        let raw = !kind.is_some_and(|kind| kind.starts_with(b"application/grpc"));
-        Self { raw, ..Self::default() }
+        Self { raw: !is_grpc(headers), ..Self::default() }
     }
 
     /// Adds received data.

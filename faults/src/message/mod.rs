@@ -14,9 +14,9 @@
 //!
 //! **The relay is in front of the proxy.** Messages that a relay delays or repeats on the way to the target still have to
 //! pass the proxy. A held link therefore holds them too, and the proxy's counters still prove that nothing crossed the
-//! link. Replies can only be lost, never delayed: a reply that has passed the proxy is forwarded as fast as the caller
-//! reads it. A node that dials over a held link hangs, because the relay answers only after the target has answered the
-//! relay.
+//! link. A delayed reply has crossed the link already, and so may arrive after a hold has begun. A node that dials over
+//! a held link hangs, because the relay answers only after the target has answered the relay. On the packet network,
+//! the relay runs on the caller's host, and the switch takes the place of the proxy.
 //!
 //! **Invariants.** Without a rule in effect, a call arrives unchanged: its data, order, trailers, errors, resets and
 //! flow control. With a rule in effect, the fate of each message depends only on the seed, the link and the message
@@ -24,10 +24,9 @@
 //! are reset. The relay limits the number of calls and connections, and the number and size of delayed or remembered
 //! messages.
 //!
-//! **Differences from a direct connection.** The relay answers keep-alive pings itself, so they do not tell a node that
-//! the link is held. If the target's port refuses a connection, the node sees a connection that ends at once. If the
-//! target resets a connection (RST), the node sees an ordinary end. Messages above 1 MiB are forwarded but never
-//! affected by rules.
+//! **Differences from a direct connection.** The relay answers a ping itself if the other node has just sent a frame.
+//! If a proxy refuses a connection, the node sees a connection that ends at once. If the target resets an HTTP/2
+//! connection (RST), the node sees an ordinary end. Messages above 1 MiB are never lost or repeated.
 
 #[cfg(feature = "mechanisms")]
 mod active;
@@ -39,6 +38,8 @@ mod connection;
 mod frame;
 #[cfg(feature = "mechanisms")]
 mod http2;
+#[cfg(feature = "mechanisms")]
+mod pings;
 #[cfg(feature = "mechanisms")]
 mod relay_link;
 #[cfg(feature = "mechanisms")]
@@ -68,4 +69,16 @@ pub trait Messages: Send + Sync {
 
     /// Ends all rules, for use in `Drop`.
     fn release(&self);
+
+    /// Returns whether `duplicate` and `replay` in a rule have an effect.
+    #[doc(hidden)]
+    fn can_repeat(&self) -> bool {
+        true
+    }
+
+    /// Returns the ports that have carried a protocol on which rules cannot act, each with that protocol.
+    #[doc(hidden)]
+    fn untouched(&self) -> BTreeSet<(u16, &'static str)> {
+        BTreeSet::new()
+    }
 }

@@ -5,19 +5,19 @@
 
 use super::active::{ActiveRule, ActiveRules};
 use super::http2;
-use crate::netns::NodeNamespace;
+use crate::netns::{Namespaces, NodeNamespace};
 use crate::network::link::Link;
 use crate::random::Random;
 use bytes::Bytes;
 use h2::client::SendRequest;
 use http::request::Parts;
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio::time::timeout;
 
 /// The maximum number of old messages kept for replay.
@@ -34,6 +34,8 @@ const MAX_METHODS: usize = 64;
 const MAX_OWN_CALLS: usize = 64;
 /// Time limit for a call made by the relay itself.
 const OWN_CALL_LIMIT: Duration = Duration::from_secs(5);
+/// How long a lost call waits for its caller's deadline before the connection breaks.
+const LOST_CALL_LIMIT: Duration = Duration::from_secs(1);
 
 /// The relay's state for one ordered pair of nodes.
 #[derive(Debug)]
@@ -43,7 +45,17 @@ pub(super) struct RelayLink {
     pub(super) upstream: SocketAddr,
     /// The network of that address, unless it is that of this process.
     pub(super) namespace: Option<Arc<NodeNamespace>>,
+    /// Set if the relay runs on the caller's host, and loses power with it.
+    pub(super) hosts: Option<Arc<Namespaces>>,
     pub(super) rules: Arc<ActiveRules>,
+    /// Closes all HTTP/2 connections.
+    pub(super) breaks: Notify,
+    /// The protocols other than plain gRPC that have passed.
+    pub(super) untouched: Mutex<BTreeSet<&'static str>>,
+    /// How many replies have begun under a rule.
+    answers: AtomicU64,
+    /// The highest of those numbers that was forwarded.
+    highest_answer: AtomicU64,
     requests: AtomicU64,
     replies: AtomicU64,
     memory: Mutex<Memory>,
@@ -76,12 +88,51 @@ impl RelayLink {
             link,
             upstream,
             namespace: None,
+            hosts: None,
             rules,
+            breaks: Notify::new(),
+            untouched: Mutex::default(),
+            answers: AtomicU64::new(0),
+            highest_answer: AtomicU64::new(0),
             requests: AtomicU64::new(1),
             replies: AtomicU64::new(1),
             memory: Mutex::default(),
             permits: Arc::new(Semaphore::new(MAX_OWN_CALLS)),
         }
+    }
+
+    pub(super) fn note_untouched(&self, protocol: &'static str) {
+        self.untouched.lock().insert(protocol);
+    }
+
+    /// Loses a message as gRPC can: with the rest of its call, and then with the connection. Never returns, because
+    /// the call ends when its caller gives up or the connection closes.
+    pub(super) async fn lose_call<T>(&self, is_first_message: bool) -> T {
+        if is_first_message {
+            self.wait_during_rule(LOST_CALL_LIMIT).await;
+        }
+        self.breaks.notify_waiters();
+        std::future::pending().await
+    }
+
+    /// Waits for as long as the rule delays the next reply.
+    pub(super) async fn delay_reply(&self) {
+        let Some(active) = self.rules.of(self.link) else { return };
+        let number = self.answers.fetch_add(1, Ordering::Relaxed);
+        let delay = active.reply_delay(self.link, number);
+        if !delay.is_zero() {
+            self.wait_during_rule(delay).await;
+        }
+        let is_overtaken = self.highest_answer.fetch_max(number, Ordering::Relaxed) > number;
+        active.count(self.link, |counts| {
+            counts.delayed += u64::from(!delay.is_zero());
+            counts.reordered += u64::from(is_overtaken);
+        });
+    }
+
+    /// Waits for `limit`, or until no rule applies.
+    pub(super) async fn wait_during_rule(&self, limit: Duration) {
+        let _ = timeout(limit, self.rules.healed(self.link)).await;
     }
 
     /// Assigns a sequence number to an incoming message, and may keep the message for replay.

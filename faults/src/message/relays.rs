@@ -8,6 +8,7 @@ use super::rule::{MessageCounts, MessageRule};
 use crate::join::join_thread;
 use crate::netns::{Namespaces, NodeNamespace, address};
 use crate::network::link::Link;
+use crate::packets::PacketNetwork;
 use history::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
@@ -26,11 +27,14 @@ const REPLAY_INTERVAL: Duration = Duration::from_millis(10);
 const REPLAY_PERCENT: u64 = 25;
 /// The backoff after a failed accept, for instance when out of file descriptors.
 const ACCEPT_RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// The first port of the relays on a node's host. The kernel and the probes use only lower ones.
+const FIRST_NODE_PORT: u16 = 65_100;
 
 /// The relays of one run. See the [module](super).
 #[derive(Debug)]
 pub struct Relays {
     addresses: BTreeMap<Link, SocketAddr>,
+    links: Vec<Arc<RelayLink>>,
     rules: Arc<ActiveRules>,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
@@ -59,6 +63,38 @@ impl Relays {
         Self::open(upstreams, namespaces.namespace(host), listen)
     }
 
+    /// Relays the connections between the nodes of a local packet network. `targets` are the nodes with their ports for
+    /// peers. Unless the system `survives_replays`, rules do only what gRPC allows.
+    ///
+    /// # Errors
+    /// As for [`start_on`](Self::start_on), or if there are too many targets.
+    #[doc(hidden)]
+    pub fn start_within(
+        network: &PacketNetwork,
+        targets: &BTreeSet<(NodeId, u16)>,
+        survives_replays: bool,
+    ) -> std::io::Result<Self> {
+        let hosts = network.namespaces();
+        let rules = Arc::new(ActiveRules::new(!survives_replays));
+        let mut free_ports = FIRST_NODE_PORT..=u16::MAX;
+        let too_many = || std::io::Error::other("there are too many ports for peers; list fewer");
+        let mut ports = Vec::new();
+        for &(to, port) in targets {
+            let target = SocketAddrV4::new(address(to), port);
+            let relay_port = free_ports.next().ok_or_else(too_many)?;
+            network.add_detour(target, relay_port);
+            for from in hosts.nodes().filter(|from| *from != to) {
+                let mut relay =
+                    RelayLink::new(Link::new(from, to), target.into(), Arc::clone(&rules));
+                relay.namespace = hosts.namespace(from).cloned();
+                relay.hosts = Some(Arc::clone(hosts));
+                let port = hosts.listen(from, SocketAddrV4::new(address(from), relay_port))?;
+                ports.push((Arc::new(relay), port));
+            }
+        }
+        Self::run(ports, rules, BTreeMap::new())
+    }
+
     /// Opens a port with `listen` for each link, and starts the thread that relays its connections
     /// to the address in `upstreams`.
     fn open(
@@ -77,6 +113,15 @@ impl Relays {
             relay.namespace = namespace.cloned();
             ports.push((Arc::new(relay), port));
         }
+        Self::run(ports, rules, addresses)
+    }
+
+    fn run(
+        ports: Vec<(Arc<RelayLink>, TcpListener)>,
+        rules: Arc<ActiveRules>,
+        addresses: BTreeMap<Link, SocketAddr>,
+    ) -> std::io::Result<Self> {
+        let links = ports.iter().map(|(relay, _)| Arc::clone(relay)).collect();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (stop, stopped) = oneshot::channel();
         let thread = std::thread::Builder::new().name("relays".to_owned()).spawn(move || {
@@ -88,7 +133,7 @@ impl Relays {
                 }
             });
         })?;
-        Ok(Self { addresses, rules, stop: Some(stop), thread: Some(thread) })
+        Ok(Self { addresses, links, rules, stop: Some(stop), thread: Some(thread) })
     }
 
     /// Returns the address that the link's sender dials to reach the receiver, or `None` if the link has no relay.
@@ -110,6 +155,19 @@ impl Messages for Relays {
     fn release(&self) {
         self.rules.clear();
     }
+
+    fn can_repeat(&self) -> bool {
+        !self.rules.keeps_grpc_promises
+    }
+
+    fn untouched(&self) -> BTreeSet<(u16, &'static str)> {
+        let mut untouched = BTreeSet::new();
+        for relay in &self.links {
+            let port = relay.upstream.port();
+            untouched.extend(relay.untouched.lock().iter().map(|protocol| (port, *protocol)));
+        }
+        untouched
+    }
 }
 
 impl Drop for Relays {
@@ -125,14 +183,37 @@ async fn serve(ports: Vec<(Arc<RelayLink>, TcpListener)>) {
     let relays: Vec<Arc<RelayLink>> = ports.iter().map(|(relay, _)| Arc::clone(relay)).collect();
     let mut listeners = JoinSet::new();
     for (relay, port) in ports {
-        // This only fails when out of file descriptors. The port is then closed, and connections to it fail.
-        let Ok(port) = tokio::net::TcpListener::from_std(port) else { continue };
-        listeners.spawn(listen(relay, port, Arc::clone(&permits)));
+        listeners.spawn(keep_open(relay, port, Arc::clone(&permits)));
     }
     replay(&relays).await;
 }
 
-async fn listen(relay: Arc<RelayLink>, port: tokio::net::TcpListener, permits: Arc<Semaphore>) {
+/// Serves a port. A power loss of its host ends all its connections, and the port is then opened again.
+async fn keep_open(
+    relay: Arc<RelayLink>,
+    mut port: TcpListener,
+    permits: Arc<Semaphore>,
+) -> std::io::Result<()> {
+    let Some(hosts) = &relay.hosts else { return listen(&relay, port, &permits).await };
+    let host = relay.link.from;
+    let at = SocketAddrV4::new(address(host), port.local_addr()?.port());
+    let mut reboots = hosts.reboots(host).ok_or(std::io::ErrorKind::NotFound)?;
+    loop {
+        tokio::select! {
+            failed = listen(&relay, port, &permits) => return failed,
+            _ = reboots.changed() => {}
+        }
+        port = hosts.listen(host, at)?;
+    }
+}
+
+/// Relays every connection to a port. Fails only when out of file descriptors.
+async fn listen(
+    relay: &Arc<RelayLink>,
+    port: TcpListener,
+    permits: &Arc<Semaphore>,
+) -> std::io::Result<()> {
+    let port = tokio::net::TcpListener::from_std(port)?;
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
@@ -143,10 +224,11 @@ async fn listen(relay: Arc<RelayLink>, port: tokio::net::TcpListener, permits: A
                     continue;
                 };
                 // Without a permit, the connection is closed at once.
-                let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
-                let relay = Arc::clone(&relay);
+                let Ok(permit) = Arc::clone(permits).try_acquire_owned() else { continue };
+                let relay = Arc::clone(relay);
                 connections.spawn(async move {
-                    connection::relay_connection(relay, stream).await;
+                    // After an error, both nodes see their connections close.
+                    drop(connection::relay_connection(relay, stream).await);
                     drop(permit);
                 });
             }

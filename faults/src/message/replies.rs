@@ -1,7 +1,6 @@
-//! Forwards replies from the target to the caller, and drops some of them. Replies are never delayed: they have already
-//! passed the proxy, so a delayed reply would leak through a hold that begins in the meantime.
+//! Forwards replies from the target to the caller. A reply may begin late, and its messages may be lost.
 
-use super::frame::{Framer, Piece};
+use super::frame::{Framer, Piece, is_grpc};
 use super::http2::{self, CallFailure};
 use super::relay_link::RelayLink;
 use super::requests::RequestEnd;
@@ -12,7 +11,6 @@ use h2::{Reason, RecvStream, SendStream};
 use http::Response;
 use std::future::{Future, poll_fn};
 use std::time::Duration;
-use tokio::time::timeout;
 
 /// How long a caller waits for a lost reply if it has no time limit of its own.
 const LOST_REPLY_LIMIT: Duration = Duration::from_secs(30);
@@ -23,6 +21,15 @@ pub(super) async fn pass_on(
     response: ResponseFuture,
     respond: &mut SendResponse<Bytes>,
 ) -> Result<RequestEnd, CallFailure> {
+    let response = async {
+        let response = response.await?;
+        if is_grpc(response.headers()) {
+            relay.delay_reply().await;
+        } else {
+            relay.note_untouched("HTTP/2 without gRPC");
+        }
+        Ok::<_, CallFailure>(response)
+    };
     let response = tokio::select! {
         biased;
         response = response => response?,
@@ -55,7 +62,7 @@ pub(super) async fn pass_on(
 pub(super) async fn gives_up(relay: &RelayLink, reset: impl Future) -> bool {
     tokio::select! {
         _ = reset => true,
-        _ = timeout(LOST_REPLY_LIMIT, relay.rules.healed(relay.link)) => false,
+        () = relay.wait_during_rule(LOST_REPLY_LIMIT) => false,
     }
 }
 
@@ -82,7 +89,11 @@ impl Reply {
             self.framer.push(&data);
             while let Some(piece) = self.framer.next() {
                 match piece {
-                    Piece::Message(_) if self.loses(relay) => {}
+                    Piece::Message(_) if self.loses(relay) => {
+                        if relay.rules.keeps_grpc_promises {
+                            return unless_reset(to, relay.lose_call(self.arrived == 1)).await;
+                        }
+                    }
                     Piece::Message(bytes) | Piece::Part(bytes) => http2::send(to, bytes).await?,
                 }
             }

@@ -5,6 +5,8 @@
 //! unless the rule says so. An oversized message is forwarded in parts, and delayed and replayed messages wait for its
 //! last part. If the caller ends the request before that part, they cannot be sent.
 //!
+//! If the rules keep the promises of gRPC, no message overtakes another of its call, and none follows a lost one.
+//!
 //! The relay cannot tell whether a request is streaming until a second message or the end of the request arrives. A
 //! duplicate of the first message waits until then. In a stream the duplicate becomes one more message; otherwise it is
 //! sent as a separate call.
@@ -137,7 +139,7 @@ impl Requests {
                 piece = next_piece(&mut self.framer, &mut self.body), if !self.ended && has_space => {
                     match piece? {
                         Some(Piece::Message(message)) => self.message(message).await?,
-                        Some(Piece::Part(bytes)) => http2::send(&mut self.to, bytes).await?,
+                        Some(Piece::Part(bytes)) => self.send_now(bytes).await?,
                         None => self.ended = true,
                     }
                 }
@@ -162,7 +164,7 @@ impl Requests {
         let link = self.relay.link;
         let Some(active) = self.relay.rules.of(link) else {
             self.relay.count_forwarded(self.head.uri.path(), number);
-            return http2::send(&mut self.to, message).await;
+            return self.send_now(message).await;
         };
         if self.arrived == 1 && active.rule.replay {
             self.only_message = Some((message.clone(), Arc::clone(&active)));
@@ -171,16 +173,25 @@ impl Requests {
         if fate.drop {
             self.lost += 1;
             active.count(link, |counts| counts.dropped_requests += 1);
+            if self.relay.rules.keeps_grpc_promises {
+                return self.relay.lose_call(self.arrived == 1).await;
+            }
             return Ok(());
         }
         let copy = fate.duplicate.then(|| message.clone());
         if fate.delay.is_zero() {
+            self.send_now(message).await?;
             self.relay.count_forwarded(self.head.uri.path(), number);
-            http2::send(&mut self.to, message).await?;
         } else {
             self.delayed_bytes += message.len();
             let delayed = DelayedMessage { number, message, active: Arc::clone(&active) };
-            self.delayed.insert((Instant::now() + fate.delay, number), delayed);
+            let mut due = Instant::now() + fate.delay;
+            if self.relay.rules.keeps_grpc_promises
+                && let Some((&(last_due, _), _)) = self.delayed.last_key_value()
+            {
+                due = due.max(last_due);
+            }
+            self.delayed.insert((due, number), delayed);
         }
         match copy {
             // The copy of a first message waits until it is known whether the request is a stream.
@@ -189,6 +200,14 @@ impl Requests {
             None => {}
         }
         Ok(())
+    }
+
+    /// Sends bytes that have no delay. If the stream keeps its order, the delayed messages go first.
+    async fn send_now(&mut self, bytes: Bytes) -> Result<(), CallFailure> {
+        while self.relay.rules.keeps_grpc_promises && !self.delayed.is_empty() {
+            self.send_delayed().await?;
+        }
+        http2::send(&mut self.to, bytes).await
     }
 
     /// Sends the delayed message that is due first.

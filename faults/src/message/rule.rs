@@ -26,8 +26,8 @@ pub struct MessageRule {
     pub drop_reply: f64,
     /// The probability of duplicating a request message. If it is the only message, the call is made twice.
     pub duplicate: f64,
-    /// The minimum and maximum delay of request messages, in milliseconds. Each message gets its own random delay, so
-    /// messages overtake each other.
+    /// The minimum and maximum delay of request messages and of whole replies, in milliseconds. Each gets its own
+    /// random delay, so they overtake each other.
     pub delay_ms: [u64; 2],
     /// Whether old messages are occasionally replayed. A whole call is only replayed if it was
     /// made under this rule.
@@ -109,7 +109,7 @@ pub struct MessageCounts {
     pub duplicated: u64,
     /// Messages that were sent with a delay.
     pub delayed: u64,
-    /// Delayed messages that were overtaken by a later message of the same method.
+    /// Delayed messages that were overtaken by a later message of the same method, and overtaken replies.
     pub reordered: u64,
     /// Old messages that were sent again.
     pub replayed: u64,

@@ -7,6 +7,8 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 
 /// The size of the virtio header.
 pub(super) const VIRTIO_BYTES: usize = 10;
+/// The flag of the virtio header for a checksum that is still to be computed.
+const NEEDS_CHECKSUM: u8 = 1;
 /// Where the IP header begins.
 pub(super) const IP_START: usize = VIRTIO_BYTES + 14;
 const IPV4: [u8; 2] = [0x08, 0x00];
@@ -184,6 +186,28 @@ pub(super) fn tcp(from: SocketAddrV4, to: SocketAddrV4, segment: Segment, data: 
     let sum = checksum(&covered.concat());
     body[16..18].copy_from_slice(&sum);
     ip_frame(*from.ip(), *to.ip(), TCP, &body)
+}
+
+pub(super) fn time_to_live(frame: &[u8]) -> Option<u8> {
+    Some(ip_packet(frame)?[8])
+}
+
+/// Returns the frame of a TCP segment with its addresses swapped, and with these ports.
+pub(super) fn turned(frame: &[u8], source_port: u16, destination_port: u16) -> Option<Vec<u8>> {
+    let header_bytes = usize::from(ip_packet(frame)?[0] & 15) * 4;
+    let mut turned = frame.to_vec();
+    let (header, tcp) = turned[IP_START..].split_at_mut(header_bytes);
+    // Swapping the addresses changes no checksum.
+    header.get_mut(12..20)?.rotate_left(4);
+    let ports = [source_port.to_be_bytes(), destination_port.to_be_bytes()].concat();
+    if frame[0] & NEEDS_CHECKSUM == 0 {
+        // The update of RFC 1624.
+        let old = tcp[16..18].iter().chain(&tcp[..4]).map(|byte| !byte);
+        let sum = checksum(&Vec::from_iter(old.chain(ports.iter().copied())));
+        tcp[16..18].copy_from_slice(&sum);
+    }
+    tcp[..4].copy_from_slice(&ports);
+    Some(turned)
 }
 
 /// Returns the ICMP message that makes the sender of `frame` fail at once with "network is unreachable".

@@ -15,7 +15,7 @@
 //! Read `switch` first: it decides what happens to a packet. `table` says who has which address, `lane` holds and delays
 //! packets, `disturbance` loses, repeats and reorders them, and `connections` tracks TCP. `ethernet` finds hardware
 //! addresses. `frame`, `socket`, `devices` and `containers` talk to the kernel. `traffic` counts what each link
-//! carries, and `capture` writes it to a file. `power` switches hosts off and on.
+//! carries, and `capture` writes it to a file. `power` switches hosts off and on. `detours` leads to relays.
 //!
 //! Invariants:
 //! - a plan takes effect on all links at once. After [`Network::apply`] returns, no packet passes a held link;
@@ -29,6 +29,7 @@
 mod capture;
 mod connections;
 mod containers;
+mod detours;
 mod devices;
 mod disturbance;
 mod ethernet;
@@ -46,6 +47,7 @@ mod traffic;
 pub use crate::environment::{Disturbance, PacketCounts, Packets};
 pub use capture::{CAPTURE_LIMIT_BYTES, CaptureTotals};
 pub use containers::{Container, Uplinks, add_uplinks};
+pub(crate) use detours::RELAY_TTL;
 pub use parts::{Layout, MAIN_PART, OtherParts, PartReply, PartRequest, Reception};
 pub use table::Subnet;
 pub use traffic::{Bucket, LinkTraffic};
@@ -269,6 +271,11 @@ impl PacketNetwork {
     pub fn finish_capture(&self) -> Option<std::io::Result<CaptureTotals>> {
         let capture = self.shared.switch().monitor.capture.take();
         capture.map(capture::Capture::finish)
+    }
+
+    /// Leads each later connection from a node to `target` to `relay_port` on that node's own host.
+    pub(crate) fn add_detour(&self, target: SocketAddrV4, relay_port: u16) {
+        self.shared.switch().detours.relay_ports.insert(target, relay_port);
     }
 
     /// Ends all disturbances of this part, and switches its hosts on.

@@ -121,11 +121,16 @@ fn all_usable_faults(
         if !has_needed_layers {
             continue;
         }
-        // Fast rounds ignore `left_out_of_all`. A system that does not expect message faults is ruled out below.
-        let reason_to_omit = if !has_fast_rounds && let Some(why) = fault.left_out_of_all() {
+        // A system that does not expect message faults is ruled out below, with its own reason.
+        let claims = &system.profile().faults;
+        let is_opt_in = claims.capabilities.contains(&fault.power()) && !claims.has_grpc_peers;
+        let reason_to_omit = if is_opt_in
+            && !has_fast_rounds
+            && let Some(why) = fault.left_out_of_all()
+        {
             Some(why.to_owned())
         } else {
-            let only_by_name = system.profile().faults.why_only_by_name(fault.power());
+            let only_by_name = claims.why_only_by_name(fault.power());
             match applicable(*fault) {
                 Err(UnusableClass::Unavailable(why)) if only_by_name.is_none() => {
                     Some(format!("{UNAVAILABLE_HERE}{why}"))

@@ -33,6 +33,10 @@ pub struct FaultProfile {
     pub(crate) survives_damage_anywhere: bool,
     /// Whether an upgraded node may return to the version that it ran before.
     pub(crate) survives_downgrade: bool,
+    /// Whether the system's file says that its nodes call each other by gRPC without TLS.
+    pub(crate) has_grpc_peers: bool,
+    /// Whether the messages of such nodes may be repeated, and lost or reordered within a stream.
+    pub(crate) survives_replays: bool,
     /// How far the wall clock of a node may be from the true time, if the system claims a bound.
     pub(crate) max_clock_skew: Option<Duration>,
     /// If a node writes to two logs at once, the prefix of the names of the second one's files.
@@ -57,6 +61,8 @@ impl Default for FaultProfile {
             opens_with_outage: false,
             survives_damage_anywhere: false,
             survives_downgrade: false,
+            has_grpc_peers: false,
+            survives_replays: false,
             max_clock_skew: None,
             second_log: None,
             is_set_up_durable: false,

@@ -24,12 +24,12 @@ impl Fault for Message {
     }
 
     fn about(&self) -> &'static str {
-        "drops, duplicates, reorders and replays single gRPC messages and calls between nodes, whatever they contain; \
-         client calls are affected when one node forwards them to another, so a system needs sessions or the like to survive it"
+        "loses, delays and reorders gRPC calls between nodes and their answers, whatever they contain; \
+         if the system claims to survive replays, it also repeats them, and disturbs single messages of a stream"
     }
 
     fn reproduction_step(&self) -> String {
-        "lose, repeat and reorder the messages of NODES for TIME".to_owned()
+        "disturb single gRPC messages of NODES for TIME".to_owned()
     }
 
     fn power(&self) -> Capability {
@@ -42,7 +42,7 @@ impl Fault for Message {
 
     fn left_out_of_all(&self) -> Option<&'static str> {
         Some(
-            "TCP never does this, so it is a fair test only for protocols that claim to tolerate it",
+            "it needs a relay between the nodes; a system file adds it to `all` with `grpc_peers = true`",
         )
     }
 
@@ -75,7 +75,20 @@ impl Fault for Message {
     }
 
     fn heal<'a>(&'a self, context: &'a Context<'a>, _seen: &'a Value) -> TryFuture<'a, Evidence> {
-        Box::pin(async move { Ok(prove(&messages(context)?.end(context.entry.id))) })
+        Box::pin(async move {
+            let messages = messages(context)?;
+            let mut evidence = prove(&messages.end(context.entry.id));
+            let asks_for_repeats =
+                rule(context.entry).is_ok_and(|rule| rule.replay || rule.duplicate > 0.0);
+            if asks_for_repeats && !messages.can_repeat() {
+                evidence.reason += "; repeats need the claim `survives_replays`";
+            }
+            for (port, protocol) in messages.untouched() {
+                evidence.reason +=
+                    &format!("; port {port} carries {protocol}, which is not tested");
+            }
+            Ok(evidence)
+        })
     }
 }
 

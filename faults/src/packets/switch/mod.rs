@@ -5,6 +5,7 @@
 
 use super::capture::Fate;
 use super::connections::Connections;
+use super::detours::Detours;
 use super::disturbance::{Disturbances, Interception};
 use super::frame::{self, FIN, Packet, RST};
 use super::lane::{Lane, Parcel};
@@ -56,6 +57,7 @@ type LaneKey = (Link, Option<u64>);
 #[derive(Debug)]
 pub(super) struct Switch<P> {
     pub(super) ports: P,
+    pub(super) detours: Detours,
     pub(super) disturbances: Disturbances,
     pub(super) totals: PacketTotals,
     pub(super) monitor: Monitor,
@@ -73,6 +75,7 @@ impl<P: Ports> Switch<P> {
     pub(super) fn new(table: Arc<Table>, base: NetworkPlan, ports: P, now: Instant) -> Self {
         let mut switch = Self {
             ports,
+            detours: Detours::default(),
             disturbances: Disturbances::default(),
             totals: PacketTotals::default(),
             monitor: Monitor::new(now),
@@ -222,8 +225,14 @@ impl<P: Ports> Switch<P> {
         self.connections.of_clients(&self.table.nodes)
     }
 
-    /// Carries a packet, or leaves it to the part that decides its link.
+    /// Carries a packet, turns it onto its detour, or leaves it to the part that decides its link.
     fn route(&mut self, from: Ipv4Addr, link: Link, packet: &Packet, frame: &[u8]) {
+        if link.from != CLIENTS
+            && let Some(turned) = self.detours.turn(packet, frame)
+        {
+            self.totals.overflowed += u64::from(self.ports.send(from, &turned) == Sent::NoRoom);
+            return;
+        }
         let Some(part) = self.table.other_decider(link) else {
             return self.carry(link, packet, frame, self.monitor.now);
         };
@@ -344,6 +353,13 @@ impl<P: Ports> Switch<P> {
 
     /// Hands a packet to its receiver and counts it. `fate` is recorded only if the packet arrives.
     fn deliver(&mut self, link: Link, packet: &Packet, frame: &[u8], fate: Fate) {
+        if let Some(call) = self.detours.accepted_call(packet) {
+            self.monitor.leave(link, frame, fate);
+            self.connections.reset(packet);
+            self.answer_with_reset(packet);
+            self.ports.send(packet.receiver, &call);
+            return;
+        }
         match self.ports.send(packet.receiver, frame) {
             Sent::Delivered => self.totals.delivered += 1,
             Sent::NoRoom => return self.overflow(link, frame),

@@ -13,14 +13,15 @@ use crate::deployment::launcher::create_machines;
 use crate::deployment::settings::StartSettings;
 use crate::systems::{FixedAddresses, NodeAddresses, Profile};
 use faults::disk::Confined;
+use faults::message::Relays;
 use faults::netns::{NamespaceHandle, Namespaces};
 use faults::packets::{CLIENTS, PacketNetwork, PacketTotals, Packets};
 use faults::{
-    AppliedPlan, BoxFuture, ClientConnection, EnvironmentError, Network, NetworkPlan, PowerEffect,
-    PowerStep,
+    AppliedPlan, BoxFuture, ClientConnection, EnvironmentError, Messages, Network, NetworkPlan,
+    PowerEffect, PowerStep,
 };
 use history::NodeId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::ops::Range;
@@ -42,6 +43,8 @@ pub(super) struct PacketTraffic {
     /// `None` if the clients are programs.
     client_proxies: Option<Proxies>,
     forwarders: Forwarders,
+    /// Set if the plan has faults that act on individual messages.
+    relays: Option<Relays>,
     network: Arc<PacketNetwork>,
     addresses: BTreeMap<NodeId, FixedAddresses>,
     /// Set if the nodes are on other hosts.
@@ -55,7 +58,22 @@ impl PacketTraffic {
             .map_err(|error| DeployError::Namespaces(error.to_string()))?;
         create_machines(network.namespaces(), &*settings.system, &settings.nodes);
         let addresses = numbered(nodes, &settings.system.profile().nodes);
-        Self::around(Arc::new(network), addresses, nodes, settings)
+        let mut traffic = Self::around(Arc::new(network), addresses, nodes, settings)?;
+        if settings.relays {
+            traffic.relays = Some(traffic.start_relays(settings.system.profile())?);
+        }
+        Ok(traffic)
+    }
+
+    /// Starts relays for the ports for peers. A node without such a port is called on its port for clients.
+    fn start_relays(&self, profile: &Profile) -> Result<Relays, DeployError> {
+        let mut targets = BTreeSet::new();
+        for (&node, addresses) in &self.addresses {
+            targets.insert((node, addresses.known.port()));
+            targets.extend(profile.nodes.ports(node).peers.iter().map(|&port| (node, port)));
+        }
+        Relays::start_within(&self.network, &targets, profile.faults.survives_replays)
+            .map_err(|error| DeployError::Hub(error.to_string()))
     }
 
     /// Adds to a running network what a run needs: the packet capture if requested, the forwarded ports, and proxies
@@ -86,7 +104,14 @@ impl PacketTraffic {
             let nodes: Vec<NodeId> = addresses.keys().copied().collect();
             Some(Proxies::new(hub, &nodes, settings)?)
         };
-        Ok(Self { client_proxies, forwarders, network, addresses, ask_listening: None })
+        Ok(Self {
+            client_proxies,
+            forwarders,
+            relays: None,
+            network,
+            addresses,
+            ask_listening: None,
+        })
     }
 }
 
@@ -168,6 +193,10 @@ impl Traffic for PacketTraffic {
 
     fn network(&self) -> &dyn Network {
         self
+    }
+
+    fn messages(&self) -> Option<&dyn Messages> {
+        self.relays.as_ref().map(|relays| relays as &dyn Messages)
     }
 
     fn fixed_addresses(&self, node: NodeId) -> Option<FixedAddresses> {

@@ -73,7 +73,11 @@ pub(super) fn some_of_all(
     time: Duration,
     seed: Seed,
 ) -> (Vec<String>, Vec<Omitted>) {
-    let is_core = |fault: &dyn Fault| fault.is_core() || (uses_udp && fault.needs_packets());
+    let is_core = |fault: &dyn Fault| {
+        // `message` is available here only if the system's file asks for it.
+        let is_asked_for = fault.power() == faults::Capability::Message;
+        fault.is_core() || is_asked_for || (uses_udp && fault.needs_packets())
+    };
     let (core, others): (Vec<String>, Vec<String>) =
         available.into_iter().partition(|class| registry::by_name(class).is_some_and(is_core));
     let places_for_others = fitting(time).saturating_sub(core.len()).max(1);

@@ -5,13 +5,13 @@ use records::values::seed::Seed;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Returns the classes that the reference cluster can be given.
+/// Returns the classes that the reference cluster can be given outside fast rounds.
 fn all() -> Vec<String> {
     let classes = faults::registry::all().iter();
     let classes = classes.filter(|fault| {
         !fault.needs_packets()
             && !fault.needs_shards()
-            && !["truncate", "upgrade"].contains(&fault.name())
+            && !["message", "truncate", "upgrade"].contains(&fault.name())
     });
     classes.map(|fault| fault.name().to_owned()).collect()
 }

@@ -196,6 +196,12 @@ impl Machines {
                 return Err(format!("on the host {host}: {why}"));
             }
         }
+        if fault.power() == Capability::Message && local::can_use_packets(system) {
+            if !self.hosts.is_empty() {
+                return Err("its relays run only on this machine; leave out `--hosts`".to_owned());
+            }
+            local::check_packets(system)?;
+        }
         if self.hosts.is_empty() {
             fault.check_prerequisites()?;
             match fault.power() {

@@ -28,6 +28,10 @@ pub(in super::super) struct Claims {
     pub(super) survives_downgrade: bool,
     /// Whether a repeated request is executed only once. `None` if the file lacks the key.
     pub(in super::super) detects_repeats: Option<bool>,
+    /// Whether the nodes call each other by gRPC without TLS.
+    pub(super) has_grpc_peers: bool,
+    /// Whether their messages may be repeated, and lost or reordered within a stream.
+    survives_replays: bool,
     /// Whether the file has the key `powers`.
     lists_capabilities: bool,
     pub(super) clocks: ClockClaim,
@@ -88,6 +92,14 @@ impl Claims {
         faults.opens_with_outage = self.durable;
         faults.survives_damage_anywhere = self.survives_damage;
         faults.survives_downgrade = self.survives_downgrade;
+        faults.has_grpc_peers = self.has_grpc_peers;
+        faults.survives_replays = self.survives_replays;
+        if self.has_grpc_peers {
+            faults.capabilities.push(Capability::Message);
+        } else {
+            let why = "it needs nodes that call each other by gRPC without TLS, and `grpc_peers = true` in their file";
+            faults.rule_out(Capability::Message, why);
+        }
         if self.durable && !self.lists_capabilities {
             faults.capabilities.push(Capability::Disk);
             let why =
@@ -124,6 +136,14 @@ pub(super) fn does_not_survive(entry: &Entry<'_>, file: &mut Description) -> Par
             return Err(entry.wrong_at(&name, &why));
         }
         file.does_not_survive.push(name.into_inner());
+    }
+    Ok(())
+}
+
+pub(super) fn survives_replays(entry: &Entry<'_>, file: &mut Description) -> Parsed {
+    file.claims.survives_replays = entry.parse()?;
+    if file.claims.survives_replays && !file.claims.has_grpc_peers {
+        return Err(entry.wrong("only gRPC messages can be replayed; add `grpc_peers = true`"));
     }
     Ok(())
 }

@@ -14,6 +14,8 @@ use super::{
 use Rule::{BesideClients, MayNameVariable, NeedsOwnClient, NotForContainers, ReadFirst, Required};
 
 const SET_BY_COMPOSE: Rule = NotForContainers("the compose file says how its containers run");
+pub(in crate::systems) const NO_RELAYS: &str =
+    "the relay for gRPC messages cannot run inside a container; start the nodes from a system file";
 const SET_BY_IMAGE: Rule = NotForContainers("the image and the compose file say this");
 
 /// All keys. They are read in this order, so a parser may use what the keys above it have set.
@@ -164,6 +166,14 @@ pub(super) static KEYS: &[Key] = &[
     Key::of_system("udp", |entry, file| set(&mut file.uses_udp, entry.parse()))
         .example("udp = true")
         .meaning("`true` if the nodes talk by UDP. Packet faults are then drawn first"),
+    Key::of_system("grpc_peers", |entry, file| set(&mut file.claims.has_grpc_peers, entry.parse()))
+        .example("grpc_peers = true")
+        .rules(&[MayNameVariable, NotForContainers(NO_RELAYS)])
+        .meaning("`true` if the nodes call each other by gRPC without TLS, which allows [`message` faults](faults.md#messages)"),
+    Key::of_system("survives_replays", claims::survives_replays)
+        .example("survives_replays = true")
+        .rules(&[MayNameVariable, NotForContainers(NO_RELAYS)])
+        .meaning("[claim](faults.md#messages): messages between nodes may be repeated, and lost or reordered within a stream"),
     Key::of_system("reach", |entry, file| set(&mut file.reach, general::reach(entry)))
         .example(r#"reach = ["127.0.0.1:9000"], TCP ports outside the test's network"#)
         .meaning("TCP ports [outside the test](../internals/networks.md#packets) that nodes and clients may call"),
