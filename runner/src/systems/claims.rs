@@ -72,6 +72,13 @@ impl Default for FaultProfile {
 }
 
 impl FaultProfile {
+    /// Returns whether a `message` fault may repeat a client's request that a node forwards. The reference cluster
+    /// forwards only for pinned clients, but the nodes of a file may forward any request.
+    #[doc(hidden)]
+    pub fn may_repeat_forwarded(&self, is_pinned: bool) -> bool {
+        if self.has_grpc_peers { self.survives_replays } else { is_pinned }
+    }
+
     /// Takes a capability away, and notes the reason for each class of faults that needs it.
     pub(crate) fn rule_out(&mut self, capability: Capability, why: &'static str) {
         self.capabilities.retain(|listed| *listed != capability);

@@ -325,6 +325,7 @@ fn worker_context(
         },
         may_miss_leader,
         addresses,
+        claims: deployment.tested_system().profile().faults.clone(),
         attempt: plan.attempt,
         leases: plan.lease_drift_ppm.is_some(),
         workload: workload.name(),
@@ -397,6 +398,7 @@ struct SystemClients {
     /// All nodes if each process must stay with one node; otherwise empty.
     session_nodes: Vec<NodeId>,
     may_miss_leader: bool,
+    claims: runner::systems::FaultProfile,
     attempt: Duration,
     /// Whether read-only clients use lease reads. All other reads, including the final ones, are quorum reads.
     leases: bool,
@@ -418,6 +420,10 @@ impl Clients for SystemClients {
             workload: self.workload,
         };
         (self.new_client)(&settings, &self.observers)
+    }
+
+    fn may_repeat_forwarded(&self, is_pinned: bool) -> bool {
+        self.claims.may_repeat_forwarded(is_pinned)
     }
 
     fn session_nodes(&self) -> &[NodeId] {

@@ -31,6 +31,12 @@ pub trait Clients: Send + Sync {
         false
     }
 
+    /// Returns whether a `message` fault may repeat a client's request that a node forwards.
+    #[doc(hidden)]
+    fn may_repeat_forwarded(&self, is_pinned: bool) -> bool {
+        is_pinned
+    }
+
     /// Takes back a client that was created for `node`. [`Self::client`] may return it again if it is reusable.
     fn release(&self, node: Option<NodeId>, client: Box<dyn KvClient>) {
         let _ = (node, client);

@@ -39,6 +39,10 @@ impl Clients for ClientPool {
         self.clients.client(node, reader)
     }
 
+    fn may_repeat_forwarded(&self, is_pinned: bool) -> bool {
+        self.clients.may_repeat_forwarded(is_pinned)
+    }
+
     fn session_nodes(&self) -> &[NodeId] {
         self.clients.session_nodes()
     }

@@ -250,11 +250,12 @@ impl Session {
         }
     }
 
-    /// Returns whether a `message` fault may have duplicated a write that began in `period`. The node of a pinned
-    /// client forwards the write to the leader, which may then refuse one copy and apply the other.
+    /// Returns whether a `message` fault may have duplicated a write that began in `period`. A node may forward the
+    /// write to the leader, which may then refuse one copy and apply the other.
     fn may_be_duplicated(&self, period: Option<u64>) -> bool {
         let now = self.context.recorder.period_without_message_faults();
-        self.node.is_some() && !self.reader && (period.is_none() || period != now)
+        let may_repeat = self.context.clients.may_repeat_forwarded(self.node.is_some());
+        may_repeat && !self.reader && (period.is_none() || period != now)
     }
 }
 

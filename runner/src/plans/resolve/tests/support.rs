@@ -36,12 +36,13 @@ const DETAILS: &str = "
 /// The name of a class that a file defines.
 const OWN: &str = "your-own";
 /// What a file can add, as the cell and as TOML. A cell shows the first entry that allows its fault.
-const KEYS: [(&str, &str); 10] = [
+const KEYS: [(&str, &str); 11] = [
     ("yes", ""),
     ("`durable`", "durable = true"),
     ("`powers`", "powers = ['cut', 'kill', 'pause', 'disk']"),
     ("`survives_damage`", "survives_damage = true"),
     ("`clock_skew`", "clock_skew = 'any'"),
+    ("`grpc_peers`", "grpc_peers = true"),
     ("`faults.transfer`", "[faults.transfer]\ninject = 'x'\nevidence = 'x'"),
     ("`faults.snapshot`", "[faults.snapshot]\ninject = 'x'\nevidence = 'x'"),
     ("`faults.membership`", "[faults.membership]\nremove = 'x'\ncaught_up = 'x'"),
@@ -74,7 +75,7 @@ fn system_files() -> Column {
 fn compose_files() -> Column {
     let load =
         |(cell, keys)| match compose::tests::with_volumes(NODES, &format!("{REQUIRED}\n{keys}")) {
-            Err(failure) if failure.message.contains("cannot replace a container") => None,
+            Err(failure) if failure.message.contains(" a container") => None,
             system => Some((cell, system.unwrap())),
         };
     KEYS.into_iter().filter_map(load).collect()
