@@ -35,6 +35,7 @@ pub(super) const PROTOCOLS: &[(&str, CreateProtocol)] = &[
     ("postgres", super::postgres::protocol::create),
     ("etcd", super::etcd::protocol::create),
     ("http", standard::http::create),
+    ("grpc", standard::http::create_grpc),
 ];
 
 /// The system to test, as selected on the command line or in a plan.

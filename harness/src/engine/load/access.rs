@@ -13,7 +13,8 @@ pub(super) const NO_CONNECTION: &str = "no-connection";
 /// The errors with which plain text to a port with TLS ends.
 const NOT_UNDERSTOOD: [&str; 3] = ["connection", NO_CONNECTION, "status-400"];
 /// The errors of a refused login, and how long they may last. A cluster may create its users after it has formed.
-const UNAUTHORIZED: [&str; 2] = ["status-401", "status-403"];
+const UNAUTHORIZED: [&str; 4] =
+    ["status-401", "status-403", "status-UNAUTHENTICATED", "status-PERMISSION_DENIED"];
 const UNAUTHORIZED_LIMIT: Duration = Duration::from_secs(6);
 const UNTRUSTED: &str = "the server asks for a certificate and then closes the connection, so it probably does not trust the client; check `certificate` and `key` under `client.tls`, or set `ready` if it is still starting";
 

@@ -84,6 +84,9 @@ impl Needs {
 
     /// Adds the system, the programs and the upgrade of a plan, and the paths in its arguments for the nodes.
     pub(super) fn add_plan(&mut self, plan: &Plan) -> Result<(), Failure> {
+        for file in plan.proto_files() {
+            let _ = self.image.add(&file);
+        }
         let selection = plan.selection();
         if is_file(&selection.name) {
             self.add_system_file(&self.directory.join(&selection.name))?;

@@ -60,6 +60,13 @@ impl Plan {
         files.into_iter().flatten().collect()
     }
 
+    /// Returns the `.proto` files of a loaded system, including the imported ones.
+    #[doc(hidden)]
+    pub fn proto_files(&self) -> Vec<PathBuf> {
+        let lifecycle = self.known_profile().and_then(|profile| profile.nodes.lifecycle.as_ref());
+        lifecycle.map(|lifecycle| lifecycle.proto_files.lock().clone()).unwrap_or_default()
+    }
+
     /// Returns the files and programs of a checked plan. Those within its directory have relative paths.
     pub fn tested_files(&self) -> BTreeSet<PathBuf> {
         let mut files = self.typed_files();

@@ -29,7 +29,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Socket for T {}
 pub(crate) type Stream = Box<dyn Socket>;
 
 /// How the connections of a protocol begin.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Preamble {
     /// The name of the protocol in the handshake.
     pub(crate) alpn: Option<&'static [u8]>,
@@ -37,6 +37,15 @@ pub(crate) struct Preamble {
     pub(crate) tls_request: Option<&'static [u8]>,
     /// A plain request without an effect, which only a server without TLS answers.
     pub(crate) greeting: Option<&'static [u8]>,
+}
+
+impl Preamble {
+    /// The greeting is the preface of HTTP/2 with empty settings.
+    pub(crate) const GRPC: Self = Self {
+        alpn: Some(b"h2"),
+        tls_request: None,
+        greeting: Some(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0"),
+    };
 }
 
 /// Opens connections to the nodes. The default has no TLS.

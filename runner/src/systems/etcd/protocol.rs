@@ -15,12 +15,6 @@ use workloads::KvClient;
 
 /// The timeout of one attempt to log in before the first operation.
 const LOGIN_LIMIT: Duration = Duration::from_secs(5);
-/// The greeting is the preface of HTTP/2 with empty settings.
-const PREAMBLE: Preamble = Preamble {
-    alpn: Some(b"h2"),
-    tls_request: None,
-    greeting: Some(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0"),
-};
 const NO_USER: &str = "etcdserver: user name is empty";
 /// The errors that another attempt to log in would get too.
 const REFUSALS: [&str; 4] = [
@@ -41,7 +35,7 @@ pub(in crate::systems) fn create(
         let user = settings.user.clone().unwrap_or_else(|| "root".to_owned());
         Arc::new(Login::new(user, settings.password.clone().unwrap_or_default()))
     });
-    let connector = settings.connector(PREAMBLE)?;
+    let connector = settings.connector(Preamble::GRPC)?;
     Ok(Box::new(EtcdProtocol { hosts: Arc::clone(&settings.hosts.fixed), login, connector }))
 }
 

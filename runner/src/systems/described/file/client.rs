@@ -81,6 +81,11 @@ impl ClientKey {
         self.children.iter().find(|key| self.value.is_object() && key.name == name)
     }
 
+    /// Returns the items of a list, or else this key alone.
+    pub(crate) fn items(&self) -> &[Self] {
+        if self.value.is_array() { &self.children } else { std::slice::from_ref(self) }
+    }
+
     /// Returns a key that this table must have. `example` is a value for it.
     pub(crate) fn require(&self, name: &str, example: &str) -> Result<&Self, String> {
         let missing = || format!("there is no `{name}`; write it like {name} = {example}");

@@ -52,6 +52,8 @@ pub struct Lifecycle {
     pub hosts: Arc<HostNames>,
     /// The warning about the first `stop` command that failed. The end of a run takes it.
     pub(crate) failed_stop: Mutex<Option<String>>,
+    /// The files that the gRPC client has read.
+    pub(crate) proto_files: Mutex<Vec<PathBuf>>,
 }
 
 /// A configuration file of one node.
@@ -121,6 +123,7 @@ impl Lifecycle {
             project,
             hosts,
             failed_stop: Mutex::default(),
+            proto_files: Mutex::default(),
         };
         lifecycle.has_certificates =
             CERTIFICATES.iter().any(|(name, _)| lifecycle.uses_built_in(name));

@@ -2,10 +2,12 @@
 
 use super::super::super::file::client::ClientKey;
 use super::super::routing::{Reply, unknown};
+use super::condition::{self, Condition, HINT_KEY};
 use super::response::Answer;
 use crate::recording::exchanges;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use serde_json::{Value, json};
+use prost_reflect::MessageDescriptor;
+use serde_json::Value;
 use std::sync::atomic::{AtomicBool, Ordering};
 use workloads::ClientError;
 
@@ -25,93 +27,6 @@ const NUMERIC: [&str; 3] = ["read", "dequeue", "drain"];
 /// What a proof says about an answer that is both a result and a refusal.
 const AMBIGUOUS: &str = "this answer also matches `refused` or `redirect` of `client`; if it is a refusal, repeat that entry in the operation";
 
-/// The answers with one status, or those among them with a certain body.
-#[derive(Default, PartialEq)]
-struct Condition {
-    status: u16,
-    /// A text in the body.
-    contains: Option<String>,
-    /// A JSON pointer, and the value there. `None` means that there is none.
-    field: Option<(String, Option<Value>)>,
-}
-
-impl Condition {
-    /// Parses a status, or a table with a status and what the body must hold.
-    fn parse(key: &ClientKey) -> Result<Self, String> {
-        let status = |key: &ClientKey| {
-            let number = key.value.as_u64().and_then(|number| u16::try_from(number).ok());
-            let why = "expected a status, such as 404 or { status = 200, equals = false }";
-            number.filter(|number| (200..600).contains(number)).ok_or_else(|| key.wrong(why))
-        };
-        if !key.value.is_object() {
-            return Ok(Self { status: status(key)?, ..Self::default() });
-        }
-        key.allow(&["status", "contains", "at", "equals", "lacks"])?;
-        // A JSON pointer with the value expected there, or `None` if it must be absent. The empty pointer is the whole body.
-        let field = match (key.get("lacks"), key.get("at"), key.get("equals")) {
-            (None, None, None) => None,
-            (Some(lacks), None, None) => Some((pointer(lacks)?, None)),
-            (None, at, Some(equals)) => {
-                let mut expected = equals.value.clone();
-                history::normalize_numbers(&mut expected);
-                Some((at.map_or(Ok(String::new()), pointer)?, Some(expected)))
-            }
-            _ => return Err(key.wrong("write either `lacks`, or `equals` with an optional `at`")),
-        };
-        let contains = key.get("contains").map(ClientKey::text).transpose()?.map(str::to_owned);
-        Ok(Self { status: status(key.require("status", "200")?)?, contains, field })
-    }
-
-    /// Parses one condition, or a list of them.
-    fn parse_all(key: &ClientKey) -> Result<Vec<Self>, String> {
-        let keys = if key.value.is_array() { &key.children[..] } else { std::slice::from_ref(key) };
-        keys.iter().map(Self::parse).collect()
-    }
-
-    /// Returns whether the condition holds for an answer, or `None` if the body does not show that.
-    fn holds(&self, answer: &Answer) -> Option<bool> {
-        if self.status != answer.status {
-            return Some(false);
-        }
-        if let Some(part) = &self.contains
-            && !answer.text.as_ref()?.contains(part)
-        {
-            // The text may be in a part of the body that was cut off.
-            return answer.is_whole.then_some(false);
-        }
-        let Some((pointer, expected)) = &self.field else { return Some(true) };
-        match &answer.json {
-            Some(json) => Some(json.pointer(pointer) == expected.as_ref()),
-            // An error may be plain text, but a success that is not JSON is not understood.
-            None if answer.status >= 300 && answer.whole_text().is_some() => Some(false),
-            None => None,
-        }
-    }
-
-    /// Returns whether the condition asks only for what a server sends when it leaves a field unset.
-    fn is_of_unset_field(&self) -> bool {
-        let (None, Some((_, expected))) = (&self.contains, &self.field) else { return false };
-        let zeros = [json!(false), json!(0), json!(""), json!([]), json!({})];
-        expected.as_ref().is_none_or(|value| zeros.contains(value))
-    }
-
-    /// Returns whether this condition holds for all answers of `other`, and for more.
-    fn is_wider_than(&self, other: &Self) -> bool {
-        let own_text = self.contains.as_deref().unwrap_or_default();
-        self != other
-            && self.status == other.status
-            && other.contains.as_deref().unwrap_or_default().contains(own_text)
-            && (self.field.is_none() || self.field == other.field)
-    }
-}
-
-fn pointer(key: &ClientKey) -> Result<String, String> {
-    match key.text()? {
-        text if text.is_empty() || text.starts_with('/') => Ok(text.to_owned()),
-        _ => Err(key.wrong("expected a JSON pointer, such as \"/items/0/value\"")),
-    }
-}
-
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Meaning {
     Redirect,
@@ -125,13 +40,15 @@ enum Meaning {
 struct Rule {
     condition: Condition,
     meaning: Meaning,
+    /// Where the answer names the leader, for a redirect.
+    hint: Option<String>,
     /// Whether an answer has matched this rule and no refusal.
     has_matched_alone: AtomicBool,
 }
 
 impl Rule {
     fn new(condition: Condition, meaning: Meaning) -> Self {
-        Self { condition, meaning, has_matched_alone: AtomicBool::new(false) }
+        Self { condition, meaning, hint: None, has_matched_alone: AtomicBool::new(false) }
     }
 
     fn is_refusal(&self) -> bool {
@@ -162,14 +79,18 @@ pub(super) struct AnswerRules {
 impl AnswerRules {
     /// Reads what each answer to an operation means, and where its value is. `table` is that of the operation, and
     /// `general` is the table `client`, whose keys hold for all operations. A condition that is listed twice keeps its first meaning.
-    pub(super) fn parse(table: &ClientKey, general: &ClientKey) -> Result<Self, String> {
-        check_outcomes(table)?;
-        let rules = parse_rules(table, general)?;
+    pub(super) fn parse(
+        table: &ClientKey,
+        general: &ClientKey,
+        message: Option<&MessageDescriptor>,
+    ) -> Result<Self, String> {
+        check_outcomes(table, message)?;
+        let rules = parse_rules(table, general, message)?;
         let decode = table.get("decode");
         if let Some(key) = decode.filter(|key| key.value != "base64") {
             return Err(key.wrong("expected \"base64\""));
         }
-        let value = table.get("value").map(pointer).transpose()?;
+        let value = table.get("value").map(|key| condition::pointer(key, message)).transpose()?;
         Ok(Self { rules, value, is_base64: decode.is_some() })
     }
 
@@ -185,7 +106,7 @@ impl AnswerRules {
                 Reply::Error(ClientError::definite(answer.code(), answer.quoted()))
             }
             Some(Meaning::Redirect) => {
-                Reply::Redirect { to: answer.location.clone(), is_key_moving: false }
+                Reply::Redirect { to: self.leader_hint(answer), is_key_moving: false }
             }
             Some(Meaning::Mismatch) => Reply::Mismatch,
             Some(Meaning::Missing) if f == "cas" => Reply::Mismatch,
@@ -203,6 +124,13 @@ impl AnswerRules {
             return Reply::Mismatch;
         }
         self.reply("write", answer)
+    }
+
+    /// Returns the node that a redirect names, as the server has written it.
+    fn leader_hint(&self, answer: &Answer) -> Option<String> {
+        let matching = self.rules.iter().filter(|rule| rule.condition.holds(answer) == Some(true));
+        let mut places = matching.filter_map(|rule| rule.hint.as_ref());
+        places.find_map(|place| answer.text_at(place)).or_else(|| answer.location.clone())
     }
 
     /// Returns the meaning of the rule that decides, if the answer certainly has that meaning.
@@ -298,10 +226,12 @@ impl AnswerRules {
 }
 
 /// Checks that the `table` of an operation lists the outcomes that the operation needs, and no impossible outcome.
-fn check_outcomes(table: &ClientKey) -> Result<(), String> {
+fn check_outcomes(table: &ClientKey, message: Option<&MessageDescriptor>) -> Result<(), String> {
     let f = table.name.as_str();
     if f == "cas" {
-        table.require("mismatch", "409")?;
+        let example =
+            if message.is_some() { r#"{ at = "/swapped", equals = false }"# } else { "409" };
+        table.require("mismatch", example)?;
     }
     let impossible_outcomes = [
         ("missing", CREATING.contains(&f)),
@@ -316,8 +246,12 @@ fn check_outcomes(table: &ClientKey) -> Result<(), String> {
 }
 
 /// Returns the conditions of an operation with their meanings. Without the key `ok`, the
-/// `OK_STATUSES` mean success.
-fn parse_rules(table: &ClientKey, general: &ClientKey) -> Result<Vec<Rule>, String> {
+/// `OK_STATUSES` mean success, or the status OK of gRPC.
+fn parse_rules(
+    table: &ClientKey,
+    general: &ClientKey,
+    message: Option<&MessageDescriptor>,
+) -> Result<Vec<Rule>, String> {
     let mut rules: Vec<Rule> = Vec::new();
     for (key, meaning) in [
         (table.get("redirect"), Meaning::Redirect),
@@ -329,14 +263,18 @@ fn parse_rules(table: &ClientKey, general: &ClientKey) -> Result<Vec<Rule>, Stri
         (general.get("refused"), Meaning::Refused),
         (table.get("ok"), Meaning::Ok),
     ] {
-        let Some(key) = key else { continue };
-        let mut listed = Condition::parse_all(key)?;
-        listed.retain(|condition| rules.iter().all(|earlier| earlier.condition != *condition));
-        rules.extend(listed.into_iter().map(|condition| Rule::new(condition, meaning)));
+        for key in key.into_iter().flat_map(ClientKey::items) {
+            let condition = Condition::parse(key, message)?;
+            let hint = key.get(HINT_KEY).map(|key| condition::place(key, message)).transpose()?;
+            if rules.iter().all(|earlier| earlier.condition != condition) {
+                rules.push(Rule { hint, ..Rule::new(condition, meaning) });
+            }
+        }
     }
     if table.get("ok").is_none() {
-        let ok = |status| Rule::new(Condition { status, ..Condition::default() }, Meaning::Ok);
-        rules.extend(OK_STATUSES.map(ok));
+        let statuses = if message.is_some() { &[Answer::GRPC_OK][..] } else { &OK_STATUSES };
+        let ok = |status: &u16| Rule::new(Condition::of_status(*status), Meaning::Ok);
+        rules.extend(statuses.iter().map(ok));
     }
     Ok(rules)
 }

@@ -4,8 +4,10 @@ use super::super::super::file::client::ClientKey;
 use super::super::ProtocolSettings;
 use super::super::routing::{Call, Reply, unknown};
 use super::answer::AnswerRules;
+use super::connection::{Connection, describe_request};
+use super::grpc::Protos;
 use super::request::{self, RequestTemplate};
-use super::{Connection, TOO_LONG};
+use super::response::TOO_LONG;
 use crate::systems::connector::Connector;
 use history::value_text;
 use serde_json::{Map, Value, json};
@@ -33,11 +35,12 @@ impl Api {
     pub(super) fn parse(
         table: &ClientKey,
         settings: &ProtocolSettings<'_>,
+        protos: Option<&Protos>,
     ) -> Result<Self, String> {
         let mut offer = json!({});
         let mut kinds = BTreeMap::new();
         for kind in &table.children {
-            kinds.insert(kind.name.clone(), Kind::parse(kind, settings)?);
+            kinds.insert(kind.name.clone(), Kind::parse(kind, settings, protos)?);
             offer[&kind.name] = offer_of_kind(kind);
         }
         api::Offer::parse(&offer).map_err(|why| table.wrong(&why))?;
@@ -87,20 +90,28 @@ struct Kind {
 }
 
 impl Kind {
-    fn parse(table: &ClientKey, settings: &ProtocolSettings<'_>) -> Result<Self, String> {
-        let example = r#"{ method = "GET", path = "/lists/{object}", missing = 404 }"#;
+    fn parse(
+        table: &ClientKey,
+        settings: &ProtocolSettings<'_>,
+        protos: Option<&Protos>,
+    ) -> Result<Self, String> {
+        let example = match protos {
+            Some(_) => r#"{ method = "Lists/Get", json = '{"name": "{object}"}' }"#,
+            None => r#"{ method = "GET", path = "/lists/{object}", missing = 404 }"#,
+        };
         let read = table.require(api::READ, example)?;
         let mut kind = Self { requests: BTreeMap::new(), reads: Vec::new() };
         if read.children.iter().any(|part| part.get("method").is_some()) {
             for part in &read.children {
-                let endpoint = Endpoint::parse(part, READ_KEYS, settings)?;
+                let endpoint = Endpoint::parse(part, READ_KEYS, settings, protos)?;
                 kind.reads.push((Some(part.name.clone()), endpoint));
             }
         } else {
-            kind.reads.push((None, Endpoint::parse(read, READ_KEYS, settings)?));
+            kind.reads.push((None, Endpoint::parse(read, READ_KEYS, settings, protos)?));
         }
         for key in requests(table) {
-            kind.requests.insert(key.name.clone(), Endpoint::parse(key, REQUEST_KEYS, settings)?);
+            kind.requests
+                .insert(key.name.clone(), Endpoint::parse(key, REQUEST_KEYS, settings, protos)?);
         }
         Ok(kind)
     }
@@ -113,10 +124,7 @@ impl Kind {
     ) -> Result<Reply, String> {
         let mut state = Value::Null;
         for (field, endpoint) in &self.reads {
-            // A server may close the connection after each answer.
-            if connection.sender.ready().await.is_err() {
-                *connection = Connection::open(connector, connection.address).await?;
-            }
+            connection.reopen_if_closed(connector).await?;
             match (endpoint.read(connection, call).await?, field) {
                 (Reply::Missing, _) => {}
                 (Reply::Done(part), Some(field)) => state[field] = part,
@@ -140,12 +148,13 @@ impl Endpoint {
         table: &ClientKey,
         keys: &[&str],
         settings: &ProtocolSettings<'_>,
+        protos: Option<&Protos>,
     ) -> Result<Self, String> {
-        table.allow(&[request::KEYS, keys].concat())?;
+        table.allow(&[request::keys(protos), keys].concat())?;
         // A name such as `delete` does not have the meaning that it has in other workloads.
         let mut table = table.clone();
         table.name.clear();
-        let template = RequestTemplate::parse(&table, settings)?;
+        let template = RequestTemplate::parse(&table, settings, protos)?;
         let is_known = |name: &str| name == OBJECT || table.value["args"].get(name).is_some();
         if let Some(name) = template.fields().find(|name| !is_known(name)) {
             let known = "there are {object}, the names under `args`, the login and the variables";
@@ -161,7 +170,8 @@ impl Endpoint {
             Some(key) => key.value.as_bool().ok_or_else(|| key.wrong("expected true or false"))?,
             None => false,
         };
-        Ok(Self { template, rules: AnswerRules::parse(&table, settings.table)?, needs_sorting })
+        let rules = AnswerRules::parse(&table, settings.table, template.output().as_ref())?;
+        Ok(Self { template, rules, needs_sorting })
     }
 
     fn fill(&self, call: &Call<'_>) -> Result<hyper::Request<String>, String> {
@@ -178,7 +188,7 @@ impl Endpoint {
             Err(why) => return Ok(Reply::Error(ClientError::definite("not-sent", why))),
         };
         let shown = self.template.shown_headers();
-        let command = super::describe_request(&request, &shown);
+        let command = describe_request(&request, &shown);
         let answer = connection.ask(request, &shown).await?;
         let mut result = match self.rules.reply_to_change(&answer) {
             Reply::Done(_) => json!({}),

@@ -1,11 +1,17 @@
-//! HTTP/1.1, with a request and its possible answers for each operation in the file.
+//! HTTP/1.1 and gRPC, with a request and its possible answers for each operation in the file.
 //!
-//! `request` builds a request from its templates, `response` reads an answer, and `answer` says what it means. hyper
-//! only carries one request over one connection here: it has no pool, never retries, and follows no redirect.
-//! `versions` keeps what a `cas` needs from earlier answers. `api` has the requests of the workload of that name.
+//! `request` builds a request from its templates, `connection` carries it, and `response` reads the answer. `answer`
+//! says what that means, by the tests in `condition`. `versions` keeps what a `cas` needs from earlier answers. `api`
+//! has the requests of the workload of that name, and `probe` the request for a node's role.
+//!
+//! `grpc` turns a request with a body of JSON into a call, and the result into such an answer.
 
 mod answer;
 mod api;
+mod condition;
+mod connection;
+mod grpc;
+mod probe;
 mod request;
 mod response;
 mod versions;
@@ -13,26 +19,23 @@ mod versions;
 use super::super::file::client::ClientKey;
 use super::super::file::workloads::{DEFAULT_WORKLOADS, missing_operation};
 use super::open_writes::OpenWrites;
-use super::routing::{ANSWER_LIMIT_BYTES, Call, Reply, RoutingClient, Transport};
+use super::routing::{Call, Reply, RoutingClient, Transport};
 use super::{HostNames, Protocol, ProtocolSettings};
-use crate::recording::exchanges;
 use crate::systems::connector::{Connector, Preamble};
-use crate::systems::{ClientObservers, ClientProfile, ClientSettings};
+use crate::systems::{ClientObservers, ClientProfile, ClientSettings, NoProbe, Probe};
 use answer::AnswerRules;
 use api::Api;
-use http_body_util::{BodyExt, LengthLimitError, Limited};
-use hyper::client::conn::http1;
-use hyper::header::{HOST, HeaderName, IF_MATCH};
-use hyper::{HeaderMap, Method, Request};
-use hyper_util::rt::TokioIo;
+use connection::Connection;
+use grpc::Protos;
+use hyper::Request;
+use hyper::header::{HeaderName, IF_MATCH};
+use probe::{RequestProbe, RoleQuery};
 use records::values::exit::nearest;
 use request::RequestTemplate;
-use response::Answer;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::AbortHandle;
 use versions::{Version, Versions};
 use workloads::{ClientError, ExternalModel, KvClient};
 
@@ -43,33 +46,57 @@ const GENERAL_KEYS: [&str; 8] =
 const KV_OPERATIONS: [&str; 4] = ["read", "write", "cas", "delete"];
 /// How long a proxy gets to close a connection to a node that is down.
 const CLOSE_DELAY: Duration = Duration::from_millis(20);
-/// Why a connection is given up whose answer exceeds [`ANSWER_LIMIT_BYTES`].
-const TOO_LONG: &str = "length limit exceeded";
 
 /// Sets up `protocol = "http"`.
 pub(in crate::systems) fn create(
     settings: &ProtocolSettings<'_>,
 ) -> Result<Box<dyn Protocol>, String> {
+    create_with(settings, None)
+}
+
+/// Sets up `protocol = "grpc"`.
+pub(in crate::systems) fn create_grpc(
+    settings: &ProtocolSettings<'_>,
+) -> Result<Box<dyn Protocol>, String> {
+    let protos = Protos::compile(settings)?;
+    settings.lifecycle.proto_files.lock().clone_from(&protos.files);
+    create_with(settings, Some(&protos))
+}
+
+fn create_with(
+    settings: &ProtocolSettings<'_>,
+    protos: Option<&Protos>,
+) -> Result<Box<dyn Protocol>, String> {
     let table = settings.table;
-    let versions = Versions::parse(table)?;
-    let by_name = parse_operations(settings)?;
-    let api = api::table(table).map(|api| Api::parse(api, settings)).transpose()?;
+    let read = table.get("read").map(|read| parse_operation(read, settings, protos)).transpose()?;
+    let versions = Versions::parse(table, read.and_then(|(read, _)| read.output()).as_ref())?;
+    let by_name = parse_operations(settings, protos)?;
+    let api = api::table(table).map(|api| Api::parse(api, settings, protos)).transpose()?;
+    let role_query = probe::table(table).map(|probe| RoleQuery::parse(probe, settings, protos));
+    let role_query = role_query.transpose()?.map(Arc::new);
     let workloads = workloads(table, settings.workloads, &Vec::from_iter(by_name.keys().copied()))?;
-    let connector = settings.connector(Preamble::default())?;
+    let preamble = if protos.is_some() { Preamble::GRPC } else { Preamble::default() };
+    let connector = settings.connector(preamble)?;
     let operations = Arc::new(Operations::new(by_name, api, versions, connector));
     let hosts = Arc::clone(&settings.hosts);
-    Ok(Box::new(Http { operations, workloads, hosts }))
+    Ok(Box::new(Http { operations, role_query, workloads, hosts }))
 }
 
 fn parse_operations(
     settings: &ProtocolSettings<'_>,
+    protos: Option<&Protos>,
 ) -> Result<BTreeMap<&'static str, (RequestTemplate, AnswerRules)>, String> {
     let table = settings.table;
     let mut operations = BTreeMap::new();
-    let known = [&GENERAL_KEYS[..], &KV_OPERATIONS].concat();
+    let mut general = GENERAL_KEYS.to_vec();
+    if protos.is_some() {
+        general.extend(grpc::KEYS);
+    }
+    general.extend(probe::table(table).map(|probe| probe.name.as_str()));
+    let known = [&general[..], &KV_OPERATIONS].concat();
     let own_keys = table.children.iter().filter(|key| !known.contains(&key.name.as_str())).count();
     for key in &table.children {
-        if GENERAL_KEYS.contains(&key.name.as_str()) || Some(key) == api::table(table) {
+        if general.contains(&key.name.as_str()) || Some(key) == api::table(table) {
             continue;
         }
         // The functions of a model may resemble any key, as `refund` resembles `refused`.
@@ -85,17 +112,26 @@ fn parse_operations(
         if is_misspelt {
             return Err(key.unknown(&known));
         }
-        key.allow(&[request::KEYS, answer::KEYS, &[versions::KEY]].concat())?;
-        if let Some(version) = key.get(versions::KEY)
-            && key.name != "cas"
-        {
-            return Err(version.wrong("only a `cas` compares versions; move this key there"));
-        }
-        let described = (RequestTemplate::parse(key, settings)?, AnswerRules::parse(key, table)?);
         // A profile names its operations for as long as the process runs.
-        operations.insert(&*key.name.clone().leak(), described);
+        operations.insert(&*key.name.clone().leak(), parse_operation(key, settings, protos)?);
     }
     Ok(operations)
+}
+
+fn parse_operation(
+    table: &ClientKey,
+    settings: &ProtocolSettings<'_>,
+    protos: Option<&Protos>,
+) -> Result<(RequestTemplate, AnswerRules), String> {
+    table.allow(&[request::keys(protos), answer::KEYS, &[versions::KEY]].concat())?;
+    if let Some(version) = table.get(versions::KEY)
+        && table.name != "cas"
+    {
+        return Err(version.wrong("only a `cas` compares versions; move this key there"));
+    }
+    let request = RequestTemplate::parse(table, settings, protos)?;
+    let rules = AnswerRules::parse(table, settings.table, request.output().as_ref())?;
+    Ok((request, rules))
 }
 
 /// Returns the built-in workloads of a file, and checks that it describes their operations.
@@ -111,18 +147,21 @@ fn workloads(
     }
     workloads.retain(|name| *name != workloads::api::NAME);
     let has_own_operations = api.is_some() || described.iter().any(|f| !KV_OPERATIONS.contains(f));
+    let is_grpc = table.value["protocol"] == "grpc";
+    let example = if is_grpc { r#"json = '{"key": "{key}"}'"# } else { r#"path = "/kv/{key}""# };
     match missing_operation(&workloads, described) {
         None => Ok(workloads.into_iter().chain(api).collect()),
         // Such a file needs none of the default workloads.
         Some(_) if listed.is_none() && has_own_operations => Ok(Vec::from_iter(api)),
         Some(f) => Err(table.wrong(&format!(
-            "there is no `{f}`; write it like {f} = {{ method = \"…\", path = \"/kv/{{key}}\" }}"
+            "there is no `{f}`; write it like {f} = {{ method = \"…\", {example} }}"
         ))),
     }
 }
 
 struct Http {
     operations: Arc<Operations>,
+    role_query: Option<Arc<RoleQuery>>,
     workloads: Vec<&'static str>,
     hosts: Arc<HostNames>,
 }
@@ -158,76 +197,14 @@ impl Protocol for Http {
     }
 
     fn has_roles(&self) -> bool {
-        false
-    }
-}
-
-/// A connection to a server. Dropping it closes the socket.
-struct Connection {
-    sender: http1::SendRequest<String>,
-    driver: AbortHandle,
-    address: SocketAddr,
-    /// The default of the header `Host`.
-    host: String,
-}
-
-impl Connection {
-    async fn open(connector: &Connector, address: SocketAddr) -> Result<Self, String> {
-        let stream = connector.connect(address).await.map_err(|error| error.to_string())?;
-        let stream = TokioIo::new(stream);
-        let (sender, driver) = http1::handshake(stream).await.map_err(|error| error.to_string())?;
-        Ok(Self {
-            sender,
-            driver: tokio::spawn(driver).abort_handle(),
-            address,
-            host: connector.host(address),
-        })
+        self.role_query.is_some()
     }
 
-    /// Sends a request and reads its answer. Of their headers, only the `shown` ones are noted.
-    async fn ask(
-        &mut self,
-        mut request: Request<String>,
-        shown: &[HeaderName],
-    ) -> Result<Answer, String> {
-        let host = self.host.parse().map_err(|_| "no valid host".to_owned())?;
-        request.headers_mut().entry(HOST).or_insert(host);
-        let is_head = request.method() == Method::HEAD;
-        exchanges::sent(|| describe_request(&request, shown));
-        let answered = self.sender.send_request(request).await;
-        let (head, body) = answered.map_err(|error| error.to_string())?.into_parts();
-        let body = Limited::new(body, ANSWER_LIMIT_BYTES).collect().await;
-        if body.as_ref().is_err_and(|error| error.is::<LengthLimitError>()) {
-            return Err(TOO_LONG.to_owned());
-        }
-        let body = body.map_err(|error| error.to_string())?.to_bytes();
-        let answer = Answer::new(&head, &body, is_head);
-        exchanges::received(|| {
-            let body = answer.text.clone().unwrap_or_else(|| answer.quoted());
-            format!("{} {}{body}", head.status, describe_headers(&head.headers, shown))
-        });
-        Ok(answer)
+    fn probe(&self, address: SocketAddr) -> Box<dyn Probe> {
+        let Some(query) = self.role_query.clone() else { return Box::new(NoProbe) };
+        let connector = self.operations.connector.clone();
+        Box::new(RequestProbe { query, connector, address, idle: None })
     }
-}
-
-impl Drop for Connection {
-    fn drop(&mut self) {
-        self.driver.abort();
-    }
-}
-
-fn describe_request(request: &Request<String>, shown: &[HeaderName]) -> String {
-    let headers = describe_headers(request.headers(), shown);
-    format!("{} {} {headers}{}", request.method(), request.uri(), request.body())
-}
-
-fn describe_headers(headers: &HeaderMap, shown: &[HeaderName]) -> String {
-    let mut parts = Vec::new();
-    for (name, value) in headers.iter().filter(|(name, _)| shown.contains(name)) {
-        parts.push(format!("[{name}: {}] ", String::from_utf8_lossy(value.as_bytes())));
-    }
-    parts.sort();
-    parts.concat()
 }
 
 /// The operations of a file.
@@ -288,12 +265,14 @@ impl Transport for Operations {
             return Connection::open(&self.connector, address).await;
         }
         tokio::time::sleep(CLOSE_DELAY.min(call.limit / 2)).await;
-        connection.sender.ready().await.map_err(|_| "the connection was closed")?;
+        if !connection.is_open().await {
+            return Err("the connection was closed".to_owned());
+        }
         Ok(connection)
     }
 
     async fn is_open(connection: &mut Connection) -> bool {
-        connection.sender.ready().await.is_ok()
+        connection.is_open().await
     }
 
     fn compares_versions(&self) -> bool {

@@ -4,21 +4,21 @@ use super::super::super::file::client::ClientKey;
 use super::super::super::template::{self, Piece};
 use super::super::ProtocolSettings;
 use super::super::routing::Call;
+use super::grpc::{EncodedCall, Protos, fields};
 use super::versions::{self, Version};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use history::value_text;
 use hyper::header::{
     ACCEPT_ENCODING, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HeaderName, HeaderValue,
-    USER_AGENT,
+    TE, USER_AGENT,
 };
 use hyper::http::uri::PathAndQuery;
 use hyper::{Method, Request};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use prost_reflect::{MessageDescriptor, MethodDescriptor};
 use serde_json::Value;
 use std::collections::HashMap;
 
-/// The keys of an operation that describe its request.
-pub(super) const KEYS: &[&str] = &["method", "path", "headers", "body", "json", "form"];
 /// The keys that give a body, each with its escaping and its content type.
 const BODIES: [(&str, Escape, &str); 3] = [
     ("body", Escape::None, "text/plain"),
@@ -27,6 +27,14 @@ const BODIES: [(&str, Escape, &str); 3] = [
 ];
 /// The characters that may have a meaning in a path, a query or a form.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+/// Returns the keys of an operation that describe its request. Only gRPC has `protos`.
+pub(super) fn keys(protos: Option<&Protos>) -> &'static [&'static str] {
+    match protos {
+        Some(_) => &["method", "headers", "json"],
+        None => &["method", "path", "headers", "body", "json", "form"],
+    }
+}
 
 /// How a value is written into a text.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -194,6 +202,8 @@ pub(super) struct RequestTemplate {
     path: Template,
     headers: HashMap<HeaderName, Template>,
     body: Option<Template>,
+    /// The method of gRPC. The body is then its message in JSON.
+    rpc: Option<MethodDescriptor>,
 }
 
 impl RequestTemplate {
@@ -201,14 +211,53 @@ impl RequestTemplate {
     pub(super) fn parse(
         table: &ClientKey,
         settings: &ProtocolSettings<'_>,
+        protos: Option<&Protos>,
     ) -> Result<Self, String> {
-        let method = parse_method(table)?;
-        let path = parse_path(table, settings)?;
-        let mut request = Self { method, path, headers: default_headers(settings), body: None };
-        request.read_body(table, settings)?;
+        let mut request = match protos {
+            Some(protos) => Self::parse_grpc(table, settings, protos)?,
+            None => Self::parse_http(table, settings)?,
+        };
         request.read_headers(table, settings)?;
         request.check_sends_version(table)?;
         Ok(request)
+    }
+
+    fn parse_http(table: &ClientKey, settings: &ProtocolSettings<'_>) -> Result<Self, String> {
+        let method = parse_method(table)?;
+        let path = parse_path(table, settings)?;
+        let headers = default_headers(settings);
+        let mut request = Self { method, path, headers, body: None, rpc: None };
+        request.read_body(table, settings)?;
+        Ok(request)
+    }
+
+    fn parse_grpc(
+        table: &ClientKey,
+        settings: &ProtocolSettings<'_>,
+        protos: &Protos,
+    ) -> Result<Self, String> {
+        let rpc = protos.method(table.require("method", "\"KV/Put\"")?)?;
+        let path = Template::constant(format!("/{}", Protos::wire_name(&rpc)));
+        let headers = default_headers(settings);
+        let mut request = Self { method: Method::POST, path, headers, body: None, rpc: None };
+        request.read_body(table, settings)?;
+        let body = request.body.get_or_insert_with(|| Template::constant("{}".to_owned()));
+        let sample = body.fill(&|_| Some(fields::PLACEHOLDER.into()))?;
+        let key = table.get("json").unwrap_or(table);
+        fields::check_request(&rpc.input(), &sample).map_err(|why| key.wrong(&why))?;
+        for (name, value) in [
+            (CONTENT_TYPE, "application/grpc"),
+            (TE, "trailers"),
+            (HeaderName::from_static("grpc-accept-encoding"), "identity"),
+        ] {
+            request.headers.insert(name, Template::constant(value.to_owned()));
+        }
+        Ok(Self { rpc: Some(rpc), ..request })
+    }
+
+    /// Returns the message that a method of gRPC answers with.
+    pub(super) fn output(&self) -> Option<MessageDescriptor> {
+        self.rpc.as_ref().map(MethodDescriptor::output)
     }
 
     /// Sets the body and its content type, if the `table` of the operation has a body.
@@ -303,12 +352,23 @@ impl RequestTemplate {
             // A placeholder such as `{0}` is an item of a list.
             (_, value) => value.get(name.parse::<usize>().ok()?).cloned(),
         };
-        let mut request = Request::builder().method(&self.method).uri(self.path.fill(&field)?);
+        self.build(&field)
+    }
+
+    /// Builds the request with the value that `field` returns for each placeholder.
+    pub(super) fn build(
+        &self,
+        field: &dyn Fn(&str) -> Option<Value>,
+    ) -> Result<Request<String>, String> {
+        let mut request = Request::builder().method(&self.method).uri(self.path.fill(field)?);
         for (name, value) in &self.headers {
-            request = request.header(name, value.fill(&field)?);
+            request = request.header(name, value.fill(field)?);
         }
-        let body = self.body.as_ref().map(|body| body.fill(&field)).transpose()?;
+        let body = self.body.as_ref().map(|body| body.fill(field)).transpose()?;
         let body = body.unwrap_or_default();
+        if let Some(rpc) = &self.rpc {
+            request = request.extension(EncodedCall::new(rpc, &body)?);
+        }
         // hyper states no length for an empty body, but a server may demand one (RFC 9110, 8.6).
         let expects_body = !self.method.is_safe() && self.method != Method::DELETE;
         if expects_body && body.is_empty() && !self.headers.contains_key(&CONTENT_LENGTH) {

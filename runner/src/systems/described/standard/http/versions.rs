@@ -9,9 +9,11 @@
 use super::super::super::file::client::ClientKey;
 use super::super::results;
 use super::super::routing::{Call, Reply};
+use super::condition;
 use super::response::Answer;
 use hyper::header::HeaderName;
 use parking_lot::Mutex;
+use prost_reflect::MessageDescriptor;
 use serde_json::{Map, Value};
 use std::collections::VecDeque;
 use workloads::ClientError;
@@ -42,8 +44,11 @@ pub(super) struct Versions {
 }
 
 impl Versions {
-    /// Reads `cas.version` in the table `client`.
-    pub(super) fn parse(client: &ClientKey) -> Result<Option<Self>, String> {
+    /// Reads `cas.version` in the table `client`. For gRPC, `message` is what a read returns.
+    pub(super) fn parse(
+        client: &ClientKey,
+        message: Option<&MessageDescriptor>,
+    ) -> Result<Option<Self>, String> {
         let Some(table) = client.get("cas").and_then(|cas| cas.get(KEY)) else { return Ok(None) };
         client.require("read", r#"{ method = "GET", path = "/kv/{key}" }"#)?;
         if !table.value.is_object() || table.children.is_empty() {
@@ -54,12 +59,7 @@ impl Versions {
             if ["key", "from", "to"].contains(&part.name.as_str()) {
                 return Err(part.wrong("a `cas` has this placeholder already; choose another name"));
             }
-            let place = part.text()?;
-            if !place.starts_with('/') && place.parse::<HeaderName>().is_err() {
-                let why = r#"expected a header or a JSON pointer, such as "ETag" or "/0/index""#;
-                return Err(part.wrong(why));
-            }
-            places.push((part.name.clone(), place.to_owned()));
+            places.push((part.name.clone(), condition::place(part, message)?));
         }
         Ok(Some(Self { places, entries: Mutex::default(), reuse: Mutex::default() }))
     }
@@ -97,11 +97,12 @@ impl Versions {
         self.places.iter().filter_map(|(_, place)| place.parse().ok())
     }
 
-    /// Collects the parts of the version from an answer. Fails if a part is missing.
+    /// Collects the parts of the version from an answer. Fails if a part is missing or empty, because a store may take
+    /// an empty version for no condition.
     fn version_in(&self, answer: &Answer) -> Result<Version, ClientError> {
         let mut version = Version::new();
         for (name, place) in &self.places {
-            let Some(part) = part_at(place, answer) else {
+            let Some(part) = answer.part_at(place) else {
                 let why = format!("no `{place}` for `cas.version.{name}`; {}", answer.quoted());
                 return Err(ClientError::wrong_answer(why));
             };
@@ -125,15 +126,4 @@ impl Versions {
         let found = of_key.find(|entry| Some(&entry.value) == cas.expected());
         found.map(|entry| entry.version.clone()).ok_or(Reply::Conflict)
     }
-}
-
-/// Returns a number or a text. An empty text is no version, because a store may take it for no condition.
-fn part_at(place: &str, answer: &Answer) -> Option<Value> {
-    let part = if place.starts_with('/') {
-        answer.json.as_ref()?.pointer(place)?.clone()
-    } else {
-        Value::from(answer.headers.get(place)?.to_str().ok()?)
-    };
-    let is_version = part.is_number() || part.as_str().is_some_and(|text| !text.is_empty());
-    is_version.then_some(part)
 }

@@ -4,7 +4,7 @@
 
 use super::servers::Server;
 use super::tls::Identity;
-use super::{PATIENCE, TestClient, load, versions};
+use super::{PATIENCE, TestClient, grpc, load, versions};
 use crate::systems::SharedSystem;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -168,6 +168,13 @@ const HTTP: &str = "[client]\nprotocol = 'http'\nrefused = 503\nread = { method 
 async fn a_cut_write_over_http_never_fails_wrongly_and_is_sent_once() {
     let server = || Server::http("HTTP/1.1 200 OK\r\ncontent-length: 4\r\n\r\ntrue");
     Case::write(HTTP, server, "PUT").check().await;
+}
+
+/// The file lists as refusals the statuses that gRPC libraries make up for a broken connection.
+#[tokio::test]
+async fn a_cut_write_over_grpc_never_fails_wrongly_and_is_sent_once() {
+    let server = || Server::grpc(Some(b"\x10\x01"), "0");
+    Case::write(&[grpc::STORE, grpc::READ].concat(), server, "/test.KV/Call").check().await;
 }
 
 #[tokio::test]

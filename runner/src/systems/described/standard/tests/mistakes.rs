@@ -1,6 +1,6 @@
 //! Tests of what a protocol adds to a system, and of the error for each mistake in the table `client`.
 
-use super::load;
+use super::{grpc, load};
 use history::NodeId;
 use records::values::secrets::{arguments, masked};
 
@@ -9,7 +9,7 @@ fn a_mistake_is_told_with_its_line_its_key_and_a_remedy() {
     let mut cases = include_str!("mistakes.txt").lines();
     while let Some((keys, expected)) = cases.next().zip(cases.next()) {
         let http = "[client]; protocol = 'http'; write = { method = 'PUT', path = '/' };";
-        let keys = keys.replace("HTTP;", http).replace("; ", "\n");
+        let keys = keys.replace("GRPC; ", grpc::STORE).replace("HTTP;", http).replace("; ", "\n");
         let message = load(&keys, &[]).err().expect(&keys).message;
         assert!(message.ends_with(expected.trim()), "{keys}\n{message}");
     }

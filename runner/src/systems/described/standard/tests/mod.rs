@@ -1,6 +1,7 @@
 //! Tests the built-in clients as a file sets them up, against servers on loopback.
 
 mod cuts;
+mod grpc;
 mod http;
 mod mistakes;
 mod redis;

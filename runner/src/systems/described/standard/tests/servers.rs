@@ -72,6 +72,12 @@ impl Server {
         Self::start(move |stream, requests| serve_http(stream, requests, answer.clone()))
     }
 
+    /// Gives all calls this message and status. Without a message, the answer has only headers.
+    pub(super) fn grpc(message: Option<&[u8]>, status: &'static str) -> Self {
+        let frame = message.map(|bytes| [&[0, 0, 0, 0, bytes.len() as u8], bytes].concat());
+        Self::start(move |stream, requests| serve_grpc(stream, requests, frame.clone(), status))
+    }
+
     /// Confirms every statement, and returns no rows.
     #[cfg(feature = "postgres")]
     pub(super) fn postgres() -> Self {
@@ -180,6 +186,30 @@ async fn serve_http(mut stream: Stream, requests: Requests, answer: Vec<u8>) -> 
             return Ok(());
         }
     }
+}
+
+async fn serve_grpc(
+    stream: Stream,
+    requests: Requests,
+    frame: Option<Vec<u8>>,
+    status: &'static str,
+) -> io::Result<()> {
+    let mut connection = h2::server::handshake(stream).await.map_err(io::Error::other)?;
+    while let Some(Ok((mut request, mut sender))) = connection.accept().await {
+        let requests = Arc::clone(&requests);
+        let frame = frame.clone();
+        tokio::spawn(async move {
+            let body = request.body_mut().data().await?.ok()?;
+            requests.lock().push(format!("{} {}", request.uri().path(), body[5..].escape_ascii()));
+            let end = Response::builder().header("grpc-status", status);
+            let end = end.header("grpc-message", "no%20leader").body(()).unwrap();
+            let Some(frame) = frame else { return sender.send_response(end, true).ok().map(drop) };
+            let mut stream = sender.send_response(Response::new(()), false).ok()?;
+            stream.send_data(frame.into(), false).ok()?;
+            stream.send_trailers(end.headers().clone()).ok()
+        });
+    }
+    Ok(())
 }
 
 #[cfg(feature = "postgres")]

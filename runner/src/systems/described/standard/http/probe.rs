@@ -1,0 +1,99 @@
+//! The table `client.probe`: a request that asks a node for its role.
+
+use super::super::super::file::client::ClientKey;
+use super::super::ProtocolSettings;
+use super::condition::{self, Condition};
+use super::connection::Connection;
+use super::grpc::Protos;
+use super::request::{self, RequestTemplate};
+use super::response::Answer;
+use crate::systems::connector::Connector;
+use crate::systems::{NodeStatus, Probe, Role};
+use hyper::Request;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use workloads::BoxFuture;
+
+const KEYS: &[&str] = &["leader", "candidate", "term"];
+
+/// Returns the table `client.probe`. Without any of the [`KEYS`], it is the function `probe` of a model.
+pub(super) fn table(client: &ClientKey) -> Option<&ClientKey> {
+    client.get("probe").filter(|table| KEYS.iter().any(|key| table.get(key).is_some()))
+}
+
+/// The request of a probe, and how its answer is read.
+pub(super) struct RoleQuery {
+    request: Request<String>,
+    /// Any other success comes from a follower.
+    roles: Vec<(Condition, Role)>,
+    term: Option<String>,
+}
+
+impl RoleQuery {
+    pub(super) fn parse(
+        table: &ClientKey,
+        settings: &ProtocolSettings<'_>,
+        protos: Option<&Protos>,
+    ) -> Result<Self, String> {
+        table.allow(&[request::keys(protos), KEYS].concat())?;
+        table.require("leader", r#"{ at = "/role", equals = "LEADER" }"#)?;
+        let template = RequestTemplate::parse(table, settings, protos)?;
+        let message = template.output();
+        let mut roles = Vec::new();
+        for (name, role) in [("candidate", Role::Candidate), ("leader", Role::Leader)] {
+            for key in table.get(name).into_iter().flat_map(ClientKey::items) {
+                roles.push((Condition::parse(key, message.as_ref())?, role));
+            }
+        }
+        let term = table.get("term").map(|key| condition::place(key, message.as_ref()));
+        let request = template.build(&|_| None).map_err(|why| table.wrong(&why))?;
+        Ok(Self { request, roles, term: term.transpose()? })
+    }
+
+    fn role(&self, answer: &Answer) -> Option<Role> {
+        for (condition, role) in &self.roles {
+            if condition.holds(answer)? {
+                return Some(*role);
+            }
+        }
+        (answer.status == Answer::GRPC_OK || answer.status == 200).then_some(Role::Follower)
+    }
+
+    fn term(&self, answer: &Answer) -> Option<u64> {
+        let Some(place) = &self.term else { return Some(0) };
+        answer.text_at(place)?.parse().ok()
+    }
+}
+
+/// Asks one node for its role.
+pub(super) struct RequestProbe {
+    pub(super) query: Arc<RoleQuery>,
+    pub(super) connector: Connector,
+    pub(super) address: SocketAddr,
+    pub(super) idle: Option<Connection>,
+}
+
+impl RequestProbe {
+    async fn ask(&mut self) -> Result<NodeStatus, String> {
+        let mut connection = match self.idle.take() {
+            Some(connection) => connection,
+            None => Connection::open(&self.connector, self.address).await?,
+        };
+        connection.reopen_if_closed(&self.connector).await?;
+        let answer = connection.ask(self.query.request.clone(), &[]).await?;
+        self.idle = Some(connection);
+        let lacks =
+            |what| format!("the probe got no {what}: {}, {}", answer.code(), answer.quoted());
+        let role = self.query.role(&answer).ok_or_else(|| lacks("role"))?;
+        Ok(NodeStatus::of(role, self.query.term(&answer).ok_or_else(|| lacks("term"))?))
+    }
+}
+
+impl Probe for RequestProbe {
+    fn status<'a>(&'a mut self, limit: Duration) -> BoxFuture<'a, Result<NodeStatus, String>> {
+        Box::pin(async move {
+            tokio::time::timeout(limit, self.ask()).await.map_err(|_| "no answer in time")?
+        })
+    }
+}
