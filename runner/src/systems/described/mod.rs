@@ -247,7 +247,8 @@ impl DescribedSystem {
         let nodes = &mut self.profile.nodes;
         nodes.is_main_probe_built_in =
             protocol.has_roles() && main.probe.is_none() && main.ports.client.is_some();
-        nodes.may_have_replicas = nodes.is_main_probe_built_in;
+        // A probe that the file describes may also show spares and witnesses.
+        nodes.may_have_replicas = nodes.is_main_probe_built_in && table.get("probe").is_none();
         nodes.has_leaders |= nodes.is_main_probe_built_in && !self.profile.is_leaderless;
         if let Some(main_kind) = nodes.kinds.first_mut() {
             main_kind.has_probe = nodes.has_leaders;
