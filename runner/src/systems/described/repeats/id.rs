@@ -31,6 +31,15 @@ impl RequestId {
         Self { client, number: NEXT.fetch_add(1, Ordering::Relaxed), version: OnceLock::new() }
     }
 
+    /// Returns the value of a placeholder.
+    pub(in super::super) fn get(&self, name: &str) -> Option<Value> {
+        match name {
+            CLIENT => Some(self.client.clone()),
+            NUMBER => Some(self.number.into()),
+            _ => None,
+        }
+    }
+
     /// Creates the id of the only request of a new client.
     pub(in super::super) fn of_new_client() -> Self {
         Self::new(new_client_id())

@@ -9,6 +9,7 @@ use super::grpc::Protos;
 use super::request::{self, RequestTemplate};
 use super::response::TOO_LONG;
 use crate::systems::connector::Connector;
+use crate::systems::described::repeats::{NUMBER, RequestId};
 use history::value_text;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -47,6 +48,29 @@ impl Api {
         Ok(Self { offer, kinds })
     }
 
+    fn kind(&self, call: &Call<'_>) -> Option<&Kind> {
+        self.kinds.get(call.value["kind"].as_str()?)
+    }
+
+    fn request(&self, call: &Call<'_>) -> Option<&Endpoint> {
+        self.kind(call)?.requests.get(call.value["name"].as_str()?)
+    }
+
+    /// Returns whether some change carries its number.
+    pub(super) fn sends_ids(&self) -> bool {
+        let mut requests = self.kinds.values().flat_map(|kind| kind.requests.values());
+        requests.any(|request| request.template.ids.contains(&NUMBER))
+    }
+
+    /// Returns whether a request for `call` has the id of this name.
+    pub(super) fn sends_id(&self, call: &Call<'_>, name: &str) -> bool {
+        let has_id = |endpoint: &Endpoint| endpoint.template.ids.contains(&name);
+        match (call.f, self.kind(call)) {
+            (api::READ, Some(kind)) => kind.reads.iter().any(|(_, read)| has_id(read)),
+            _ => self.request(call).is_some_and(has_id),
+        }
+    }
+
     /// Performs an operation. `Err` means that the connection failed.
     pub(super) async fn send(
         &self,
@@ -54,10 +78,7 @@ impl Api {
         connector: &Connector,
         call: &Call<'_>,
     ) -> Result<Reply, String> {
-        let text = |field: &str| call.value[field].as_str().unwrap_or_default();
-        let kind = self.kinds.get(text("kind"));
-        let request = kind.and_then(|kind| kind.requests.get(text("name")));
-        match (call.f, kind, request) {
+        match (call.f, self.kind(call), self.request(call)) {
             (api::OFFER, ..) => Ok(Reply::Done(self.offer.clone())),
             (api::READ, Some(kind), _) => kind.read(connection, connector, call).await,
             (api::REQUEST, _, Some(request)) => request.change(connection, call).await,
@@ -125,7 +146,8 @@ impl Kind {
         let mut state = Value::Null;
         for (field, endpoint) in &self.reads {
             connection.reopen_if_closed(connector).await?;
-            match (endpoint.read(connection, call).await?, field) {
+            let id = RequestId::new(call.id.client.clone());
+            match (endpoint.read(connection, &Call { id: &id, ..*call }).await?, field) {
                 (Reply::Missing, _) => {}
                 (Reply::Done(part), Some(field)) => state[field] = part,
                 (reply, _) => return Ok(reply),
@@ -155,9 +177,13 @@ impl Endpoint {
         let mut table = table.clone();
         table.name.clear();
         let template = RequestTemplate::parse(&table, settings, protos)?;
-        let is_known = |name: &str| name == OBJECT || table.value["args"].get(name).is_some();
+        let is_known = |name: &str| {
+            name == OBJECT
+                || template.ids.contains(&name)
+                || table.value["args"].get(name).is_some()
+        };
         if let Some(name) = template.fields().find(|name| !is_known(name)) {
-            let known = "there are {object}, the names under `args`, the login and the variables";
+            let known = "there are {object}, {client}, {id}, the names under `args`, the login and the variables";
             return Err(table.wrong(&format!("unknown name `{{{name}}}`; {known}")));
         }
         let pools = table.value["args"].to_string();
@@ -192,6 +218,10 @@ impl Endpoint {
         let answer = connection.ask(request, &shown).await?;
         let mut result = match self.rules.reply_to_change(&answer) {
             Reply::Done(_) => json!({}),
+            // The store may have rejected the request for being a repeat.
+            Reply::Mismatch if call.is_repeat => {
+                return Ok(Reply::Error(ClientError::definite(answer.code(), answer.quoted())));
+            }
             Reply::Mismatch => api::rejected(answer.code()),
             other => return Ok(other),
         };

@@ -18,8 +18,9 @@ mod versions;
 
 use super::super::file::client::ClientKey;
 use super::super::file::workloads::{DEFAULT_WORKLOADS, missing_operation};
+use super::super::repeats::{NUMBER, RequestId};
 use super::open_writes::OpenWrites;
-use super::routing::{Call, Reply, RoutingClient, Transport};
+use super::routing::{CLIENT_ID, Call, Reply, RoutingClient, Transport};
 use super::{HostNames, Protocol, ProtocolSettings};
 use crate::systems::connector::{Connector, Preamble};
 use crate::systems::{ClientObservers, ClientProfile, ClientSettings, NoProbe, Probe};
@@ -74,7 +75,7 @@ fn create_with(
     let api = api::table(table).map(|api| Api::parse(api, settings, protos)).transpose()?;
     let role_query = probe::table(table).map(|probe| RoleQuery::parse(probe, settings, protos));
     let role_query = role_query.transpose()?.map(Arc::new);
-    let workloads = workloads(table, settings.workloads, &Vec::from_iter(by_name.keys().copied()))?;
+    let workloads = workloads(table, settings.workloads, &functions(&by_name))?;
     let preamble = if protos.is_some() { Preamble::GRPC } else { Preamble::default() };
     let connector = settings.connector(preamble)?;
     let operations = Arc::new(Operations::new(by_name, api, versions, connector));
@@ -134,6 +135,11 @@ fn parse_operation(
     Ok((request, rules))
 }
 
+/// Returns the described functions that a workload may invoke.
+fn functions<T>(by_name: &BTreeMap<&'static str, T>) -> Vec<&'static str> {
+    by_name.keys().copied().filter(|f| *f != CLIENT_ID).collect()
+}
+
 /// Returns the built-in workloads of a file, and checks that it describes their operations.
 fn workloads(
     table: &ClientKey,
@@ -168,7 +174,7 @@ struct Http {
 
 impl Protocol for Http {
     fn clients(&self) -> ClientProfile {
-        let described = Vec::from_iter(self.operations.by_name.keys().copied());
+        let described = functions(&self.operations.by_name);
         let mut operations = described.clone();
         if self.operations.api.is_some() {
             operations.extend([
@@ -194,6 +200,13 @@ impl Protocol for Http {
             versions.clear();
         }
         Box::new(RoutingClient::new(&self.operations, &self.hosts, settings, observers))
+    }
+
+    fn sends_ids(&self) -> bool {
+        let mut changes =
+            self.operations.by_name.iter().filter(|(f, _)| !["read", CLIENT_ID].contains(f));
+        changes.any(|(_, (request, _))| request.ids.contains(&NUMBER))
+            || self.operations.api.as_ref().is_some_and(Api::sends_ids)
     }
 
     fn has_roles(&self) -> bool {
@@ -241,7 +254,9 @@ impl Operations {
             return None;
         }
         let (template, _) = self.by_name.get("read")?;
-        template.fill(call, &Version::new()).ok()
+        // After a higher number of the same client, a store would take `call` for a repeat.
+        let id = RequestId::of_new_client();
+        template.fill(&Call { id: &id, ..*call }, &Version::new()).ok()
     }
 }
 
@@ -279,6 +294,19 @@ impl Transport for Operations {
         self.versions.is_some()
     }
 
+    fn sends_id(&self, call: &Call<'_>, name: &str) -> bool {
+        if call.workload == workloads::api::NAME {
+            return self.api.as_ref().is_some_and(|api| api.sends_id(call, name));
+        }
+        let is_argument = call.value.get(name).is_some();
+        !is_argument
+            && self.by_name.get(call.f).is_some_and(|(request, _)| request.ids.contains(&name))
+    }
+
+    fn assigns_client_ids(&self) -> bool {
+        self.by_name.contains_key(CLIENT_ID)
+    }
+
     fn open_writes(&self) -> Option<&OpenWrites> {
         self.open_writes.as_ref()
     }
@@ -288,6 +316,7 @@ impl Transport for Operations {
     async fn send(&self, connection: &mut Connection, call: &Call<'_>) -> Result<Reply, String> {
         if let Some(api) = &self.api
             && call.workload == workloads::api::NAME
+            && call.f != CLIENT_ID
         {
             return api.send(connection, &self.connector, call).await;
         }

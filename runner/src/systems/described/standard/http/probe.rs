@@ -8,8 +8,8 @@ use super::grpc::Protos;
 use super::request::{self, RequestTemplate};
 use super::response::Answer;
 use crate::systems::connector::Connector;
+use crate::systems::described::repeats::RequestId;
 use crate::systems::{NodeStatus, Probe, Role};
-use hyper::Request;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub(super) fn table(client: &ClientKey) -> Option<&ClientKey> {
 
 /// The request of a probe, and how its answer is read.
 pub(super) struct RoleQuery {
-    request: Request<String>,
+    template: RequestTemplate,
     /// Any other success comes from a follower.
     roles: Vec<(Condition, Role)>,
     term: Option<String>,
@@ -47,8 +47,9 @@ impl RoleQuery {
             }
         }
         let term = table.get("term").map(|key| condition::place(key, message.as_ref()));
-        let request = template.build(&|_| None).map_err(|why| table.wrong(&why))?;
-        Ok(Self { request, roles, term: term.transpose()? })
+        let id = RequestId::of_new_client();
+        template.build(&|name| id.get(name)).map_err(|why| table.wrong(&why))?;
+        Ok(Self { template, roles, term: term.transpose()? })
     }
 
     fn role(&self, answer: &Answer) -> Option<Role> {
@@ -81,7 +82,9 @@ impl RequestProbe {
             None => Connection::open(&self.connector, self.address).await?,
         };
         connection.reopen_if_closed(&self.connector).await?;
-        let answer = connection.ask(self.query.request.clone(), &[]).await?;
+        let id = RequestId::of_new_client();
+        let request = self.query.template.build(&|name| id.get(name))?;
+        let answer = connection.ask(request, &[]).await?;
         self.idle = Some(connection);
         let lacks =
             |what| format!("the probe got no {what}: {}, {}", answer.code(), answer.quoted());

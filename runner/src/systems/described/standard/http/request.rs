@@ -1,6 +1,7 @@
 //! The request of an operation: texts with placeholders, each escaped for the place where it stands.
 
 use super::super::super::file::client::ClientKey;
+use super::super::super::repeats::{CLIENT, NUMBER};
 use super::super::super::template::{self, Piece};
 use super::super::ProtocolSettings;
 use super::super::routing::Call;
@@ -166,8 +167,7 @@ fn placeholder(
     };
     let field = Part::Field { name: name.to_owned(), is_base64, escape };
     let known_fields = fields.unwrap_or(&["key", "value"]);
-    let is_under = |table: &str| operation.value[table].get(name).is_some();
-    if known_fields.contains(&name) || is_under(versions::KEY) || is_under("args") {
+    if known_fields.contains(&name) || is_declared(name, operation) {
         return Ok(field);
     }
     if let Some(text) = login {
@@ -177,13 +177,18 @@ fn placeholder(
         return Ok(Part::Text(text.clone()));
     }
     let may_be_other_field = fields.is_none() && !name.contains(':');
-    if may_be_other_field {
+    if may_be_other_field || [CLIENT, NUMBER].contains(&name) {
         return Ok(field);
     }
     Err(key.wrong(&format!(
-        "unknown name `{{{written}}}`; here there are {{{}}}, also as in {{key:base64}}, the login and the variables",
+        "unknown name `{{{written}}}`; here there are {{{}}}, {{client}}, {{id}}, also as in {{key:base64}}, the login and the variables",
         known_fields.join("}, {")
     )))
+}
+
+/// Returns whether the table of an operation defines a placeholder.
+fn is_declared(name: &str, operation: &ClientKey) -> bool {
+    [versions::KEY, "args"].iter().any(|table| operation.value[table].get(name).is_some())
 }
 
 /// Returns the fields of an operation, or `None` if they are known only when it is invoked.
@@ -204,6 +209,8 @@ pub(super) struct RequestTemplate {
     body: Option<Template>,
     /// The method of gRPC. The body is then its message in JSON.
     rpc: Option<MethodDescriptor>,
+    /// The placeholders for ids that the request has, and that the file gives no other meaning.
+    pub(super) ids: Vec<&'static str>,
 }
 
 impl RequestTemplate {
@@ -219,6 +226,11 @@ impl RequestTemplate {
         };
         request.read_headers(table, settings)?;
         request.check_sends_version(table)?;
+        for name in [CLIENT, NUMBER] {
+            if request.fields().any(|field| field == name) && !is_declared(name, table) {
+                request.ids.push(name);
+            }
+        }
         Ok(request)
     }
 
@@ -226,7 +238,7 @@ impl RequestTemplate {
         let method = parse_method(table)?;
         let path = parse_path(table, settings)?;
         let headers = default_headers(settings);
-        let mut request = Self { method, path, headers, body: None, rpc: None };
+        let mut request = Self { method, path, headers, body: None, rpc: None, ids: Vec::new() };
         request.read_body(table, settings)?;
         Ok(request)
     }
@@ -239,7 +251,8 @@ impl RequestTemplate {
         let rpc = protos.method(table.require("method", "\"KV/Put\"")?)?;
         let path = Template::constant(format!("/{}", Protos::wire_name(&rpc)));
         let headers = default_headers(settings);
-        let mut request = Self { method: Method::POST, path, headers, body: None, rpc: None };
+        let mut request =
+            Self { method: Method::POST, path, headers, body: None, rpc: None, ids: Vec::new() };
         request.read_body(table, settings)?;
         let body = request.body.get_or_insert_with(|| Template::constant("{}".to_owned()));
         let sample = body.fill(&|_| Some(fields::PLACEHOLDER.into()))?;
@@ -335,7 +348,7 @@ impl RequestTemplate {
         shown
     }
 
-    /// Builds the request. A placeholder is looked up in `version` first, and then in the key and the value of `call`.
+    /// Builds the request. A placeholder is looked up in `version` first, and then in the key, value and id of `call`.
     /// A header has no escapes, so a value with a line break is an error there.
     pub(super) fn fill(
         &self,
@@ -346,6 +359,7 @@ impl RequestTemplate {
             _ if version.contains_key(name) => version.get(name).cloned(),
             ("key", _) if call.key.is_some() => call.key.map(Value::from),
             (_, Value::Object(fields)) if fields.contains_key(name) => fields.get(name).cloned(),
+            (CLIENT | NUMBER, _) => call.id.get(name),
             ("value", value) => Some(value.clone()),
             ("from", Value::Array(pair)) => pair.first().cloned(),
             ("to", Value::Array(pair)) => pair.get(1).cloned(),

@@ -121,9 +121,13 @@ impl Versions {
         if let Some(error) = self.reuse.lock().clone() {
             return Err(Reply::Error(error));
         }
+        if let Some(sent) = cas.id.version.get() {
+            return Ok(sent.clone());
+        }
         let entries = self.entries.lock();
         let mut of_key = entries.iter().filter(|entry| entry.key.as_deref() == cas.key);
         let found = of_key.find(|entry| Some(&entry.value) == cas.expected());
-        found.map(|entry| entry.version.clone()).ok_or(Reply::Conflict)
+        let found = found.ok_or(Reply::Conflict)?;
+        Ok(cas.id.version.get_or_init(|| found.version.clone()).clone())
     }
 }

@@ -47,6 +47,8 @@ pub(super) struct Call<'a> {
     pub(super) key: Option<&'a str>,
     pub(super) value: &'a Value,
     pub(super) id: &'a RequestId,
+    /// Whether a copy of this request may have been executed already.
+    pub(super) is_repeat: bool,
     /// Whether a node has redirected the operation because its key is being moved.
     pub(super) is_key_moving: bool,
     /// The time limit of the request.
@@ -62,6 +64,7 @@ impl<'a> Call<'a> {
             key: fields["key"].as_str(),
             value: &fields["value"],
             id,
+            is_repeat: false,
             is_key_moving: false,
             limit: settings.attempt,
         }

@@ -42,13 +42,15 @@ impl<T: Transport> RoutingClient<T> {
         let fields = json!({ "f": call.f, "key": call.key, "value": call.value });
         let mut request = self.repeater.open(fields, sends_number, end);
         if let Some((late, end)) = self.repeater.late_repeat(&request) {
-            let call = Call::new(&self.settings, &late.operation, &late.id);
+            let call =
+                Call { is_repeat: true, ..Call::new(&self.settings, &late.operation, &late.id) };
             late.record(self.send_copy(call, end)).await;
         }
         loop {
-            let outcome = self.send_copy(Call { id: &request.id, ..*call }, end).await;
+            let copy = Call { id: &request.id, is_repeat: request.is_repeat, ..*call };
+            let outcome = self.send_copy(copy, end).await;
             // A `cas` without a version was not sent, so it must not be sent later either.
-            if matches!(outcome, Ok((_, Reply::Conflict))) && !request.is_repeat {
+            if matches!(outcome, Ok((_, Reply::Conflict))) {
                 return outcome;
             }
             if let Some(outcome) = self.repeater.record(&mut request, outcome).await {

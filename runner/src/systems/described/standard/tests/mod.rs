@@ -5,6 +5,7 @@ mod grpc;
 mod http;
 mod mistakes;
 mod redis;
+mod repeats;
 mod servers;
 mod tls;
 mod versions;
