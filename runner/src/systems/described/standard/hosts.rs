@@ -41,9 +41,10 @@ impl HostNames {
         all
     }
 
-    /// Returns the node at `host` or `host:port`.
-    pub(super) fn node(&self, authority: &str) -> Option<NodeId> {
-        let host = authority.split(':').next()?;
+    /// Returns the node at `host`, at `host:port` or at a URL.
+    pub(super) fn node(&self, place: &str) -> Option<NodeId> {
+        let authority = place.split_once("://").map_or(place, |(_, rest)| rest);
+        let host = authority.split([':', '/']).next()?;
         self.fixed.get(host).copied().or_else(|| {
             let address = host.parse().ok()?;
             let current = self.current.lock();

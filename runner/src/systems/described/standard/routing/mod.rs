@@ -332,7 +332,10 @@ impl<T: Transport> RoutingClient<T> {
         suggested_host: Option<&str>,
         asked: &[NodeId],
     ) -> Option<NodeId> {
-        match suggested_host.and_then(|host| self.hosts.node(host)) {
+        let named = suggested_host.and_then(|host| self.hosts.node(host));
+        // A store may number its nodes in another way, so a number is tried only once.
+        let numbered = suggested_host.and_then(|host| host.parse().ok()).map(NodeId);
+        match named.or(numbered.filter(|node| !asked.contains(node))) {
             Some(node) if node != from && self.settings.addresses.contains_key(&node) => Some(node),
             _ => self.others(from).find(|other| !asked.contains(other)),
         }

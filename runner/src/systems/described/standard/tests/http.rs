@@ -99,6 +99,25 @@ async fn only_a_listed_redirect_is_followed() {
 }
 
 #[tokio::test]
+async fn a_leader_hint_is_a_name_a_url_or_a_number() {
+    let keys = "[client]\nprotocol = 'http'\nredirect = { status = 503, to = '/leader' }\n\
+        read = { method = 'GET', path = '/{key}', missing = 404 }\n\
+        write = { method = 'PUT', path = '/{key}', body = '{value}' }";
+    for (hint, counts) in [
+        (json!("n3:80"), [1, 0, 1]),
+        (json!("http://n3/k"), [1, 0, 1]),
+        (json!(3), [1, 0, 1]),
+        (json!(0), [1, 1, 0]),
+    ] {
+        let moved = answer(503, &json!({ "leader": hint }).to_string());
+        let done = answer(200, "");
+        let servers = [Server::http(&moved), Server::http(&done), Server::http(&done)];
+        assert_eq!(client(keys, &servers).perform("write", "k", json!(1)).await, "ok 1");
+        assert_eq!(servers.map(|server| server.take_requests().len()), counts, "{hint}");
+    }
+}
+
+#[tokio::test]
 async fn no_write_goes_to_a_lost_node_before_it_answers_again() {
     let servers = [Server::http("")];
     let mut client = client(&format!("{STORE}{RAW_READ}"), &servers);
