@@ -166,6 +166,10 @@ pub trait KvClient: Send {
     /// system's first answer. Clients that never retry need not implement this.
     fn stop_retrying(&mut self) {}
 
+    /// Undoes [`Self::stop_retrying`] before a reusable client goes to another caller.
+    #[doc(hidden)]
+    fn resume_retrying(&mut self) {}
+
     /// Returns the node that will execute `invocation`, if a pinned client sends it to another node than its own. For
     /// example, a client of a read-only replica may send its writes to the primary.
     fn destination(&self, invocation: &Invocation) -> Option<NodeId> {

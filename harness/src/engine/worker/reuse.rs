@@ -55,10 +55,11 @@ impl Clients for ClientPool {
         self.clients.may_miss_leader()
     }
 
-    fn release(&self, node: Option<NodeId>, client: Box<dyn KvClient>) {
+    fn release(&self, node: Option<NodeId>, mut client: Box<dyn KvClient>) {
         let mut idle = self.idle.lock();
         let idle = idle.entry(node).or_default();
         if client.is_reusable() && idle.len() < MAX_IDLE {
+            client.resume_retrying();
             idle.push(client);
         }
     }

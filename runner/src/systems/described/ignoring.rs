@@ -57,6 +57,10 @@ impl KvClient for IgnoringClient {
         self.client.stop_retrying();
     }
 
+    fn resume_retrying(&mut self) {
+        self.client.resume_retrying();
+    }
+
     fn destination(&self, invocation: &Invocation) -> Option<NodeId> {
         self.client.destination(invocation)
     }

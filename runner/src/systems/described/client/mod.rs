@@ -362,6 +362,10 @@ impl KvClient for ChildClient {
         self.repeater.is_stopped = true;
     }
 
+    fn resume_retrying(&mut self) {
+        self.repeater.is_stopped = false;
+    }
+
     /// A pinned client may follow a redirect, so the node that its answer names comes first.
     fn node(&self) -> Option<NodeId> {
         self.answered.or(self.pinned)

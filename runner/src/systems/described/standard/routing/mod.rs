@@ -467,6 +467,10 @@ impl<T: Transport> KvClient for RoutingClient<T> {
         self.repeater.is_stopped = true;
     }
 
+    fn resume_retrying(&mut self) {
+        self.repeater.is_stopped = false;
+    }
+
     fn node(&self) -> Option<NodeId> {
         self.asked
     }
