@@ -83,6 +83,17 @@ impl Drop for CallGuard {
 }
 
 impl Echo {
+    pub(crate) fn serve(listener: tokio::net::TcpListener) -> (Self, tokio::task::JoinHandle<()>) {
+        let echo = Self::default();
+        // Nagle's algorithm would keep an answer back for real time.
+        let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
+        let service = echo.clone();
+        let server = tokio::spawn(async move {
+            Server::builder().serve_with_incoming(service, incoming).await.unwrap();
+        });
+        (echo, server)
+    }
+
     fn see(&self, message: &Bytes) {
         self.seen.lock().unwrap().push(message.clone());
     }
@@ -201,21 +212,13 @@ impl RelayedEcho {
 
     /// Starts a relay that connects to `upstream`. Connections to `upstream` must reach `listener`.
     pub(crate) fn in_front_of(upstream: SocketAddr, listener: tokio::net::TcpListener) -> Self {
-        let echo = Echo::default();
-        // Nagle's algorithm would keep an answer back for real time.
-        let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
-        let service = echo.clone();
-        let server = tokio::spawn(async move {
-            Server::builder().serve_with_incoming(service, incoming).await.unwrap();
-        });
+        let (echo, server) = Echo::serve(listener);
         let relays = Relays::start(&BTreeMap::from([(LINK, upstream)])).unwrap();
         Self { relays, echo, server }
     }
 
     pub(crate) async fn caller(&self) -> Caller {
-        let address = self.relays.address(LINK).unwrap();
-        let endpoint = Channel::from_shared(format!("http://{address}")).unwrap();
-        Caller(Grpc::new(endpoint.connect().await.unwrap()))
+        Caller::connect(self.relays.address(LINK).unwrap()).await
     }
 
     pub(crate) fn seen(&self) -> Vec<Bytes> {
@@ -227,6 +230,11 @@ impl RelayedEcho {
 pub(crate) struct Caller(Grpc<Channel>);
 
 impl Caller {
+    pub(crate) async fn connect(address: SocketAddr) -> Self {
+        let endpoint = Channel::from_shared(format!("http://{address}")).unwrap();
+        Self(Grpc::new(endpoint.connect().await.unwrap()))
+    }
+
     pub(crate) async fn unary(&mut self, message: &[u8]) -> Result<Response<Bytes>, Status> {
         self.0.ready().await.unwrap();
         let mut request = Request::new(Bytes::copy_from_slice(message));

@@ -9,6 +9,7 @@ mod admission;
 mod atomic;
 mod classes;
 mod clock;
+mod detours;
 mod disk;
 mod disk_classes;
 mod disk_limitations;
