@@ -13,6 +13,7 @@ pub(super) const LINE_LIMIT: usize = 400;
 const EXCHANGES: FactKey<Vec<Exchange>> = FactKey::new("exchanges");
 /// For how many operations the exchanges are stored.
 const MAX_OPERATIONS: usize = 12;
+const REPEAT_HINT: &str = "a request of this proof was sent again, and may have been executed twice; `-- detects_repeats=false` runs without repeats";
 
 /// The requests and answers of one operation.
 #[derive(Serialize, Deserialize)]
@@ -53,6 +54,9 @@ pub fn attach(
         Some(Exchange { operation, lines })
     });
     let exchanges = Vec::from_iter(exchanges.take(MAX_OPERATIONS));
+    if exchanges.iter().any(Exchange::has_repeat) {
+        check.hints.insert(0, REPEAT_HINT.to_owned());
+    }
     if !exchanges.is_empty() {
         check.set(EXCHANGES, exchanges);
     }
