@@ -98,7 +98,7 @@ async fn is_http2(relay: &RelayLink, caller: &TcpStream, target: &TcpStream) -> 
     };
     if start.starts_with(&TLS_START) {
         relay.note_untouched("TLS");
-    } else if bytes > 0 && start != *PREFACE {
+    } else if !PREFACE.starts_with(&start[..bytes]) {
         relay.note_untouched("a protocol other than HTTP/2");
     }
     Ok(start == *PREFACE)

@@ -129,6 +129,12 @@ pub trait Probe: Send {
         None
     }
 
+    /// Returns whether the node had voted in the term of the last answer to [`Probe::status`], if that may be judged.
+    #[doc(hidden)]
+    fn has_voted(&self) -> Option<bool> {
+        None
+    }
+
     /// Returns the version that the node reports within `limit`, or `None` if the system reports none.
     ///
     /// # Errors

@@ -7,13 +7,16 @@
 //! The answers are not reliable: a deposed leader still claims to lead, and a paused one does not answer. If several
 //! nodes claim to lead, the one with the highest term counts, and among equal terms the newest claim. No check of the
 //! clients' history uses any of this, but `recovery` judges a role or an index that stays wrong.
-//! If nodes report their exact Raft state, `safety` looks for contradictions in it. `groups` says what else a run
+//! If nodes report their exact Raft state, `safety` looks for contradictions in it. `elections` does the same
+//! for votes alone. `groups` says what else a run
 //! knows of the consensus groups, and `shards` observes it in a cluster with shards.
 
+mod elections;
 pub(super) mod groups;
 mod safety;
 pub(super) mod shards;
 
+use elections::Elections;
 use history::NodeId;
 use parking_lot::Mutex;
 use records::Observed;
@@ -100,6 +103,7 @@ pub struct ClusterView {
     /// Notified when the poll interval becomes shorter.
     hurried: Notify,
     started: Instant,
+    elections: Mutex<Elections>,
     safety: Mutex<SafetyMonitor>,
     has_violation: AtomicBool,
 }
@@ -138,6 +142,7 @@ impl ClusterView {
             last_watched: Mutex::default(),
             hurried: Notify::new(),
             started: Instant::now(),
+            elections: Mutex::default(),
             safety: Mutex::default(),
             has_violation: AtomicBool::new(false),
         }
@@ -450,7 +455,10 @@ impl NodePoller {
             Ok(status) => {
                 let violation = probe
                     .raft_state()
-                    .and_then(|state| self.view.safety.lock().add(state, answers_before));
+                    .and_then(|state| self.view.safety.lock().add(state, answers_before))
+                    .or_else(|| {
+                        self.view.elections.lock().add(self.node, &status, probe.has_voted()?)
+                    });
                 if let Some(text) = violation
                     && self.view.record_violation()
                 {

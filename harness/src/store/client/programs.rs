@@ -123,7 +123,7 @@ pub(super) async fn role(endpoints: &Endpoints) -> Result<Exit, Failure> {
             // Ask less often for a slow digest, so that it takes at most one part in `DIGEST_PARTS` of the time.
             digest_due = asked_at + DIGEST_POLL.max(asked_at.elapsed() * DIGEST_PARTS);
         }
-        let line = match (probe.status(ROLE_REPEAT).await, &digest) {
+        let mut line = match (probe.status(ROLE_REPEAT).await, &digest) {
             (Ok(status), None) => json!({"role": status.role, "term": status.term}),
             (Ok(status), Some((applied, digest))) => {
                 json!({"role": status.role, "term": status.term, "applied": applied, "digest": digest})
@@ -133,6 +133,9 @@ pub(super) async fn role(endpoints: &Endpoints) -> Result<Exit, Failure> {
                 json!({"role": "unknown"})
             }
         };
+        if let Some(state) = probe.raft_state() {
+            line["has_voted"] = state.vote.is_some().into();
+        }
         if line != last_line || printed_at.elapsed() >= ROLE_REPEAT {
             to_stdout(&format!("{line}\n"))?;
             last_line = line;

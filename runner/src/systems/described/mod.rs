@@ -23,8 +23,7 @@
 //! namespaces are not available, nodes share a network if the file allows it. Each node then has
 //! its own address and the same ports.
 //!
-//! Not supported: seeded bugs, and faults that need access to the system's messages. A system that needs them
-//! must be implemented in Rust, in a folder beside this one.
+//! Not supported: seeded bugs. A system that needs them must be implemented in Rust, in a folder beside this one.
 
 mod certificates;
 mod client;
@@ -416,7 +415,9 @@ impl System for DescribedSystem {
         };
         let values = self.lifecycle.node_values(spec).with_probe_address(probe_address);
         let program = self.lifecycle.beside(spec, command, &values);
-        Box::new(CommandProbe::new(program, &self.answers))
+        let mut probe = CommandProbe::new(program, &self.answers);
+        probe.keeps_votes = self.description.keeps_votes();
+        Box::new(probe)
     }
 
     fn stop(&self, spec: &NodeSpec, probe_address: SocketAddr, pid: i32, limit: Duration) {

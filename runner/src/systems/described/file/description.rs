@@ -91,6 +91,11 @@ impl Description {
         profile.reach = self.reach.clone();
     }
 
+    /// Returns whether no fault may take a stored vote from a node. An own fault could delete any file.
+    pub(in super::super) fn keeps_votes(&self) -> bool {
+        self.claims.durable && !self.claims.survives_damage && self.own_faults.is_empty()
+    }
+
     /// Returns the kind that the keys at the top of the file describe.
     pub(in super::super) fn main(&self) -> &KindKeys {
         &self.kinds[0]

@@ -105,11 +105,14 @@ impl LastAnswer {
 pub(super) struct CommandProbe {
     program: Program,
     last: SharedAnswer,
+    /// Whether the node must keep its vote under all faults.
+    pub(super) keeps_votes: bool,
+    has_voted: Option<bool>,
 }
 
 impl CommandProbe {
     pub(super) fn new(program: Program, answers: &Answers) -> Self {
-        Self { last: answers.of(&program.command), program }
+        Self { last: answers.of(&program.command), program, keeps_votes: false, has_voted: None }
     }
 
     /// Returns the last answer. Starts the command unless it is running or was started less than [`PERIOD`] ago.
@@ -134,7 +137,15 @@ impl CommandProbe {
 
 impl Probe for CommandProbe {
     fn status<'a>(&'a mut self, _: Duration) -> BoxFuture<'a, Result<NodeStatus, String>> {
-        Box::pin(async { self.last_answer().map(|printed| printed.status()) })
+        Box::pin(async {
+            let printed = self.last_answer()?;
+            self.has_voted = printed.has_voted;
+            Ok(printed.status())
+        })
+    }
+
+    fn has_voted(&self) -> Option<bool> {
+        if self.keeps_votes { self.has_voted } else { None }
     }
 
     fn state<'a>(&'a mut self, _: Duration) -> BoxFuture<'a, Result<Option<ReplicaState>, String>> {
@@ -294,6 +305,8 @@ fn with_stderr(failure: String, stderr_lines: &[String]) -> String {
 struct ProbeOutput {
     role: Role,
     term: Option<u64>,
+    /// Whether the node has voted in `term`.
+    has_voted: Option<bool>,
     /// The index of the last entry that the node had applied when it computed `digest`.
     applied: Option<u64>,
     digest: Option<String>,
@@ -323,6 +336,9 @@ fn parse(printed: &str) -> Result<ProbeOutput, String> {
     let parsed: ProbeOutput = serde_json::from_value(value).map_err(|error| unusable(&error))?;
     if parsed.applied.is_some() != parsed.digest.is_some() {
         return Err(unusable(&"`applied` and `digest` need each other"));
+    }
+    if parsed.has_voted.is_some() && parsed.term.is_none() {
+        return Err(unusable(&"`has_voted` needs `term`"));
     }
     Ok(parsed)
 }
