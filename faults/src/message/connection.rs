@@ -13,7 +13,7 @@ use h2::client::SendRequest;
 use h2::{Ping, client, server};
 use std::io;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::Poll;
 use std::time::Duration;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
@@ -145,6 +145,7 @@ async fn serve(relay: &Arc<RelayLink>, connections: Connections) {
     let Connections { sender, mut target, mut caller, _pings } = connections;
     let mut calls = JoinSet::new();
     let mut close_at = None;
+    let mut is_going_away = false;
     // Calls that lost their target. They are kept, because dropping one would reset it, whereas the
     // caller should see its connection close.
     let mut unanswered = Vec::new();
@@ -154,6 +155,7 @@ async fn serve(relay: &Arc<RelayLink>, connections: Connections) {
             close_at = close_at.map(|close_at: Instant| close_at.min(Instant::now() + FLUSH_TIME));
         }
         tokio::select! {
+            biased;
             ended = &mut target, if close_at.is_none() => {
                 if ended.is_err() {
                     return;
@@ -161,17 +163,25 @@ async fn serve(relay: &Arc<RelayLink>, connections: Connections) {
                 caller.graceful_shutdown();
                 close_at = Some(Instant::now() + DRAIN_LIMIT);
             }
+            // Passes on a GOAWAY that the branch above has read.
+            () = refuses_calls(sender.clone()), if !is_going_away => {
+                caller.graceful_shutdown();
+                is_going_away = true;
+            }
             accepted = caller.accept() => {
                 let Some(Ok((request, respond))) = accepted else { return };
-                // After the target's GOAWAY, the caller needs a new connection for new calls.
-                let readiness = sender.clone().poll_ready(&mut Context::from_waker(Waker::noop()));
-                if matches!(readiness, Poll::Ready(Err(_))) {
-                    caller.graceful_shutdown();
-                }
                 calls.spawn(call::forward_call(Arc::clone(relay), sender.clone(), request, respond));
             }
             Some(call) = calls.join_next() => unanswered.extend(call.ok().flatten()),
             () = sleep_until(close_at.unwrap_or_else(Instant::now)), if close_at.is_some() => return,
         }
     }
+}
+
+/// Completes once the target takes no new calls. Nothing wakes it, so poll it after the target's connection.
+fn refuses_calls(mut sender: SendRequest<Bytes>) -> impl Future<Output = ()> {
+    std::future::poll_fn(move |context| match sender.poll_ready(context) {
+        Poll::Ready(Err(_)) => Poll::Ready(()),
+        _ => Poll::Pending,
+    })
 }
