@@ -45,6 +45,8 @@ const TEMPLATE: &[File] = embedded!("init": "system.toml", "stand_in.py");
 const COMPOSE_TEMPLATE: &str = include_str!("../../../examples/init/compose.toml.in");
 /// The line of the template that depends on the language.
 const PYTHON_CLIENT: &str = r#"client = ["python3", "{here}/client.py"]"#;
+/// How a template starts a node of the reference cluster.
+const OWN_NODE: &str = r#""harness", "node""#;
 const MANIFEST: &str = "[package]\nname = \"client\"\nedition = \"2024\"\n\n[[bin]]\nname = \"client\"\npath = \"client.rs\"\n\n\
     [dependencies]\nserde_json = \"1\"\n\n[workspace]\n";
 
@@ -75,6 +77,7 @@ enum Language {
     Postgres,
     Etcd,
     Http,
+    Grpc,
 }
 
 /// The client in one language, or a built-in one.
@@ -124,6 +127,7 @@ impl Language {
             Self::Redis => return Client::built_in(embedded!("init": "redis.toml")),
             Self::Postgres => return Client::built_in(embedded!("init": "postgres.toml")),
             Self::Etcd => return Client::built_in(embedded!("init": "etcd.toml")),
+            Self::Grpc => return Client::built_in(embedded!("init": "grpc.toml", "kv.proto")),
             Self::Http => {
                 return Client::built_in(embedded!("init": "http.toml", "http_stand_in.py"));
             }
@@ -152,6 +156,7 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
         (None, Some(_)) if needs_client => (client.files.clone(), "compose"),
         (None, Some(_)) => (Vec::new(), "compose"),
         (None, None) if is_program => ([client.template, &client.files].concat(), "system-file"),
+        (None, None) if args.client == Language::Grpc => (client.template.to_vec(), "raft"),
         (None, None) => (client.template.to_vec(), "protocols"),
     };
     create_empty(&args.folder)?;
@@ -164,7 +169,8 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
     }
     for (name, text) in &files {
         let path = args.folder.join(name);
-        write(&path, &text.replace(PYTHON_CLIENT, &client.line)).map_err(|error| {
+        let text = text.replace(PYTHON_CLIENT, &client.line).replace(OWN_NODE, &own_node());
+        write(&path, &text).map_err(|error| {
             Failure::environment(format!("cannot write {}: {error}", path.display()))
         })?;
     }
@@ -173,6 +179,12 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
     let must_adapt_client = outline.is_some() && needs_client && is_program;
     print_next_steps(&args.folder, &names, build, must_adapt_client, help_page)?;
     Ok(Exit::Valid)
+}
+
+/// Returns [`OWN_NODE`] with the path of this program, which need not be on the `PATH`.
+fn own_node() -> String {
+    let program = std::env::current_exe().unwrap_or_else(|_| "harness".into());
+    format!(r#"{}, "node""#, serde_json::json!(program.to_string_lossy()))
 }
 
 /// Says which files were written, and how to run them. The first of `names` is the system file. `build` is the command

@@ -33,7 +33,9 @@ fn the_python_client_runs_and_is_never_overwritten() {
 fn each_protocol_has_a_start_that_runs() {
     let Some(place) = place_to_run() else { return };
     let has_postgres = cfg!(feature = "postgres");
-    for name in ["http", "redis", "etcd"].into_iter().chain(has_postgres.then_some("postgres")) {
+    for name in
+        ["http", "grpc", "redis", "etcd"].into_iter().chain(has_postgres.then_some("postgres"))
+    {
         assert_eq!(place.harness(&format!("init {name} --client {name}")).code, 0);
         let words = "--faults none --clients 3 --rate 200 --min-time 500ms --attempt 20s";
         let left = place.harness(&format!("run --system {name}/{name}.toml {words}"));

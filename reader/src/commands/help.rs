@@ -43,6 +43,7 @@ const FOLDERS: &[Folder] = folders! {
         "first-server": "a tutorial: make Redis lose a write, and fix its settings";
         "guide": "a run, its verdict, and the ways to test your system";
         "walkthrough": "write a small store, find its bug, shrink the failure and fix it";
+        "raft": "test your Raft store, from its .proto file to a fixed bug";
         "bugs-found": "defects that the harness found in real servers";
         "comparison": "when to use Jepsen, Elle, Porcupine or another tool";
     }
