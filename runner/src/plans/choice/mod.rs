@@ -75,7 +75,7 @@ pub(super) fn some_of_all(
 ) -> (Vec<String>, Vec<Omitted>) {
     let is_core = |fault: &dyn Fault| {
         // `message` is available here only if the system's file asks for it.
-        let is_asked_for = fault.power() == faults::Capability::Message;
+        let is_asked_for = fault.power() == Capability::Message;
         fault.is_core() || is_asked_for || (uses_udp && fault.needs_packets())
     };
     let (core, others): (Vec<String>, Vec<String>) =

@@ -300,7 +300,7 @@ fn limit_faults(profile: &mut Profile, storage: &Storage<'_>, lists_capabilities
             "not every node keeps its data in a named volume of its own",
         );
     }
-    faults.rule_out(Capability::Message, crate::systems::described::keys::NO_RELAYS);
+    faults.rule_out(Capability::Message, described::keys::NO_RELAYS);
     faults.impossible.push(("starve", "the CPU of a container cannot be rationed"));
 }
 
