@@ -121,10 +121,11 @@ impl Inlet {
 }
 
 async fn read_frame(node: &mut BufReader<OwnedReadHalf>) -> io::Result<Vec<u8>> {
-    let mut frame = vec![0; HEADER_BYTES];
-    node.read_exact(&mut frame).await?;
-    let length = u32::from_be_bytes([0, frame[0], frame[1], frame[2]]);
-    frame.resize(HEADER_BYTES + length as usize, 0);
+    let mut header = [0; HEADER_BYTES];
+    node.read_exact(&mut header).await?;
+    let length = u32::from_be_bytes([0, header[0], header[1], header[2]]);
+    let mut frame = vec![0; HEADER_BYTES + length as usize];
+    frame[..HEADER_BYTES].copy_from_slice(&header);
     node.read_exact(&mut frame[HEADER_BYTES..]).await?;
     Ok(frame)
 }
