@@ -251,6 +251,7 @@ impl KvClient for NaiveClient {
         Box::pin(std::future::ready(match operation {
             _ if asks_follower => Err(ClientError::definite("not-leader", "")),
             KvOperation::Read { .. } => Ok(KvAnswer::Value(None)),
+            KvOperation::Cas { .. } => Ok(KvAnswer::Swapped),
             _ => Ok(KvAnswer::Done),
         }))
     }
