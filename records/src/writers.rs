@@ -56,16 +56,19 @@ impl Writers {
         }
         self.named += 1;
         self.streak += 1;
-        if self.streak >= SHORTEST_STREAK && self.leader().is_some() {
+        if self.streak >= SHORTEST_STREAK && self.has_few_strays() {
             let previous = self.established.replace(node);
             self.changes += u64::from(previous.is_some_and(|previous| previous != node));
         }
     }
 
+    fn has_few_strays(&self) -> bool {
+        self.strays * WRITES_PER_STRAY <= self.named
+    }
+
     /// Returns the node that acknowledged the last write, unless the nodes take turns.
     pub fn leader(&self) -> Option<NodeId> {
-        let has_few_strays = self.strays * WRITES_PER_STRAY <= self.named;
-        if has_few_strays || self.streak >= CONVINCING_STREAK { self.last } else { None }
+        if self.has_few_strays() || self.streak >= CONVINCING_STREAK { self.last } else { None }
     }
 
     /// Returns how often the writes have moved to another node. A leader with very few writes is missed.

@@ -127,7 +127,9 @@ impl NemesisHooks {
 
     /// Returns the node that alone accepts writes, unless the probes of the main kind tell the leader.
     fn unprobed_leader(&self) -> Option<NodeId> {
-        if self.view.tells_leaders() { None } else { self.recorder.service().writers().leader() }
+        let writers = self.recorder.service().writers();
+        // With several true leaders, a busy key may bring all writes to one node for a while.
+        if writers.is_conclusive() && !self.view.tells_leaders() { writers.leader() } else { None }
     }
 
     /// Returns how often the writes have moved to another node, unless the probes of the main kind tell the leader.
