@@ -11,6 +11,7 @@ use crate::packets::RELAY_TTL;
 use bytes::Bytes;
 use h2::client::SendRequest;
 use h2::{Ping, client, server};
+use nix::sys::socket::{setsockopt, sockopt};
 use std::io;
 use std::sync::Arc;
 use std::task::Poll;
@@ -27,6 +28,9 @@ const HANDSHAKE_LIMIT: Duration = Duration::from_secs(30);
 const DRAIN_LIMIT: Duration = Duration::from_secs(1);
 /// How long to flush the last replies if the target has closed its connection with calls unanswered.
 const FLUSH_TIME: Duration = Duration::from_millis(2);
+const KEEP_ALIVE_SECONDS: u32 = 1;
+/// The most that the kernel allows, so that a connection outlasts a partition.
+const MAX_KEEP_ALIVES: u32 = 127;
 /// The flow control window of a stream, in bytes.
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 4 << 20;
@@ -53,6 +57,11 @@ async fn dial(relay: &RelayLink) -> io::Result<TcpStream> {
     let Some(namespace) = &relay.namespace else { return TcpStream::connect(relay.upstream).await };
     let socket = std::net::TcpStream::from(namespace.stream_socket()?);
     socket.set_ttl(RELAY_TTL.into())?;
+    // The caller's TCP keep-alives end at the relay, so the relay must notice a target that has lost power.
+    setsockopt(&socket, sockopt::KeepAlive, &true)?;
+    setsockopt(&socket, sockopt::TcpKeepIdle, &KEEP_ALIVE_SECONDS)?;
+    setsockopt(&socket, sockopt::TcpKeepInterval, &KEEP_ALIVE_SECONDS)?;
+    setsockopt(&socket, sockopt::TcpKeepCount, &MAX_KEEP_ALIVES)?;
     TcpSocket::from_std_stream(socket).connect(relay.upstream).await
 }
 

@@ -96,6 +96,16 @@ async fn other_protocols_pass_untouched_also_after_a_power_loss() {
 }
 
 #[tokio::test]
+async fn a_silent_caller_learns_that_its_target_has_lost_power() {
+    let Some(hosts) = Hosts::start() else { return };
+    let listener = hosts.listen();
+    let mut caller = hosts.dial(LINK.from).await.unwrap();
+    let _half_open = soon("the call", listener.accept()).await.unwrap();
+    hosts.network.switch_power(LINK.to, PowerStep::Reset).unwrap();
+    assert!(soon("the end", caller.read_u8()).await.is_err());
+}
+
+#[tokio::test]
 async fn a_stream_has_no_holes_or_repeats_and_clients_on_the_same_port_are_spared() {
     let Some(hosts) = Hosts::start() else { return };
     let (echo, _) = Echo::serve(hosts.listen());
