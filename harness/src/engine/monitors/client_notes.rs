@@ -79,8 +79,8 @@ impl RunNotes {
     }
 
     /// Lets the clients repeat all functions but these.
-    pub(in crate::engine) fn begin_repeats(&self, reads: &'static [&'static str]) {
-        *self.repeats.lock() = Some(Arc::new(RepeatSchedule::new(reads)));
+    pub(in crate::engine) fn begin_repeats(&self, exempt: &'static [&'static str]) {
+        *self.repeats.lock() = Some(Arc::new(RepeatSchedule::new(exempt)));
     }
 
     pub(in crate::engine) fn end_repeats(&self) {

@@ -9,7 +9,9 @@ use crate::engine::monitors::standstill::DeadClusterWatch;
 use crate::engine::nemesis::Activity;
 use crate::engine::nemesis::moments::RunMoments;
 use crate::engine::promises::Drivers;
-use crate::engine::worker::{ReadyWorker, WorkerContext, handover, prepare, renewals};
+use crate::engine::worker::{
+    ReadyWorker, WorkerContext, handover, has_stateless_clients, prepare, renewals,
+};
 use faults::{Nemesis, PlayedSchedule};
 use records::event::{Event, Phase};
 use records::recovery::WaitRecord;
@@ -47,7 +49,7 @@ pub(in crate::engine) async fn work(
     };
     run.enter(Phase::Work);
     if run.deployment.tested_system().profile().clients.detects_repeats {
-        run.notes.begin_repeats(run.workload.properties().reads);
+        run.notes.begin_repeats(never_repeated(run));
     }
     run.emit(Event::Working { faults: run.plan.faults.clone() });
     let start = Instant::now();
@@ -108,6 +110,18 @@ pub(in crate::engine) async fn work(
         .transpose()
         .map_err(|error| Failure::environment(format!("the nemesis failed: {error}")))?;
     Ok((ending, played))
+}
+
+/// Returns the functions that clients must not repeat. If a client program holds a lock, a subscription or messages, any
+/// repeat could change them without a record.
+fn never_repeated(run: &RunContext<'_>) -> &'static [&'static str] {
+    let is_program = run.deployment.tested_system().profile().clients.is_program;
+    let is_defined_by_user =
+        [workloads::api::NAME, workloads::ExternalModel::NAME].contains(&run.workload.name());
+    if is_program && !is_defined_by_user && !has_stateless_clients(run.workload) {
+        return run.workload.functions();
+    }
+    run.workload.properties().reads
 }
 
 fn heal_limit(run: &RunContext<'_>) -> Duration {

@@ -80,7 +80,7 @@ impl LeaderSearch {
 
 /// Returns whether a client can be replaced between any two operations. In other workloads, it may hold a lock, a
 /// subscription or messages.
-pub(super) fn has_stateless_clients(workload: &dyn Workload) -> bool {
+pub(crate) fn has_stateless_clients(workload: &dyn Workload) -> bool {
     let object = workload.properties().object;
     matches!(object, Object::Register | Object::Counter | Object::Set | Object::GrowingSet)
         || workload.check() == "isolation"

@@ -22,6 +22,7 @@ pub(crate) mod suspects;
 
 pub use clients::Clients;
 pub(crate) use inspector::Inspector;
+pub(crate) use leader_search::has_stateless_clients;
 pub use pace::Pace;
 pub(crate) use reuse::with_reuse;
 pub use role::{ClientRole, makes_single_attempts, roles};

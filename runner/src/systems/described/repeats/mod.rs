@@ -71,7 +71,7 @@ impl Repeater {
         let schedule = if sends_id && !self.is_stopped { self.notes.repeats() } else { None };
         OpenRequest {
             id: RequestId::new(client_id.clone()),
-            schedule: schedule.filter(|schedule| schedule.is_change(&operation)),
+            schedule: schedule.filter(|schedule| schedule.may_repeat(&operation)),
             operation,
             timer: RetryTimer::until(end),
             first_outcome: None,
@@ -97,7 +97,8 @@ impl Repeater {
     ) -> Option<Result<T, ClientError>> {
         let Some(schedule) = &request.schedule else { return Some(self.close(request, outcome)) };
         if request.is_repeat {
-            schedule.count(&outcome, Duration::ZERO);
+            let was_answered = matches!(request.first_outcome, Some(Ok(_)));
+            schedule.count(&outcome, was_answered, Duration::ZERO);
         }
         let outcome = outcome.or_else(|error| request.first_outcome.take().unwrap_or(Err(error)));
         let why = match &outcome {

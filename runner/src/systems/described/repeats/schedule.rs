@@ -24,13 +24,13 @@ const MAX_WAITING: usize = 256;
 
 /// What the clients of a run share about repeats.
 pub struct RepeatSchedule {
-    /// The functions that change nothing.
-    reads: &'static [&'static str],
-    state: Mutex<State>,
+    /// The functions that are never repeated.
+    exempt: &'static [&'static str],
+    state: Mutex<ScheduleState>,
 }
 
 #[derive(Default)]
-struct State {
+struct ScheduleState {
     answers: u64,
     kept: usize,
     last_kept_at: Option<Instant>,
@@ -42,6 +42,7 @@ struct State {
 pub(in super::super) struct LateRepeat {
     pub(in super::super) id: RequestId,
     pub(in super::super) operation: Value,
+    was_answered: bool,
     ended_at: Instant,
     delay: Duration,
     exchange: Exchange,
@@ -49,16 +50,16 @@ pub(in super::super) struct LateRepeat {
 }
 
 impl RepeatSchedule {
-    pub fn new(reads: &'static [&'static str]) -> Self {
-        Self { reads, state: Mutex::default() }
+    pub fn new(exempt: &'static [&'static str]) -> Self {
+        Self { exempt, state: Mutex::default() }
     }
 
     pub fn counts(&self) -> RepeatCounts {
         self.state.lock().counts
     }
 
-    pub(super) fn is_change(&self, operation: &Value) -> bool {
-        self.reads.iter().all(|read| operation["f"] != *read)
+    pub(super) fn may_repeat(&self, operation: &Value) -> bool {
+        self.exempt.iter().all(|f| operation["f"] != *f)
     }
 
     /// Counts an answer, and returns whether to treat it as lost.
@@ -88,6 +89,7 @@ impl RepeatSchedule {
         state.waiting.push(LateRepeat {
             id: id.clone(),
             operation: operation.clone(),
+            was_answered: !is_unknown,
             ended_at: Instant::now(),
             delay,
             exchange: Exchange::current(),
@@ -103,12 +105,18 @@ impl RepeatSchedule {
         Some(waiting.remove(place))
     }
 
-    /// Counts a repeat if the store has answered or refused it.
-    pub(super) fn count<T>(&self, outcome: &Result<T, ClientError>, delay: Duration) {
+    /// Counts a repeat if the store has answered it, or has refused a request that `was_answered` before. Other
+    /// refusals may only be those of an outage.
+    pub(super) fn count<T>(
+        &self,
+        outcome: &Result<T, ClientError>,
+        was_answered: bool,
+        delay: Duration,
+    ) {
         let counts = &mut self.state.lock().counts;
         match outcome {
             Ok(_) => counts.answered += 1,
-            Err(error) if is_refusal(error) => counts.refused += 1,
+            Err(error) if was_answered && is_refusal(error) => counts.refused += 1,
             Err(_) => return,
         }
         counts.longest_delay_s = counts.longest_delay_s.max(delay.as_secs());
@@ -129,7 +137,7 @@ impl LateRepeat {
         self.exchange.extend(async { exchanges::remark(&remark) }).await;
         let outcome = self.exchange.extend(send).await;
         if let Some(schedule) = self.schedule.upgrade() {
-            schedule.count(&outcome, delay);
+            schedule.count(&outcome, self.was_answered, delay);
         }
     }
 }
