@@ -111,7 +111,8 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
             _ => AnswerKind::StaleRead { is_proven: false },
         };
         let missed = Some(change.last_seen);
-        let points_to_loss = !change.has_returned && !signs.is_empty();
+        let is_lost = matches!(kind, AnswerKind::LostWrite(_));
+        let points_to_loss = is_lost || (doubts_all && !change.is_ambiguous);
         let follows_crash = points_to_loss.then(|| cluster.crashes_before(change).next().is_some());
         for &operation in &change.misses {
             answers.push(WrongAnswer { operation, kind, missed, follows_crash });
