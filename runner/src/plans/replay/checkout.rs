@@ -71,6 +71,7 @@ impl Plan {
     pub fn tested_files(&self) -> BTreeSet<PathBuf> {
         let mut files = self.typed_files();
         files.extend(self.system().lifecycle().into_iter().flat_map(Lifecycle::named_files));
+        files.extend(self.proto_files());
         files.extend(self.system().profile().nodes.program.clone());
         files.extend(self.upgrade.iter().filter_map(|upgrade| upgrade.variant.program.clone()));
         files.retain(|file| file != Path::new(OWN_PROGRAM));

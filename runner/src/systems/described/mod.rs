@@ -272,6 +272,7 @@ impl DescribedSystem {
             password: None,
             isolation,
             workloads: file.lists_workloads.then_some(&file.workloads[..]),
+            mentions_repeats: file.claims.detects_repeats.is_some(),
             hosts: Arc::clone(&self.lifecycle.hosts),
             lifecycle: &self.lifecycle,
         }

@@ -21,6 +21,8 @@ pub(crate) struct ProtocolSettings<'a> {
     pub(crate) isolation: Option<Isolation>,
     /// The workloads that the file lists, if it has that key.
     pub(crate) workloads: Option<&'a [&'static str]>,
+    /// Whether the file has the key `detects_repeats`, with either value.
+    pub(crate) mentions_repeats: bool,
     pub(crate) hosts: Arc<HostNames>,
     pub(crate) lifecycle: &'a Arc<Lifecycle>,
 }

@@ -19,6 +19,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use prost_reflect::{MessageDescriptor, MethodDescriptor};
 use serde_json::Value;
 use std::collections::HashMap;
+use workloads::ExternalModel;
 
 /// The keys that give a body, each with its escaping and its content type.
 const BODIES: [(&str, Escape, &str); 3] = [
@@ -211,6 +212,8 @@ pub(super) struct RequestTemplate {
     rpc: Option<MethodDescriptor>,
     /// The placeholders for ids that the request has, and that the file gives no other meaning.
     pub(super) ids: Vec<&'static str>,
+    /// Whether a function of a model gets ids. Otherwise its `{id}` can only be a field of its argument.
+    has_ids_in_models: bool,
 }
 
 impl RequestTemplate {
@@ -238,7 +241,15 @@ impl RequestTemplate {
         let method = parse_method(table)?;
         let path = parse_path(table, settings)?;
         let headers = default_headers(settings);
-        let mut request = Self { method, path, headers, body: None, rpc: None, ids: Vec::new() };
+        let mut request = Self {
+            method,
+            path,
+            headers,
+            body: None,
+            rpc: None,
+            ids: Vec::new(),
+            has_ids_in_models: settings.mentions_repeats,
+        };
         request.read_body(table, settings)?;
         Ok(request)
     }
@@ -251,8 +262,15 @@ impl RequestTemplate {
         let rpc = protos.method(table.require("method", "\"KV/Put\"")?)?;
         let path = Template::constant(format!("/{}", Protos::wire_name(&rpc)));
         let headers = default_headers(settings);
-        let mut request =
-            Self { method: Method::POST, path, headers, body: None, rpc: None, ids: Vec::new() };
+        let mut request = Self {
+            method: Method::POST,
+            path,
+            headers,
+            body: None,
+            rpc: None,
+            ids: Vec::new(),
+            has_ids_in_models: settings.mentions_repeats,
+        };
         request.read_body(table, settings)?;
         let body = request.body.get_or_insert_with(|| Template::constant("{}".to_owned()));
         let sample = body.fill(&|_| Some(fields::PLACEHOLDER.into()))?;
@@ -355,11 +373,12 @@ impl RequestTemplate {
         call: &Call<'_>,
         version: &Version,
     ) -> Result<Request<String>, String> {
+        let has_ids = self.has_ids_in_models || call.workload != ExternalModel::NAME;
         let field = |name: &str| match (name, call.value) {
             _ if version.contains_key(name) => version.get(name).cloned(),
             ("key", _) if call.key.is_some() => call.key.map(Value::from),
             (_, Value::Object(fields)) if fields.contains_key(name) => fields.get(name).cloned(),
-            (CLIENT | NUMBER, _) => call.id.get(name),
+            (CLIENT | NUMBER, _) if has_ids => call.id.get(name),
             ("value", value) => Some(value.clone()),
             ("from", Value::Array(pair)) => pair.first().cloned(),
             ("to", Value::Array(pair)) => pair.get(1).cloned(),
