@@ -119,6 +119,7 @@ impl<'a> RealTrials<'a> {
     fn execute(&mut self, trials: &mut [Trial], goal: Goal) -> Result<(), Failure> {
         let mut pool = RunPool::new(&self.folder, u16::MAX, &self.signals)?;
         let mut running = vec![0; trials.len()];
+        let mut last_end = Instant::now();
         while !is_won(trials) && !self.time_left(goal).is_zero() {
             while pool.running() < self.jobs.limit()
                 && let Some(position) = next_trial(trials, &running)
@@ -147,9 +148,21 @@ impl<'a> RealTrials<'a> {
                 running[run.trial] -= 1;
                 self.track_errors(&document)?;
                 self.count(&mut trials[run.trial], &run, document);
+                last_end = Instant::now();
+            } else if trials.iter().all(|trial| self.is_overdue(trial, last_end.elapsed())) {
+                pool = RunPool::new(&self.folder, u16::MAX, &self.signals)?;
+                for (trial, killed) in trials.iter_mut().zip(&mut running) {
+                    trial.misses += std::mem::take(killed);
+                }
+                last_end = Instant::now();
             }
         }
         Ok(())
+    }
+
+    /// Returns whether to give up on a run. A variant that never starts or recovers would wait for minutes.
+    fn is_overdue(&self, trial: &Trial, waited: Duration) -> bool {
+        trial.is_reduction() && waited > trial.candidate.time + self.measured.length * 2
     }
 
     /// Writes the schedule of a trial, checks that it can run, and announces it.
@@ -182,8 +195,6 @@ impl<'a> RealTrials<'a> {
     /// Adds the outcome of a run to its trial.
     fn count(&mut self, trial: &mut Trial, run: &StartedRun, document: VerdictDocument) {
         let found = failures(&document);
-        // A smaller variant in which another failure comes first is no improvement.
-        let is_reduction = trial.goal == Goal::Search && !trial.change.is_empty();
         let seen = self.wanted.among(&found);
         trial.has_halted |= found.iter().any(|other| other.halts_faults() && Some(other) != seen);
         if let Some(seen) = seen {
@@ -201,7 +212,7 @@ impl<'a> RealTrials<'a> {
                 trial.slowest = delay;
                 trial.example = Some(document);
             }
-        } else if run.fails_fast && !found.is_empty() && !is_reduction {
+        } else if run.fails_fast && !found.is_empty() && !trial.is_reduction() {
             // Another failure has ended the run, perhaps before the wanted one could appear.
             trial.cut_short += 1;
             // Further short runs are cheaper than full ones, unless the other failure mostly comes first.

@@ -75,6 +75,11 @@ impl Trial {
         self.hits + self.misses
     }
 
+    /// Returns whether the candidate is a smaller variant of one that fails. The search can do without it.
+    pub(super) fn is_reduction(&self) -> bool {
+        self.goal == Goal::Search && !self.change.is_empty()
+    }
+
     pub(super) fn is_reliable(&self) -> bool {
         self.hits >= RELIABLE
     }
