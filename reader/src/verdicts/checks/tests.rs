@@ -555,7 +555,7 @@ fn writes_show_the_leader_changes_if_every_node_claims_to_lead() {
     });
     let mut observations = claims.to_vec();
     observations.push(Observation { time: Nanos(1), what: Observed::Phase { phase: Phase::Work } });
-    let faults = [kill(10, Some(12), None)];
+    let faults = [Injection { began: Nanos(10 * SECOND), ..kill(10, Some(12), None) }];
     for (refusal, time, expected) in
         [("rejected", 3, Some(1)), ("rejected", 11, None), ("not-leader", 11, Some(1))]
     {
