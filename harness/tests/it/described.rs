@@ -76,17 +76,25 @@ fn check<'a>(verdict: &'a Value, name: &str) -> &'a Value {
 
 #[test]
 fn the_examples_can_be_read() {
-    let place = with_examples();
-    let files = fs::read_dir(place.directory.path()).unwrap().map(|e| e.unwrap().path());
+    let place = Place::new();
+    // Some examples name other files of the repository, so they are not copied.
+    let files = fs::read_dir(root().join("examples/systems")).unwrap().map(|e| e.unwrap().path());
     let files: Vec<PathBuf> =
         files.filter(|path| path.extension().is_some_and(|end| end == "toml")).collect();
     assert!(files.len() >= 2, "{files:?}");
     for file in files {
         // The file is read before `--rate` is checked, so this shows that the file is valid without
         // starting a run.
-        let left = place.harness(&format!("run --system {} --rate 0", file.display()));
+        let mut command = format!("run --system {} --rate 0", file.display());
+        let mut expected = "`--rate 0` is out of range";
+        // The `.proto` files of etcd are not ours, so this example is read only up to its calls.
+        if file.ends_with("etcd-grpc.toml") {
+            command.push_str(" -- sources=/missing");
+            expected = "cannot read /missing/";
+        }
+        let left = place.harness(&command);
         assert_eq!(left.code, 254);
-        assert!(left.stderr.contains("`--rate 0` is out of range"), "{}", left.stderr);
+        assert!(left.stderr.contains(expected), "{}", left.stderr);
     }
 }
 
