@@ -66,7 +66,9 @@ pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'
     settings.node.companion = companion.as_ref().map(|companion| companion.address);
     let header = header(plan, workload);
     let recorder = Recorder::start_on(clock, start_file(&folder.history(), Ok)?, &header)?;
-    let recorder = recorder.keep_exchanges(settings.system.profile().clients.is_standard);
+    let client_profile = &settings.system.profile().clients;
+    let recorder =
+        recorder.keep_exchanges(client_profile.is_standard || client_profile.detects_repeats);
     recorder.recovery().set_claim(claim(plan, workload));
     // Only `--fail-fast` needs the events in memory.
     let recorder = Arc::new(if options.fail_fast { recorder.keep_events() } else { recorder });
