@@ -239,7 +239,8 @@ test("the rate of a filtered sample is an estimate and says so", () => {
 });
 
 test("the page of a night leads from a cause to its proof", async () => {
-  fs.writeFileSync(path.join(folder, "plan.toml"), "[[runs]]\nbug = 'follower-read'\nfaults = 'none'\nkeys = 1\nrate = 2000\nfail-fast = true");
+  // Both nights must have one id. That of a wrong total follows from one answer, while a stale read may pass for a missed write.
+  fs.writeFileSync(path.join(folder, "plan.toml"), "[[runs]]\nbug = 'transaction-in-halves'\nworkload = 'bank'\nfaults = 'none'\nfail-fast = true");
   for (let night = 0; night < 2; night++) assert.equal(spawnSync(HARNESS, ["nightly", "plan.toml"], { cwd: folder }).status, 1);
   await visit("file://" + path.join(folder, "results/nights/latest/index.html"), async (tab) => {
     await assertOnScreen(tab, "text=1 earlier night");
