@@ -32,6 +32,8 @@ pub(super) struct Candidate {
     pub(super) clients: usize,
     pub(super) rate: u32,
     pub(super) keys: usize,
+    /// The fewest keys that a variant may have.
+    pub(super) least_keys: usize,
     pub(super) nodes: u16,
     pub(super) time: Duration,
     pub(super) election: Duration,
@@ -135,6 +137,7 @@ impl Candidate {
             // The user's programs ignore the rate and the keys, so there is nothing to shrink.
             rate: if plan.has_only_programs() { 1 } else { plan.rate_per_second },
             keys: if plan.has_only_programs() { 1 } else { plan.keys },
+            least_keys: 1,
             nodes: plan.nodes,
             time: LEAST_TIME,
             election: plan.election,
@@ -207,7 +210,8 @@ impl Candidate {
         let load = plan.playback().heavy_load(LoadMix::Contention)?;
         let most = if load.mix == LoadMix::Contention { Emphasis::FEW_KEYS } else { self.keys };
         let rate = self.rate * u32::from(load.speedup.get());
-        Some(Self { rate, keys: self.keys.min(most), time: LEAST_TIME * 2, ..self.clone() })
+        let keys = self.keys.min(most).max(self.least_keys);
+        Some(Self { rate, keys, time: LEAST_TIME * 2, ..self.clone() })
     }
 
     /// Returns the command for a run whose faults are in the file `schedule`. The seed is not set.
@@ -366,7 +370,7 @@ impl Candidate {
         let steady = self.plainer_loads().remove(0).candidate;
         let clients = self.clients.min(LEAST_CLIENTS);
         let rate = self.lower_rate();
-        Self { clients, keys: 1, rate, ..steady }
+        Self { clients, keys: self.least_keys, rate, ..steady }
             .described(format!("with the lightest load at rate {rate}"))
     }
 
@@ -380,7 +384,7 @@ impl Candidate {
             let change = format!("with {clients} clients");
             variants.push(Self { clients, ..self.clone() }.described(change));
         }
-        for keys in [1, self.keys.min(2)] {
+        for keys in [self.least_keys, self.keys.min(2).max(self.least_keys)] {
             let change = format!("with {}", count(keys as u64, "key"));
             variants.push(Self { keys, ..self.clone() }.described(change));
         }

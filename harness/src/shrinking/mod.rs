@@ -71,6 +71,10 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
         receipts.retain(|receipt| receipt.injected <= first_sign);
     }
     let mut calm = Candidate::from_plan(plan);
+    // A busy key is overwritten at once, so its loss cannot be told from a stale read.
+    if wanted.gravity == Gravity::DataLoss {
+        calm.least_keys = calm.keys;
+    }
     if plan.workload == workloads::api::NAME
         && let Some(difference) = requests::difference(folder, wanted)
     {

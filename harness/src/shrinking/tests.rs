@@ -102,6 +102,13 @@ fn exactly_what_a_certain_bug_needs_remains() {
 }
 
 #[test]
+fn the_keys_that_show_a_loss_are_kept() {
+    let starts = starts().map(|start| Candidate { least_keys: 8, ..start });
+    let shrunk = shrink(&starts, &mut SimulatedBug::new(0, 100)).unwrap().unwrap();
+    assert_eq!(shrunk.confirmation.candidate.size(), "2 faults, 5 clients, 8 keys, 3 nodes");
+}
+
+#[test]
 fn some_part_of_a_script_keeps_the_needed_requests_until_only_they_remain() {
     use workloads::api::{Script, Step};
     let step = |number: u8| Step { name: number.to_string(), args: Default::default() };
