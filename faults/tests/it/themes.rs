@@ -309,3 +309,13 @@ async fn a_leader_that_never_changes_gets_no_succession() {
     environment.seen.get_mut().unwrap().leader_changes = 0;
     assert_eq!(successions(environment).await.len(), 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn message_faults_are_played_under_a_changed_load() {
+    let receipts = explore(&cluster(3, 3), &["partition", "kill", "message"], 1).await;
+    let loaded = receipts
+        .iter()
+        .filter(|receipt| receipt.fault == "message" && !receipt.how["load"].is_null());
+    let injected = Vec::from_iter(loaded.map(|receipt| receipt.in_effect.is_some()));
+    assert!(injected.len() >= 5 && !injected.contains(&false), "{injected:?}");
+}

@@ -9,7 +9,6 @@ use crate::message::{MessageCounts, MessageRule, Messages};
 use crate::network::link::Link;
 use crate::random::Random;
 use crate::target::Target;
-use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -114,7 +113,7 @@ fn draw_share(random: &mut Random, chance_percent: u64, percents: [u32; 3]) -> f
 }
 
 fn rule(entry: &Entry) -> Result<MessageRule, String> {
-    MessageRule::deserialize(&entry.how).map_err(|error| format!("its `how` is wrong: {error}"))
+    entry.options()
 }
 
 fn messages<'a>(context: &Context<'a>) -> Result<&'a dyn Messages, EnvironmentError> {
