@@ -51,7 +51,8 @@ impl Workload for Sets {
             ("contains", 2, Argument::Recent),
             ("read", 1, Argument::None),
         ];
-        Some(Box::new(Opening::new(script, MixGenerator::new(settings, &mix, Some("read")))))
+        let generator = MixGenerator::new(settings, &mix, Some("read"));
+        Some(Box::new(Opening::new(script, generator.with_stock("add", "remove"))))
     }
 
     fn recovery(&self, node: NodeId, attempt: u64) -> Vec<Invocation> {

@@ -63,6 +63,8 @@ const OLD_VALUE_PERCENT: u64 = 15;
 const LAST_CHANGE_PERCENT: u64 = 75;
 /// The factor for the weight of writes while the data is to grow.
 const GROWTH_WRITES: u64 = 8;
+/// The factor for the weight of deletes while the keys are to run empty.
+const DRAIN_DELETES: u64 = 8;
 
 /// The state that all workers share.
 struct SharedState {
@@ -160,6 +162,8 @@ impl SharedState {
         let FunctionWeights { read, write, cas, delete } = self.weights;
         let grows = self.keys.emphasis == Emphasis::Growth;
         let write = if grows { write * GROWTH_WRITES } else { write };
+        let drains = self.keys.emphasis == Emphasis::Drain;
+        let delete = if drains { delete * DRAIN_DELETES } else { delete };
         let factors = self.factors;
         [read * factors.read, write * factors.write, cas * factors.cas, delete * factors.delete]
     }

@@ -2,7 +2,8 @@
 
 use crate::generator::keys::ActiveKeys;
 use crate::generator::random::WorkerStreams;
-use crate::{Caller, Completion, Generator, Invocation, Settings};
+use crate::generator::stock::Stock;
+use crate::{Caller, Completion, Emphasis, Generator, Invocation, Settings};
 use serde_json::{Value, json};
 use std::collections::HashMap;
 
@@ -50,6 +51,7 @@ pub(crate) struct MixGenerator {
     streams: WorkerStreams,
     /// The latest unique number of each key.
     latest: HashMap<String, u64>,
+    stock: Option<Stock>,
 }
 
 impl MixGenerator {
@@ -63,7 +65,21 @@ impl MixGenerator {
         let streams = WorkerStreams::new(settings.seed);
         let rows = rows.to_vec();
         let latest = HashMap::new();
-        Self { rows, final_read, final_argument: Value::Null, keys, streams, latest }
+        Self { rows, final_read, final_argument: Value::Null, keys, streams, latest, stock: None }
+    }
+
+    /// Names the functions that add and remove items. Under [`Emphasis::Drain`], removals take the place of additions.
+    pub(crate) fn with_stock(self, add: &'static str, remove: &'static str) -> Self {
+        let is_named =
+            |(f, _, argument): &MixRow| *f == remove && !matches!(argument, Argument::None);
+        let names_item = self.rows.iter().any(is_named);
+        Self { stock: Some(Stock::new(add, remove, names_item)), ..self }
+    }
+
+    pub(crate) fn update_stock(&mut self, invocation: &Invocation, completion: &Completion) {
+        if let Some(stock) = &mut self.stock {
+            stock.complete(invocation, completion);
+        }
     }
 
     /// Sets the argument of the final reads.
@@ -80,6 +96,12 @@ impl Generator for MixGenerator {
         let drawn = &self.rows[random.weighted(self.rows.iter().map(|(_, weight, _)| *weight))];
         let read = self.rows.iter().find(|(f, ..)| caller.reads_only && *f == "read");
         let (f, _, argument) = *read.unwrap_or(drawn);
+        if self.keys.emphasis == Emphasis::Drain
+            && let Some(stock) = self.stock.as_ref().filter(|stock| stock.add == f)
+            && let Some(removal) = stock.removal(&key)
+        {
+            return removal;
+        }
         let latest = self.latest.entry(key.clone()).or_default();
         let value = match argument {
             Argument::None => Value::Null,
@@ -94,6 +116,7 @@ impl Generator for MixGenerator {
     }
 
     fn complete(&mut self, _: &Caller, invocation: &Invocation, completion: &Completion) {
+        self.update_stock(invocation, completion);
         if matches!(completion, Completion::Info { .. }) && invocation.f != "read" {
             self.keys.count_unknown(invocation.key_text());
         }
@@ -103,6 +126,14 @@ impl Generator for MixGenerator {
         if self.rows.len() > 1 {
             self.rows.retain(|(f, ..)| *f != excluded);
         }
+        self.stock.take_if(|stock| stock.remove == excluded);
+    }
+
+    /// Ignores the emphases that come with a higher rate on few or new keys. The former makes these objects too hard to
+    /// check, and the latter has a broker create thousands of queues.
+    fn emphasize(&mut self, emphasis: Emphasis) {
+        let is_ignored = matches!(emphasis, Emphasis::Contention | Emphasis::Growth);
+        self.keys.emphasis = if is_ignored { Emphasis::Usual } else { emphasis };
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

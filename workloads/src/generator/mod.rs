@@ -6,7 +6,8 @@
 //! keys and the counter that makes written values unique.
 //!
 //! `mix` draws operations from a table, and `keyed` generates those of registers. Both take their keys from `keys` and
-//! their numbers from `random`, as `settings` says. `opening` adds a script that provokes rare answers.
+//! their numbers from `random`, as `settings` says. `opening` adds a script that provokes rare answers, and
+//! `stock` knows how to empty queues and sets.
 
 pub(crate) mod keyed;
 pub(crate) mod keys;
@@ -14,6 +15,7 @@ pub(crate) mod mix;
 pub(crate) mod opening;
 pub(crate) mod random;
 pub(crate) mod settings;
+mod stock;
 
 use crate::{Completion, Invocation};
 use history::NodeId;
@@ -41,6 +43,12 @@ pub enum Emphasis {
     Contention,
     /// Writes, and new keys. A write that is never overwritten also shows its loss at any later time.
     Growth,
+    /// Removals, so that queues and sets run empty.
+    #[doc(hidden)]
+    Drain,
+    /// Operations on a single key.
+    #[doc(hidden)]
+    OneKey,
 }
 
 impl Emphasis {
@@ -49,7 +57,11 @@ impl Emphasis {
 
     /// Returns how many of the `active` keys are used.
     pub(crate) fn keys(self, active: usize) -> usize {
-        if self == Self::Contention { active.min(Self::FEW_KEYS) } else { active }
+        match self {
+            Self::Contention => active.min(Self::FEW_KEYS),
+            Self::OneKey => active.min(1),
+            Self::Usual | Self::Growth | Self::Drain => active,
+        }
     }
 }
 

@@ -4,7 +4,7 @@
 //! which would create new ones just during faults. A queue that never had a message has none to lose, and is not drained.
 
 use crate::generator::mix::{Argument, MixGenerator};
-use crate::{Caller, Completion, Generator, Invocation, Settings};
+use crate::{Caller, Completion, Emphasis, Generator, Invocation, Settings};
 use std::collections::HashSet;
 
 pub(super) struct BrokerGenerator {
@@ -20,7 +20,8 @@ impl BrokerGenerator {
             ("dequeue", 9, Argument::None),
             ("abandon", 2, Argument::None),
         ];
-        Self { mix: MixGenerator::new(settings, &rows, Some("drain")), used: HashSet::new() }
+        let mix = MixGenerator::new(settings, &rows, Some("drain"));
+        Self { mix: mix.with_stock("enqueue", "dequeue"), used: HashSet::new() }
     }
 }
 
@@ -30,6 +31,7 @@ impl Generator for BrokerGenerator {
     }
 
     fn complete(&mut self, _: &Caller, invocation: &Invocation, completion: &Completion) {
+        self.mix.update_stock(invocation, completion);
         if matches!(completion, Completion::Ok(item) if invocation.f == "enqueue" || !item.is_null())
         {
             self.used.insert(invocation.key.clone());
@@ -38,6 +40,10 @@ impl Generator for BrokerGenerator {
 
     fn exclude(&mut self, f: &str) {
         self.mix.exclude(f);
+    }
+
+    fn emphasize(&mut self, emphasis: Emphasis) {
+        self.mix.emphasize(emphasis);
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -86,7 +86,8 @@ impl Workload for Queues {
     fn generator(&self, settings: &Settings) -> Option<Box<dyn Generator>> {
         // Enqueues slightly outnumber dequeues, so that queues hold items when a fault strikes.
         let mix = [("enqueue", 11, Argument::Unique), ("dequeue", 9, Argument::None)];
-        Some(Box::new(MixGenerator::new(settings, &mix, Some("drain"))))
+        let generator = MixGenerator::new(settings, &mix, Some("drain"));
+        Some(Box::new(generator.with_stock("enqueue", "dequeue")))
     }
 
     fn recovery(&self, node: NodeId, attempt: u64) -> Vec<Invocation> {
