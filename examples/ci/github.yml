@@ -41,12 +41,13 @@ jobs:
       - run: sudo install "$RUNNER_TEMP"/programs/* /usr/local/bin
       - name: Allow user namespaces, for system files and disk faults
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - name: Keep what the shard learns for the next night
-        uses: actions/cache@v5
+      - name: Fetch what earlier nights have learned
+        uses: actions/cache/restore@v5
         with:
-          path: shard/moments.json
-          key: moments-${{ matrix.shard }}-${{ github.run_id }}-${{ github.run_attempt }}
-          restore-keys: moments-${{ matrix.shard }}-
+          path: nights/moments.json
+          key: moments-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: moments-
+      - run: if [ -f nights/moments.json ]; then install -D -m 644 nights/moments.json shard/moments.json; fi
       # The run number gives every night its own seeds. The job `merge` fails on a bad verdict (1 or 2).
       - run: harness nightly nightly.toml --shard ${{ matrix.shard }}/4 --seed "${GITHUB_RUN_NUMBER}000" --results shard || [ $? -le 2 ]
       - run: copy-masked.sh shard masked
@@ -79,6 +80,11 @@ jobs:
         with:
           path: nights/2*/journal.jsonl
           key: nights-${{ github.run_id }}-${{ github.run_attempt }}
+      - uses: actions/cache/save@v5
+        if: always()
+        with:
+          path: nights/moments.json
+          key: moments-${{ github.run_id }}-${{ github.run_attempt }}
       - uses: actions/upload-artifact@v6
         if: always()
         with: { name: night, path: nights/latest/, overwrite: true }

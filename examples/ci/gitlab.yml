@@ -8,14 +8,15 @@ shard:
   rules:
     - if: $CI_PIPELINE_SOURCE == "schedule"
   script:
+    - if [ -f nights/moments.json ]; then install -D -m 644 nights/moments.json shard/moments.json; fi
     - harness nightly nightly.toml --shard "$CI_NODE_INDEX/$CI_NODE_TOTAL" --seed "${CI_PIPELINE_IID}000" --results shard
   after_script:
-    - bash copy-masked.sh shard shards
-  # What the shard has learned, for the next night.
+    - bash copy-masked.sh shard "shards/$CI_NODE_INDEX"
+  # What earlier nights have learned.
   cache:
-    key: moments-$CI_NODE_INDEX
-    when: always
-    paths: [shard/moments.json]
+    key: moments
+    policy: pull
+    paths: [nights/moments.json]
   # The job `merge` fails on a bad verdict.
   allow_failure: true
   artifacts:
@@ -31,9 +32,12 @@ merge:
     - harness merge shards --results nights
   # The journals of earlier nights show which failures are new.
   cache:
-    key: nights
-    when: always
-    paths: [nights/2*/journal.jsonl]
+    - key: nights
+      when: always
+      paths: [nights/2*/journal.jsonl]
+    - key: moments
+      when: always
+      paths: [nights/moments.json]
   artifacts:
     when: always
     paths: [nights/]

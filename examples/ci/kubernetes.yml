@@ -1,8 +1,8 @@
 # A night in eight shards. The image holds harness, the system under test and /nightly.toml. All pods share the volume, so a
 # pod that replaces an evicted one resumes its shard. Give each night its own SEED, and afterwards run:
 #   harness merge /data/shards-1000 --results /data/nights
-# To keep what the nights learn, begin the plan with `moments = "/data/moments.json"`. The volume holds the nodes' own files, so
-# publish only what copy-masked.sh copies.
+# A night begins with what the merged nights have learned. The volume holds the nodes' own files, so publish only what
+# copy-masked.sh copies.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -30,7 +30,10 @@ spec:
           command:
             - sh
             - -c
-            - exec harness nightly /nightly.toml --shard "$JOB_COMPLETION_INDEX/8" --seed "$SEED" --results "/data/shards-$SEED"
+            - |
+              mkdir -p "/data/shards-$SEED"
+              cp -n /data/nights/moments.json "/data/shards-$SEED/" || true
+              exec harness nightly /nightly.toml --shard "$JOB_COMPLETION_INDEX/8" --seed "$SEED" --results "/data/shards-$SEED"
           # For the namespaces and the FUSE device that system files and disk faults need.
           securityContext: { privileged: true }
           resources:

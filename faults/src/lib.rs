@@ -93,6 +93,8 @@ pub use environment::{CommandCall, CommandStep, Commands};
 pub use error::{BoxFuture, EnvironmentError};
 pub use fault::{ActivePlans, Budget, Capability, Context, Draft, Evidence, Fault, Load, NodeKind};
 pub use message::Messages;
+#[doc(hidden)]
+pub use moments::PlayMemory;
 pub use moments::{Aim, Catalog, Exploration, Growth, Moment, MomentLog, MomentRecord};
 #[cfg(feature = "mechanisms")]
 pub use nemesis::{Nemesis, Playback, PlayedSchedule};

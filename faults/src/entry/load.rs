@@ -10,7 +10,7 @@ const MOST_COLD_KEYS: u16 = 30_000;
 
 /// Which operations the clients prefer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum LoadMix {
     /// The workload's own mix.
@@ -20,6 +20,10 @@ pub enum LoadMix {
     Contention,
     /// Writes, many of them to new keys, so that logs and data grow.
     Growth,
+    /// Removals, so that queues and sets run empty.
+    Drain,
+    /// Operations on a single key.
+    OneKey,
 }
 
 /// The factors for the workload's own weights of operations.
@@ -64,6 +68,9 @@ pub struct LoadChange {
     /// Writes also add keys that are never used again, if their client can, until the run has added this many.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cold_keys: Option<u16>,
+    /// Whether clients send other requests with the same meaning, if they know any.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub varies_spelling: bool,
 }
 
 impl Default for LoadChange {
@@ -75,6 +82,7 @@ impl Default for LoadChange {
             rest_ms: None,
             value_bytes: None,
             cold_keys: None,
+            varies_spelling: false,
         }
     }
 }
@@ -112,6 +120,7 @@ impl LoadChange {
         if !limits.keeps_keys && random.chance(20) {
             self.cold_keys = Some(MOST_COLD_KEYS >> random.below(5));
         }
+        self.varies_spelling = random.chance(60);
         self
     }
 }

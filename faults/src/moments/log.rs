@@ -2,6 +2,7 @@
 
 use super::catalog::{Catalog, Growth};
 use super::moment::Moment;
+use super::played::PlayMemory;
 use crate::schedule::Schedule;
 use history::NodeId;
 use serde::{Deserialize, Serialize};
@@ -53,7 +54,7 @@ pub struct MomentLog {
     /// The themes and the pairs of actions that this run and earlier ones have played.
     #[doc(hidden)]
     #[serde(skip)]
-    pub played: BTreeSet<String>,
+    pub played: PlayMemory,
     /// How many connections each node had opened and accepted when it was last watched.
     #[serde(skip)]
     pub(crate) connections: BTreeMap<NodeId, [u64; 2]>,

@@ -68,6 +68,12 @@ impl Moment {
         !matches!(verb, "write" | "sync")
     }
 
+    /// Returns whether the node has just renamed a file, or is about to. That is how a file is replaced.
+    pub(crate) fn replaces_file(&self) -> bool {
+        let Self::Between(after, before) = self else { return false };
+        after.iter().chain([before]).any(|operation| first_word(operation).0 == "rename")
+    }
+
     /// Returns whether the node is about to sync, so that the most is unsynced.
     #[must_use]
     pub fn precedes_sync(&self) -> bool {

@@ -120,3 +120,20 @@ async fn evidence_gets_what_was_injected_on_its_own_node() {
         "n1 gave evidence: n1n1; n2 gave evidence: n2n2; n3 gave evidence: n3n3"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_repeating_fault_heals_between_its_turns_and_outlives_a_failed_one() {
+    let entry = json!({ "id": 1, "fault": "compact", "trigger": { "at": { "ms": 0 } },
+        "duration_ms": 300, "target": "n2", "seed": 1, "how": { "repeats": true } });
+    let schedule = Schedule { entries: vec![serde_json::from_value(entry).unwrap()] };
+    let environment = cluster();
+    environment.fail("evidence", 1);
+    let played = classes(false).scope(Nemesis::play(&schedule, &environment, pending())).await;
+    assert_eq!(calls(&environment), ["inject, evidence, heal"; 3].join(", "));
+    assert!(played.receipts[0].effective, "{}", played.receipts[0].reason);
+    let check = |loses_node| {
+        let class = OwnClass::new("compact", None, loses_node, None, None);
+        faults::Fault::check(class, &schedule.entries[0], 3, &Budget::majority(3)).is_ok()
+    };
+    assert_eq!([false, true].map(check), [true, false]);
+}

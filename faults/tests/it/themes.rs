@@ -117,7 +117,7 @@ async fn a_series_plays_nearly_all_pairs_of_actions() {
     OwnClasses::from_iter(own)
         .scope(async {
             let mut seen = BTreeSet::new();
-            let mut played = BTreeSet::new();
+            let mut played = faults::PlayMemory::default();
             for seed in 1..=20 {
                 let mut environment = cluster(5, 5);
                 log(&mut environment).played = played;
@@ -191,7 +191,7 @@ async fn a_restarted_node_counts_as_lost_until_a_recovery_unless_the_system_is_d
 
 #[tokio::test(start_paused = true)]
 async fn a_series_repeats_no_theme_while_others_are_left() {
-    let mut played = BTreeSet::new();
+    let mut played = faults::PlayMemory::default();
     let mut themes = Vec::new();
     for _ in 0..2 {
         let mut environment = cluster(5, 5);
@@ -318,4 +318,38 @@ async fn message_faults_are_played_under_a_changed_load() {
         .filter(|receipt| receipt.fault == "message" && !receipt.how["load"].is_null());
     let injected = Vec::from_iter(loaded.map(|receipt| receipt.in_effect.is_some()));
     assert!(injected.len() >= 5 && !injected.contains(&false), "{injected:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn some_bursts_run_commands_beside_each_other_or_have_a_fault_throughout() {
+    let own = ["compact", "backup"].map(|name| OwnClass::new(name, None, false, None, None));
+    let classes = ["partition", "kill", "pause", "slow", "compact", "backup"];
+    let mut bursts = Vec::new();
+    for seed in 1..=3 {
+        let mut environment = cluster(3, 3);
+        OwnClasses::from_iter(own).scope(explore(&environment, &classes, seed)).await;
+        let log = log(&mut environment);
+        let rounds = log.sources.iter().zip(&log.strikes);
+        let of_themes = rounds.filter(|(source, _)| source.starts_with("theme"));
+        bursts.extend(of_themes.map(|(_, round)| round.entries.clone()));
+    }
+    let spans = |burst: &[Entry], class: &str| {
+        let lasting = burst.iter().find(|entry| entry.fault == class && entry.id > 1);
+        lasting.is_some_and(|entry| {
+            entry.trigger.latest().is_zero() && entry.latest_end() >= burst[0].latest_end()
+        })
+    };
+    assert!(bursts.iter().any(|burst| spans(burst, "compact") && spans(burst, "backup")));
+    assert!(bursts.iter().any(|burst| spans(burst, "slow")));
+    assert!(bursts.iter().flatten().any(|entry| entry.how["repeats"] == true));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_class_without_an_effect_is_not_remembered() {
+    // The fake relays pass no messages.
+    let mut environment = cluster(3, 3);
+    let receipts = explore(&environment, &["kill", "message"], 1).await;
+    assert!(receipts.iter().filter(|receipt| receipt.fault == "message").count() > 5);
+    let played = serde_json::to_string(&log(&mut environment).played).unwrap();
+    assert!(played.contains("kill after kill") && !played.contains("message"), "{played}");
 }

@@ -6,6 +6,7 @@ use super::journal::{
 use crate::args::Shard;
 use faults::disk::Confined;
 use reader::output::terminal::announce;
+use records::moments::{merge_shared, usual_shared_file};
 use records::values::exit::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -54,8 +55,18 @@ pub(crate) fn merge(
             writer.append(JournalLine::Gap(format!("shard {number}/{count} did not finish")))?;
         }
         append_runs(&mut writer, shard, number)?;
+        merge_moments(results, shard);
     }
     Ok(writer.journal)
+}
+
+/// Adds what a shard has learned to the memory of later nights. No verdict depends on that.
+fn merge_moments(results: &Path, shard: &NightJournal) {
+    let Some(of_shard) = shard.folder.parent().map(usual_shared_file) else { return };
+    if let Err(error) = merge_shared(&usual_shared_file(results), &of_shard) {
+        let text = format!("later nights will not know what this shard has learned: {error}");
+        announce(false, "Warning", &text);
+    }
 }
 
 /// Fails if an earlier merge of this night, which the new merge would overwrite, has more than `total_runs` runs.

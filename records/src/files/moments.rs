@@ -1,10 +1,10 @@
 //! The files of moments: `moments.json` of a run, and the file of `--moments`, which carries them from run to run.
 
 use crate::{ResultsError, RunFolder, write_json};
-use faults::{Catalog, MomentLog};
+use faults::{Catalog, MomentLog, PlayMemory};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
@@ -13,7 +13,10 @@ use std::time::{Duration, Instant};
 /// The version of both formats.
 const FORMAT: u32 = 1;
 const NAME: &str = "moments.json";
-const SIZE_LIMIT_BYTES: u64 = 32 << 20;
+/// The largest file that is read.
+const SIZE_LIMIT_BYTES: u64 = 128 << 20;
+/// How much a shared file keeps, not counting white space. Beyond that, it drops the systems that were not tested lately.
+const SHARED_LIMIT_BYTES: usize = 8 << 20;
 /// How long a run waits for others that are writing the shared file.
 const LOCK_LIMIT: Duration = Duration::from_secs(10);
 
@@ -24,18 +27,63 @@ struct Versioned<T> {
     content: T,
 }
 
-/// The catalog of each system that has used a shared file.
+/// What is known about each system that has used a shared file.
 #[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
 struct Shared {
     systems: BTreeMap<String, Catalog>,
-    /// The themes and pairs of actions that were played on each system.
-    #[serde(default)]
-    played: BTreeMap<String, BTreeSet<String>>,
+    memories: BTreeMap<String, PlayMemory>,
+    /// The systems, the one that was tested last first. A file of 0.6 or earlier lists none.
+    recent: Vec<String>,
+    /// The memories as 0.6 wrote them.
+    #[serde(skip_serializing)]
+    played: BTreeMap<String, Vec<String>>,
+}
+
+impl Shared {
+    /// Returns an empty value if there is no such file.
+    fn read(path: &Path) -> Result<Self, ResultsError> {
+        let mut shared = read_file::<Self>(path)?.unwrap_or_default();
+        for (system, names) in std::mem::take(&mut shared.played) {
+            let memory = shared.memories.entry(system).or_default();
+            names.into_iter().for_each(|name| memory.remember(name));
+        }
+        let unlisted = shared.systems.keys().filter(|system| !shared.recent.contains(system));
+        let unlisted = Vec::from_iter(unlisted.cloned());
+        shared.recent.extend(unlisted);
+        Ok(shared)
+    }
+
+    /// Returns what is known about a system, and notes that it was tested last.
+    fn touch(&mut self, system: &str) -> (&mut Catalog, &mut PlayMemory) {
+        self.recent.retain(|other| other != system);
+        self.recent.insert(0, system.to_owned());
+        (
+            self.systems.entry(system.to_owned()).or_default(),
+            self.memories.entry(system.to_owned()).or_default(),
+        )
+    }
+
+    /// Keeps the latest systems that fit into `limit_bytes`.
+    fn trim(&mut self, limit_bytes: usize) {
+        let mut bytes = 0;
+        self.recent.retain(|system| {
+            let known = (system, self.systems.get(system), self.memories.get(system));
+            bytes += serde_json::to_vec(&known).map_or(0, |text| text.len());
+            bytes <= limit_bytes
+        });
+        self.systems.retain(|system, _| self.recent.contains(system));
+        self.memories.retain(|system, _| self.recent.contains(system));
+    }
 }
 
 /// Returns `None` if there is no such file.
 fn read_file<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, ResultsError> {
     let parse = |file: File| {
+        if file.metadata()?.len() > SIZE_LIMIT_BYTES {
+            let limit_mib = SIZE_LIMIT_BYTES >> 20;
+            return Err(io::Error::other(format!("it is larger than {limit_mib} MiB")));
+        }
         let reader = io::BufReader::new(file.take(SIZE_LIMIT_BYTES));
         match serde_json::from_reader(reader)? {
             Versioned { moments: FORMAT, content } => Ok(Some(content)),
@@ -63,21 +111,48 @@ pub fn usual_shared_file(results: &Path) -> PathBuf {
 }
 
 /// Returns the moments that earlier runs have learned about a system, and the themes that they have played.
-pub fn read_shared(path: &Path, system: &str) -> Result<(Catalog, BTreeSet<String>), ResultsError> {
-    let mut shared = read_file::<Shared>(path)?.unwrap_or_default();
+pub fn read_shared(path: &Path, system: &str) -> Result<(Catalog, PlayMemory), ResultsError> {
+    let mut shared = Shared::read(path)?;
     Ok((
         shared.systems.remove(system).unwrap_or_default(),
-        shared.played.remove(system).unwrap_or_default(),
+        shared.memories.remove(system).unwrap_or_default(),
     ))
 }
 
-/// Changes a system's catalog in the shared file. The file is replaced by a rename, so its folder carries the lock.
-/// `change` gets the catalog, and the themes and pairs of actions that were played on the system.
+/// Changes what the shared file holds about a system.
 pub fn update_shared(
     path: &Path,
     system: &str,
-    change: impl FnOnce(&mut Catalog, &mut BTreeSet<String>),
+    change: impl FnOnce(&mut Catalog, &mut PlayMemory),
 ) -> Result<(), ResultsError> {
+    update(path, |shared| {
+        let (catalog, memory) = shared.touch(system);
+        change(catalog, memory);
+    })
+}
+
+/// Adds the shared file of a shard to the one at `path`. Shards may have begun with copies of one file, so the larger of
+/// two counts is kept, and not their sum. Does nothing if the shard has no file.
+pub fn merge_shared(path: &Path, of_shard: &Path) -> Result<(), ResultsError> {
+    let other = Shared::read(of_shard)?;
+    if other.recent.is_empty() {
+        return Ok(());
+    }
+    update(path, |shared| {
+        for system in other.recent.iter().rev() {
+            let (catalog, memory) = shared.touch(system);
+            if let Some(counts) = other.systems.get(system) {
+                catalog.add_difference(&catalog.clone(), counts);
+            }
+            if let Some(played) = other.memories.get(system) {
+                memory.merge(played);
+            }
+        }
+    })
+}
+
+/// Changes the shared file. It is replaced by a rename, so its folder carries the lock.
+fn update(path: &Path, change: impl FnOnce(&mut Shared)) -> Result<(), ResultsError> {
     let folder = Path::new(".").join(path.parent().unwrap_or(path));
     let lock = fs::create_dir_all(&folder).and_then(|()| File::open(&folder));
     let lock = lock.map_err(ResultsError::io("open", &folder))?;
@@ -88,10 +163,47 @@ pub fn update_shared(
     {
         std::thread::sleep(Duration::from_millis(10));
     }
-    let mut content = read_file::<Shared>(path)?.unwrap_or_default();
-    change(
-        content.systems.entry(system.to_owned()).or_default(),
-        content.played.entry(system.to_owned()).or_default(),
-    );
+    let mut content = Shared::read(path)?;
+    change(&mut content);
+    content.trim(SHARED_LIMIT_BYTES);
     write_json(path, &Versioned { moments: FORMAT, content })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn seen(count: u64) -> Catalog {
+        serde_json::from_value(json!({"accept": {"seen": count}})).unwrap()
+    }
+
+    #[test]
+    fn a_merge_keeps_the_larger_counts_and_the_themes_of_an_earlier_release() {
+        let folder = tempfile::tempdir().unwrap();
+        let [merged, shard] = ["merged", "shard"].map(|name| folder.path().join(name));
+        let old = json!({"moments": 1, "systems": {"a": seen(9)}, "played": {"a": ["kill"]}});
+        write_json(&shard, &old).unwrap();
+        update_shared(&merged, "a", |catalog, memory| {
+            *catalog = seen(5);
+            memory.remember("pause".to_owned());
+        })
+        .unwrap();
+        for _ in 0..2 {
+            merge_shared(&merged, &shard).unwrap();
+        }
+        let (catalog, memory) = read_shared(&merged, "a").unwrap();
+        assert_eq!(catalog, seen(9));
+        assert!(memory.contains("kill") && memory.contains("pause"));
+    }
+
+    #[test]
+    fn a_full_file_drops_the_systems_that_were_not_tested_lately() {
+        let mut shared = Shared::default();
+        for system in ["a", "b", "c", "a"] {
+            *shared.touch(system).0 = seen(1);
+        }
+        shared.trim(300);
+        assert_eq!(Vec::from_iter(shared.systems.keys()), ["a", "c"]);
+    }
 }

@@ -11,9 +11,12 @@ use history::NodeId;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// How long `evidence` may go on once the fault must end. Within its default limit, it succeeds or reports its error.
 const EVIDENCE_GRACE: Duration = Duration::from_secs(10);
+/// The pause between two turns of a repeating fault.
+const REPEAT_PAUSE: Duration = Duration::from_millis(100);
 
 /// What the commands have shown of one node.
 #[derive(Serialize, Deserialize)]
@@ -21,7 +24,7 @@ struct Outcome {
     node: NodeId,
     /// The last line that `inject` printed. `None` if it failed.
     injected: Option<String>,
-    /// The last line that `evidence` printed. `None` unless it succeeded.
+    /// The last line that `evidence` printed. `None` unless it has succeeded in some turn.
     evidence: Option<String>,
     /// Why one of the two commands failed.
     failure: Option<String>,
@@ -31,6 +34,14 @@ impl Player<'_> {
     /// Runs `inject` on all nodes at once. Fails only if it fails on all of them.
     pub(super) async fn inject(&self) -> Result<Value, EnvironmentError> {
         self.permit_exits(self.class.loses_node);
+        let outcomes = self.run_injections().await;
+        if outcomes.iter().any(|outcome| outcome.injected.is_some()) {
+            return Ok(json!(outcomes));
+        }
+        Err(EnvironmentError(prove(&outcomes).reason))
+    }
+
+    async fn run_injections(&self) -> Vec<Outcome> {
         let calls = self.context.nodes.iter().map(|&node| -> BoxFuture<'_, Outcome> {
             Box::pin(async move {
                 let result = self.run(CommandStep::Inject, node, "").await;
@@ -40,17 +51,41 @@ impl Player<'_> {
         });
         let mut outcomes = run_all(calls.collect()).await;
         outcomes.sort_by_key(|outcome| outcome.node);
-        if outcomes.iter().any(|outcome| outcome.injected.is_some()) {
-            return Ok(json!(outcomes));
-        }
-        Err(EnvironmentError(prove(&outcomes).reason))
+        outcomes
     }
 
-    /// Runs the command `evidence` for all injected nodes at once, and records each output or
-    /// failure in `seen`. Returns when the fault's duration is over and all commands have ended. If
-    /// the fault must end early, the commands get [`EVIDENCE_GRACE`] more.
+    /// Records the evidence in `seen`. Returns when the fault's duration is over and all commands have ended.
     pub(super) async fn observe(&self, seen: &mut Value) -> Result<(), EnvironmentError> {
         let mut outcomes = outcomes(seen);
+        let duration = self.context.entry.duration;
+        tokio::join!(self.await_evidence(&mut outcomes), self.context.sleep(duration));
+        *seen = json!(outcomes);
+        Ok(())
+    }
+
+    /// Like [`Self::observe`], but heals and injects again whenever the evidence has come. A failed turn ends nothing,
+    /// because other faults may be keeping the node down.
+    pub(super) async fn repeat(mut self, seen: &mut Value) -> Result<(), EnvironmentError> {
+        let end = Instant::now() + self.context.entry.duration;
+        let mut outcomes = outcomes(seen);
+        loop {
+            self.await_evidence(&mut outcomes).await;
+            *seen = json!(outcomes);
+            if !self.context.sleep(REPEAT_PAUSE).await || Instant::now() >= end {
+                return Ok(());
+            }
+            self.run_heals(&outcomes).await?;
+            self.seed = self.seed.wrapping_add(1);
+            for (outcome, next) in outcomes.iter_mut().zip(self.run_injections().await) {
+                *outcome = Outcome { evidence: outcome.evidence.take(), ..next };
+            }
+            *seen = json!(outcomes);
+        }
+    }
+
+    /// Runs the command `evidence` for all injected nodes at once, and records each output or failure. If the fault
+    /// must end early, the commands get [`EVIDENCE_GRACE`] more.
+    async fn await_evidence(&self, outcomes: &mut [Outcome]) {
         let calls = outcomes.iter_mut().map(|outcome| -> BoxFuture<'_, ()> {
             Box::pin(async move {
                 let Some(injected) = &outcome.injected else { return };
@@ -62,7 +97,7 @@ impl Player<'_> {
                 tokio::select! {
                     result = self.run(CommandStep::Evidence, outcome.node, injected) => {
                         outcome.failure = result.as_ref().err().map(ToString::to_string);
-                        outcome.evidence = result.ok();
+                        outcome.evidence = result.ok().or(outcome.evidence.take());
                     }
                     () = grace_over => {
                         let node = outcome.node;
@@ -71,9 +106,16 @@ impl Player<'_> {
                 }
             })
         });
-        tokio::join!(run_all(calls.collect()), self.context.sleep(self.context.entry.duration));
-        *seen = json!(outcomes);
-        Ok(())
+        run_all(calls.collect()).await;
+    }
+
+    async fn run_heals(&self, outcomes: &[Outcome]) -> Result<(), EnvironmentError> {
+        let calls = self.context.nodes.iter().map(|&node| {
+            let outcome = outcomes.iter().find(|outcome| outcome.node == node);
+            let injected = outcome.and_then(|outcome| outcome.injected.as_deref());
+            self.run(CommandStep::Heal, node, injected.unwrap_or_default())
+        });
+        run_all(calls.collect()).await.into_iter().try_for_each(|result| result.map(drop))
     }
 
     /// Runs `heal` on all nodes. A node that counts as lost is started again if it has ended.
@@ -82,14 +124,9 @@ impl Player<'_> {
         let restart = || async {
             if self.class.loses_node { self.context.restart_all().await.map(drop) } else { Ok(()) }
         };
-        let calls = self.context.nodes.iter().map(|&node| {
-            let outcome = outcomes.iter().find(|outcome| outcome.node == node);
-            let injected = outcome.and_then(|outcome| outcome.injected.as_deref());
-            self.run(CommandStep::Heal, node, injected.unwrap_or_default())
-        });
         // Both run at once: `heal` may need a running node, and a node may get ready only after `heal`.
-        let (restarted, healed) = tokio::join!(restart(), run_all(calls.collect()));
-        healed.into_iter().try_for_each(|result| result.map(drop)).and(restarted)?;
+        let (restarted, healed) = tokio::join!(restart(), self.run_heals(&outcomes));
+        healed.and(restarted)?;
         // Restart any node that has ended in the meantime.
         restart().await?;
         self.permit_exits(false);

@@ -19,6 +19,7 @@ use crate::random::Random;
 use crate::target::Target;
 use history::NodeId;
 use parking_lot::Mutex;
+use serde::Deserialize;
 use serde_json::Value;
 use std::time::Duration;
 
@@ -63,6 +64,14 @@ pub struct OwnClass {
     lasts: Option<Duration>,
 }
 
+/// The options of a class that [may repeat](OwnClass::may_repeat).
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct CommandOptions {
+    /// Whether the commands are run again and again while the fault lasts.
+    repeats: bool,
+}
+
 impl OwnClass {
     /// The name of the class in which a node loses its data and returns as the same member.
     pub const WIPE: &str = "wipe";
@@ -102,6 +111,15 @@ impl OwnClass {
     #[must_use]
     pub fn deletes_data(&self) -> bool {
         self.name == Self::WIPE || self.name == Membership.name()
+    }
+
+    pub(crate) fn set_repeating(how: &mut Value) {
+        how["repeats"] = true.into();
+    }
+
+    /// Returns whether the faults of the class only give a node work, for as long as their commands take.
+    fn may_repeat(&self) -> bool {
+        self.power() == Capability::Snapshot && !self.takes_down() && self.lasts.is_none()
     }
 
     /// Returns the built-in class whose place this one takes.
@@ -177,6 +195,9 @@ impl Fault for OwnClass {
             let most = budget.down;
             return Err(format!("`{target}` is more nodes than the {most} that may be lost"));
         }
+        if self.may_repeat() {
+            return entry.options_or_default::<CommandOptions>().map(drop);
+        }
         let check = |class: &dyn Fault| class.check(entry, nodes, budget);
         self.built_in().map_or_else(|| entry.check_no_options(), check)
     }
@@ -212,7 +233,13 @@ impl Fault for OwnClass {
     fn sustain<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
         Box::pin(async move {
             let player = Player::new(self, context)?;
-            if self.deletes_data() { player.kill(seen).await } else { player.observe(seen).await }
+            if self.deletes_data() {
+                player.kill(seen).await
+            } else if self.may_repeat() && context.options_or_default::<CommandOptions>()?.repeats {
+                player.repeat(seen).await
+            } else {
+                player.observe(seen).await
+            }
         })
     }
 
@@ -225,24 +252,27 @@ impl Fault for OwnClass {
 }
 
 /// One fault of an own class, while it is played.
+#[derive(Clone, Copy)]
 struct Player<'a> {
     class: &'a OwnClass,
     context: &'a Context<'a>,
     commands: &'a dyn Commands,
+    /// The seed for the arguments of the commands.
+    seed: u64,
 }
 
 impl<'a> Player<'a> {
     fn new(class: &'a OwnClass, context: &'a Context<'a>) -> Result<Self, EnvironmentError> {
         let missing = || EnvironmentError("this system has no commands for faults".to_owned());
-        Ok(Self { class, context, commands: context.environment.commands().ok_or_else(missing)? })
+        let commands = context.environment.commands().ok_or_else(missing)?;
+        Ok(Self { class, context, commands, seed: context.entry.seed })
     }
 
     /// Runs the command of a step for a node, and returns the last line that it printed.
     fn run(&self, step: CommandStep, node: NodeId, injected: &str) -> TryFuture<'a, String> {
         let class = self.class.name.to_owned();
         let injected = injected.to_owned();
-        self.commands
-            .run(node, CommandCall { class, step, injected, seed: self.context.entry.seed })
+        self.commands.run(node, CommandCall { class, step, injected, seed: self.seed })
     }
 
     fn permit_exits(&self, is_permitted: bool) {

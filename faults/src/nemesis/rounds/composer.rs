@@ -180,7 +180,13 @@ impl<'a> Composer<'a> {
     ) -> Option<LoadChange> {
         let Playback { keeps_rate, keeps_keys, explores, .. } = self.playback;
         let limits = LoadLimits { keeps_rate, keeps_keys, needs_writes, longest_rest };
-        let mix = self.pick(&[LoadMix::Usual, LoadMix::Contention, LoadMix::Growth])?;
+        let mix = self.random.weighted(&[
+            (2, LoadMix::Usual),
+            (3, LoadMix::Contention),
+            (3, LoadMix::Growth),
+            (3, LoadMix::Drain),
+            (1, LoadMix::OneKey),
+        ])?;
         let heavy = self.playback.heavy_load(mix).unwrap_or_default();
         let load = heavy.widened(&mut self.random, limits);
         (explores && load != LoadChange::default()).then_some(load)

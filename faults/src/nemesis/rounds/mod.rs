@@ -73,8 +73,11 @@ impl Playback {
     /// Returns how the clients work under heavy load with this mix, or `None` if they work as usual.
     #[must_use]
     pub fn heavy_load(self, mix: LoadMix) -> Option<LoadChange> {
-        let speedup = if self.keeps_rate { NonZeroU8::MIN } else { FULL_SPEED };
-        let mix = if self.keeps_keys && mix == LoadMix::Contention { LoadMix::Usual } else { mix };
+        let has_fewer_keys = matches!(mix, LoadMix::Contention | LoadMix::OneKey);
+        let mix = if self.keeps_keys && has_fewer_keys { LoadMix::Usual } else { mix };
+        // If all clients overlap on one key all the time, its history may be too hard to check.
+        let keeps_rate = self.keeps_rate || mix == LoadMix::OneKey;
+        let speedup = if keeps_rate { NonZeroU8::MIN } else { FULL_SPEED };
         Some(LoadChange { speedup, mix, ..LoadChange::default() })
             .filter(|load| self.explores && *load != LoadChange::default())
     }

@@ -131,7 +131,8 @@ impl<'a> Pacer<'a> {
             return Duration::ZERO;
         }
         let needed = (TIME_PER_CLASS + self.assumed_failover()) * self.untested.count() as u32;
-        if self.playback.may_omit { needed.min(self.settings.work / 2) } else { needed * 3 }
+        let has_named_classes = self.playback.fits_classes && !self.playback.may_omit;
+        if has_named_classes { needed * 3 } else { needed.min(self.settings.work / 2) }
     }
 
     /// Returns whether the drawn rounds must come before all others. An exploring run begins with a partition and a kill,

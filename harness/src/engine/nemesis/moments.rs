@@ -49,8 +49,8 @@ impl SharedCatalog {
         let own = log().catalog.clone();
         let mut merged = Catalog::default();
         moments::update_shared(&self.path, &self.system, |shared, played| {
-            played.extend(log().played.iter().cloned());
-            log().played.extend(played.iter().cloned());
+            played.merge(&log().played);
+            log().played.merge(played);
             shared.add_difference(&known, &own);
             merged.clone_from(shared);
         })?;
@@ -110,15 +110,19 @@ mod tests {
         };
         let open =
             |()| SharedCatalog::open(path.clone(), "store".to_owned(), Arc::default()).unwrap();
+        let knows_themes = |run: &SharedCatalog, count: u64| {
+            let played = &run.log.lock().unwrap().played;
+            (1..=count).all(|number| played.contains(&format!("theme {number}")))
+        };
         let runs = [(); 2].map(open);
         for (total, run) in (1..=4).zip(runs.iter().cycle()) {
             run.log.lock().unwrap().catalog.add_difference(&Catalog::default(), &struck(1));
-            run.log.lock().unwrap().played.insert(format!("theme {total}"));
+            run.log.lock().unwrap().played.remember(format!("theme {total}"));
             run.exchange().unwrap();
-            assert_eq!(run.log.lock().unwrap().played.len() as u64, total);
+            assert!(knows_themes(run, total));
             assert_eq!(run.log.lock().unwrap().catalog, struck(total));
         }
         assert_eq!(moments::read_shared(&path, "store").unwrap().0, struck(4));
-        assert_eq!(open(()).log.lock().unwrap().played.len(), 4);
+        assert!(knows_themes(&open(()), 4));
     }
 }

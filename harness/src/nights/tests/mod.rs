@@ -330,6 +330,22 @@ fn merging_names_missing_shards_and_refuses_other_nights() {
 }
 
 #[test]
+fn merging_joins_what_the_shards_have_played() {
+    use records::moments::{read_shared, update_shared, usual_shared_file};
+    let shards = tempfile::tempdir().unwrap();
+    let results = tempfile::tempdir().unwrap();
+    for (number, theme) in [(1, "kill"), (2, "pause")] {
+        let folder = shards.path().join(theme);
+        JournalWriter::create(&folder, header(1, Shard { number, count: 2 })).unwrap();
+        let file = usual_shared_file(&folder);
+        update_shared(&file, "store", |_, played| played.remember(theme.to_owned())).unwrap();
+    }
+    merge(&[shards.path().to_owned()], results.path(), true).unwrap();
+    let (_, played) = read_shared(&usual_shared_file(results.path()), "store").unwrap();
+    assert!(played.contains("kill") && played.contains("pause"));
+}
+
+#[test]
 fn merging_drops_no_failure_silently() {
     let shards = tempfile::tempdir().unwrap();
     let results = tempfile::tempdir().unwrap();

@@ -4,22 +4,20 @@
 //! state instead. No system tells where that border is, so the long absence grows until the return looks different.
 //! The node that has returned is then made the leader.
 
-use super::composer::{BRIEF, Composer, LEAD_IN, at};
+use super::composer::{Composer, at};
 use super::outcome::RoundOutcome;
+use super::promotion::{CLASSES, promote};
 use super::source::{Proposal, RoundSource, RunState};
 use crate::classes::registry;
 use crate::entry::{Entry, LoadMix, whole_milliseconds};
 use crate::fault::Fault;
 use crate::moments::{Catalog, Exploration, Moment, MomentLog};
-use crate::nemesis::scope::Scope;
 use crate::network::link::Heal;
 use crate::target::Target;
 use history::NodeId;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The classes that keep a node behind. Returns are compared only for the first one that the run has.
-const CLASSES: [(u64, &str); 3] = [(50, "partition"), (25, "kill"), (25, "pause")];
 /// How many writes the first long absence should miss. Most systems keep some thousands of entries.
 const FIRST_WRITES: f64 = 12_000.0;
 /// A short absence lasts about one failover time, within these bounds.
@@ -246,34 +244,4 @@ fn strike_return(
         composer.aim_at_usual(&mut crash, catalog, longest_wait);
     }
     composer.add(round, crash);
-}
-
-/// Returns a round after which `node` is likely to lead. In most systems, clients see only the state of the leader.
-///
-/// Without a transfer, the leader is deposed. Just before, other followers miss some writes, so that they lose the election.
-fn promote(composer: &mut Composer<'_>, node: NodeId) -> Option<Vec<Entry>> {
-    let environment = composer.environment;
-    let mut scopes =
-        composer.patterns.iter().map(|&pattern| (pattern, Scope::of(pattern, environment)));
-    let (pattern, scope) = scopes.find(|(_, scope)| scope.nodes.contains(&node))?;
-    let leader = scope.leader().filter(|leader| *leader != node)?;
-    if let Some(transfer) = composer.entry(&[(1, "transfer")], Some(pattern)) {
-        return composer.round(&Entry { duration: LEAD_IN * 3, ..transfer }, &[Target::Node(node)]);
-    }
-    let mut depose = composer.entry(&CLASSES, Some(pattern))?;
-    let duration = whole_milliseconds(composer.failover * 3 / 2);
-    depose.trigger = at(LEAD_IN);
-    depose.duration = duration;
-    let mut round = composer.round(&depose, &[Target::Leader])?;
-    let rivals = scope.nodes.iter().filter(|other| ![node, leader].contains(*other));
-    // The entry that deposes the leader has the id 1.
-    for (id, rival) in (2..).zip(rivals.take(composer.settings_of(pattern).budget.down)) {
-        let Some(mut cut) = composer.entry(&[(1, "partition")], Some(pattern)) else { break };
-        cut.trigger = at(Duration::ZERO);
-        cut.duration = LEAD_IN + BRIEF;
-        let target = Target::Node(*rival);
-        let heal = Some(Heal::Cut);
-        composer.add(&mut round, Entry { id, target, heal, ..cut });
-    }
-    Some(round)
 }

@@ -6,6 +6,7 @@
 mod lags;
 mod maintenance;
 mod planned;
+mod promotion;
 mod silences;
 mod stretches;
 pub(super) mod strikes;

@@ -6,12 +6,14 @@
 
 use super::composer::{Composer, POWER_LOSS};
 use super::outcome::RoundOutcome;
+use super::promotion::promote;
 use super::source::{Proposal, RoundSource, RunState};
 use crate::classes::{PowerLoss, registry};
 use crate::disk::Torn;
 use crate::entry::{Entry, LoadMix, whole_milliseconds};
 use crate::moments::{Aim, Catalog, Moment, MomentLog, WantedMoment};
 use crate::target::Target;
+use history::NodeId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -41,6 +43,8 @@ pub(super) struct Strikes {
     awaited: (Vec<String>, u64),
     /// How many strikes of an earlier run were repeated.
     replayed: usize,
+    /// The node that the last strike has hit while it replaced a file. It should lead next.
+    interrupted: Option<NodeId>,
 }
 
 impl Strikes {
@@ -105,13 +109,17 @@ impl Strikes {
         composer.round(&strike, &[target, Target::One])
     }
 
-    /// Returns an aim at a running node. Steps that were awaited in vain move back, so that they cost little time.
+    /// Returns an aim at a running node. The steps that replace a file come first. Steps that were awaited in vain move
+    /// back, so that they cost little time.
     ///
     /// The rare moments at the head of the list are armed at once. If there are any, the wait is
     /// `patience` times as long as usual.
     fn aim(&mut self, mut wanted: Vec<WantedMoment>, patience: u32) -> Aim {
         for candidate in &mut wanted {
             candidate.tries += self.missed.get(&candidate.moment.step()).copied().unwrap_or(0);
+        }
+        for candidate in wanted.iter_mut().filter(|candidate| !candidate.moment.replaces_file()) {
+            candidate.tries += 1;
         }
         wanted.sort_by_key(|candidate| candidate.tries);
         wanted.truncate(WANTED_LIMIT);
@@ -134,11 +142,15 @@ impl RoundSource for Strikes {
     fn is_due(&self, run: &RunState<'_>, log: &MomentLog) -> bool {
         let is_off = run.composer.environment.share(super::STRIKE) == Some(0);
         let has_more = !run.composer.playback.explores && self.replayed < log.replayed.len();
-        has_more && !is_off && !run.pacer.is_behind(run.left)
+        self.interrupted.is_some() || has_more && !is_off && !run.pacer.is_behind(run.left)
     }
 
     /// Draws a strike. A replay that does not explore cycles through the recorded strikes instead.
     fn propose(&mut self, run: &mut RunState<'_>, log: &mut MomentLog) -> Option<Proposal> {
+        if let Some(node) = self.interrupted.take() {
+            let round = promote(&mut run.composer, node)?;
+            return run.fit(round);
+        }
         if !run.composer.playback.explores && !log.replayed.is_empty() {
             let earlier = &log.replayed[self.replayed % log.replayed.len()];
             self.replayed += 1;
@@ -151,7 +163,11 @@ impl RoundSource for Strikes {
         run.fit(strike)
     }
 
-    fn learn(&mut self, outcome: &RoundOutcome, _run: &RunState<'_>, _log: &mut MomentLog) {
+    fn learn(&mut self, outcome: &RoundOutcome, run: &RunState<'_>, _log: &mut MomentLog) {
+        if run.composer.playback.explores && !outcome.restarted().is_empty() {
+            let replacing = outcome.strike().filter(|strike| strike.moment.replaces_file());
+            self.interrupted = replacing.map(|strike| strike.node);
+        }
         let (steps, waits) = std::mem::take(&mut self.awaited);
         let struck = outcome.strike().map(|strike| strike.moment.step()).unwrap_or_default();
         self.missed.remove(&struck);

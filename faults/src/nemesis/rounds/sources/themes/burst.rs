@@ -1,7 +1,8 @@
 //! Composes a burst of a theme: one action, and others that begin inside it.
 //!
 //! The first action follows the last one of the previous burst, on the same node or on another. A crash may wait for a
-//! moment. Every action is drawn by its class, and is left out if the system does not claim to survive the result.
+//! moment. The theme's background spans all of them. Every action is drawn by its class, and is left out if the system does
+//! not claim to survive the result.
 
 use super::choice::{Theme, is_crash};
 use super::composer::{BRIEF, Composer, LEAD_IN, POWER_LOSS, at};
@@ -10,7 +11,7 @@ use super::experience::Experience;
 use super::is_maintenance;
 use super::pairs::{Place, Timing, count_new, is_new};
 use super::source::RunState;
-use crate::classes::{PowerLoss, SmallForm, registry};
+use crate::classes::{OwnClass, PowerLoss, SmallForm, registry};
 use crate::entry::{Entry, whole_milliseconds};
 use crate::fault::{Capability, Fault, Load};
 use crate::moments::{Moment, MomentLog};
@@ -76,6 +77,9 @@ impl<'a, 'run> Burst<'a, 'run> {
         if burst.last_crash().is_none() && burst.composer.random.chance(85) {
             burst.add_related(&crashes, outer, burst.nodes[0], Timing::Inside);
         }
+        for &action in &theme.background {
+            (0..DRAFTS).find_map(|_| burst.try_to_add_background(action));
+        }
         burst.aim();
         Some(burst.entries)
     }
@@ -139,6 +143,34 @@ impl<'a, 'run> Burst<'a, 'run> {
                 _ => None,
             };
         }
+        self.add_if_claimed(entry, node)
+    }
+
+    /// Draws a fault of the background, which lasts from the start of the burst to its end. A command is run again and
+    /// again, on any node. Another fault hits the focus. Returns `None` if nothing was added.
+    fn try_to_add_background(&mut self, action: &dyn Fault) -> Option<()> {
+        if self.entries.iter().any(|entry| entry.fault == action.name()) {
+            return None;
+        }
+        let scope = Scope::of(&self.theme.pattern, self.composer.environment);
+        let node =
+            if action.is_own() { self.composer.pick(&scope.nodes)? } else { self.theme.focus };
+        let mut entry = self.draw(action, node, scope.leader())?;
+        entry.id = self.entries.len() as u64 + 1;
+        entry.trigger = at(Duration::ZERO);
+        entry.duration = self.entries.iter().map(Entry::latest_end).max()?;
+        if action.is_own() {
+            OwnClass::set_repeating(&mut entry.how);
+        }
+        let settings = self.composer.settings_of(&entry);
+        action.check(&entry, settings.nodes, &settings.budget).ok()?;
+        if !self.is_free(node, &entry, action) {
+            return None;
+        }
+        self.add_if_claimed(entry, node)
+    }
+
+    fn add_if_claimed(&mut self, entry: Entry, node: NodeId) -> Option<()> {
         self.entries.push(entry);
         if !self.is_claimed(&self.entries) {
             self.entries.pop();

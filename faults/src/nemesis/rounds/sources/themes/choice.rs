@@ -6,14 +6,15 @@
 use super::composer::{BRIEF, Composer};
 use super::convalescence::loses_files;
 use super::experience::Experience;
-use super::pairs::{count_new, remember};
+use super::is_maintenance;
+use super::pairs::count_new;
 use super::source::RunState;
 use crate::classes::registry;
 use crate::entry::{Entry, LoadChange};
 use crate::fault::Fault;
+use crate::moments::PlayMemory;
 use crate::nemesis::scope::Scope;
 use history::NodeId;
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// A theme lasts so many failover times, but no more than one of so many parts of the run.
@@ -21,9 +22,20 @@ const FAILOVERS: u32 = 20;
 const CANDIDATES: usize = 30;
 /// How often the size of a theme is drawn before a theme is repeated. The small themes are soon used up.
 const SIZE_DRAWS: usize = 5;
+/// The classes that may last through a theme, with their weights. A cluster goes on serving under each.
+const LASTING: [(u64, &str); 6] = [
+    (3, "slow"),
+    (3, "message"),
+    (2, "disk-slow"),
+    (1, "packet-loss"),
+    (1, "packet-reorder"),
+    (1, "starve"),
+];
 
 pub(super) struct Theme {
     pub(super) actions: Vec<&'static dyn Fault>,
+    /// The classes that are in effect throughout each burst.
+    pub(super) background: Vec<&'static dyn Fault>,
     /// An entry for the kind of node that the theme hits.
     pub(super) pattern: Entry,
     /// The node that most actions prefer.
@@ -46,23 +58,25 @@ pub(super) fn is_crash(fault: &dyn Fault) -> bool {
     ["kill", "power-loss"].contains(&fault.name())
 }
 
-/// Draws the next theme, and adds its name to `played`.
+/// Draws the next theme.
 pub(super) fn choose(
     run: &mut RunState<'_>,
     experience: &Experience,
-    played: &mut BTreeSet<String>,
+    played: &PlayMemory,
 ) -> Option<Theme> {
     let composer = &mut run.composer;
     let pattern = composer.pick(&composer.patterns.clone())?.clone();
     let of_kind = composer.patterns.iter().filter(|entry| entry.kind() == pattern.kind());
     let mut classes = Vec::from_iter(of_kind.filter_map(|entry| registry::by_name(&entry.fault)));
     classes.dedup_by_key(|class| class.name());
+    let background = draw_background(composer, &classes);
     // Leave out the classes that take half of the time that a theme may have, except for crashes.
-    let is_quick = |class: &&dyn Fault| {
-        is_crash(*class) || experience.cost(*class) < composer.settings.work / FAILOVERS / 2
+    let is_useful = |class: &&dyn Fault| {
+        let is_quick = experience.cost(*class) < composer.settings.work / FAILOVERS / 2;
+        is_crash(*class) || is_quick && !experience.is_futile(*class)
     };
-    if classes.iter().any(is_quick) {
-        classes.retain(is_quick);
+    if classes.iter().any(is_useful) {
+        classes.retain(is_useful);
     }
     // Most themes give a turn to what is new. The others go deep with the core classes, such as a system's own.
     if composer.random.chance(15) && classes.iter().any(|class| class.is_core()) {
@@ -75,7 +89,6 @@ pub(super) fn choose(
             break;
         }
     }
-    remember(played, name(&actions));
 
     let composer = &mut run.composer;
     // The theme lasts several failovers if the run can afford them, but at least one failover and two restarts.
@@ -95,6 +108,7 @@ pub(super) fn choose(
     let focus = composer.pick(&Scope::of(&pattern, composer.environment).nodes)?;
     Some(Theme {
         actions,
+        background,
         pattern,
         focus,
         load,
@@ -103,11 +117,31 @@ pub(super) fn choose(
     })
 }
 
+/// Draws the classes that accompany a theme. Some themes get most of the system's harmless commands, and some get a
+/// lasting fault.
+fn draw_background(
+    composer: &mut Composer<'_>,
+    classes: &[&'static dyn Fault],
+) -> Vec<&'static dyn Fault> {
+    let mut background = Vec::new();
+    if composer.random.chance(35) {
+        let commands = classes.iter().filter(|class| class.is_own() && is_maintenance(**class));
+        background.extend(commands.filter(|_| composer.random.chance(70)));
+    }
+    if composer.random.chance(35) {
+        let lasting = Vec::from_iter(LASTING.into_iter().filter_map(|(weight, name)| {
+            Some((weight, *classes.iter().find(|class| class.name() == name)?))
+        }));
+        background.extend(composer.random.weighted(&lasting));
+    }
+    background
+}
+
 /// Draws the size of a theme and whether it has a crash, and returns the most novel of some such themes.
 fn most_novel_actions(
     run: &mut RunState<'_>,
     classes: &[&'static dyn Fault],
-    played: &BTreeSet<String>,
+    played: &PlayMemory,
 ) -> Option<Vec<&'static dyn Fault>> {
     let composer = &mut run.composer;
     // Each pair is a weight and a number of actions.

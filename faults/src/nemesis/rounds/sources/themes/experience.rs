@@ -2,10 +2,15 @@
 
 use super::RoundOutcome;
 use super::pairs::remember_pair;
+use crate::classes::SmallForm;
 use crate::environment::Receipt;
 use crate::fault::Fault;
+use crate::moments::PlayMemory;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+
+/// After so many faults without any effect, a class gets no further themes. Its pairs would stay new for ever.
+const FUTILE_FAULTS: u32 = 5;
 
 /// What earlier bursts have shown.
 #[derive(Default)]
@@ -16,6 +21,9 @@ pub(super) struct Experience {
     pub(super) steps: BTreeMap<String, BTreeSet<String>>,
     /// The shortest time that a fault of each class has taken, with its heal.
     quickest: BTreeMap<String, Duration>,
+    /// How many faults of each class had no effect.
+    misses: BTreeMap<String, u32>,
+    pub(super) has_stopped_orderly: bool,
 }
 
 impl Experience {
@@ -24,15 +32,25 @@ impl Experience {
         self.quickest.get(class.name()).copied().unwrap_or_default()
     }
 
-    /// Takes note of a burst, and adds the pairs that its faults have formed to `played`.
-    pub(super) fn add(&mut self, outcome: &RoundOutcome, played: &mut BTreeSet<String>) {
+    pub(super) fn is_futile(&self, class: &dyn Fault) -> bool {
+        !self.quickest.contains_key(class.name())
+            && self.misses.get(class.name()).is_some_and(|misses| *misses >= FUTILE_FAULTS)
+    }
+
+    /// Takes note of a burst, and adds the pairs that its effective faults have formed to `played`.
+    pub(super) fn add(&mut self, outcome: &RoundOutcome, played: &mut PlayMemory) {
         let mut receipts = outcome.receipts.clone();
         receipts.retain(|receipt| !receipt.nodes.is_empty());
         receipts.sort_by_key(|receipt| receipt.healed);
-        for first in self.previous.iter().chain(&receipts) {
-            receipts.iter().for_each(|second| remember_pair(played, first, second));
+        for receipt in receipts.iter().filter(|receipt| !receipt.effective) {
+            *self.misses.entry(receipt.fault.clone()).or_default() += 1;
         }
         for receipt in receipts.iter().filter(|receipt| receipt.effective) {
+            for earlier in self.previous.iter().chain(&receipts).filter(|other| other.effective) {
+                remember_pair(played, earlier, receipt);
+            }
+            self.has_stopped_orderly |=
+                SmallForm::of(&receipt.fault, &receipt.how) == Some(SmallForm::OrderlyStop);
             let Some(healed) = receipt.healed else { continue };
             let took = Duration::from_nanos(healed.0.saturating_sub(receipt.injected.0));
             let quickest = self.quickest.entry(receipt.fault.clone()).or_insert(took);

@@ -3,10 +3,7 @@
 use crate::environment::Receipt;
 use crate::fault::Fault;
 use crate::fault::excludes;
-use std::collections::BTreeSet;
-
-/// How many names a series remembers.
-const MEMORY_LIMIT: usize = 20_000;
+use crate::moments::PlayMemory;
 
 /// When an action begins, in relation to another one.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,27 +29,21 @@ fn pair(first: &str, second: &str, timing: Timing, place: Place) -> String {
     [second, timing, first, place].join(" ")
 }
 
-pub(super) fn remember(played: &mut BTreeSet<String>, name: String) {
-    if played.len() < MEMORY_LIMIT {
-        played.insert(name);
-    }
-}
-
 /// Remembers the pair that two faults have formed, if the second began inside the first or soon after it.
-pub(super) fn remember_pair(played: &mut BTreeSet<String>, first: &Receipt, second: &Receipt) {
+pub(super) fn remember_pair(played: &mut PlayMemory, first: &Receipt, second: &Receipt) {
     const SOON_NANOS: u64 = 500_000_000;
     let Some(healed) = first.healed else { return };
     if first.injected < second.injected && second.injected.0 < healed.0 + SOON_NANOS {
         let timing = if second.injected < healed { Timing::Inside } else { Timing::After };
         let shares_node = second.nodes.iter().any(|node| first.nodes.contains(node));
         let place = if shares_node { Place::Same } else { Place::Other };
-        remember(played, pair(&first.fault, &second.fault, timing, place));
+        played.remember(pair(&first.fault, &second.fault, timing, place));
     }
 }
 
-/// Returns whether the classes allow this pair, and the series has not played it.
+/// Returns whether the classes allow this pair, and the series has not played it lately.
 pub(super) fn is_new(
-    played: &BTreeSet<String>,
+    played: &PlayMemory,
     first: &dyn Fault,
     second: &dyn Fault,
     timing: Timing,
@@ -65,11 +56,7 @@ pub(super) fn is_new(
 }
 
 /// Counts the new pairs that `first` can form with these actions.
-pub(super) fn count_new(
-    played: &BTreeSet<String>,
-    first: &dyn Fault,
-    actions: &[&dyn Fault],
-) -> usize {
+pub(super) fn count_new(played: &PlayMemory, first: &dyn Fault, actions: &[&dyn Fault]) -> usize {
     let mut count = 0;
     for second in actions {
         for timing in [Timing::Inside, Timing::After] {
