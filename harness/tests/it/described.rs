@@ -158,7 +158,7 @@ fn the_page_shows_the_example_as_it_is() {
 #[test]
 fn a_file_alone_runs_transactions_on_a_single_server() {
     let Some(place) = place_to_run() else { return };
-    place.valid("run --system sqlite.toml --consistency serializable --clients 3 --rate 60 --min-time 2s --seed 1");
+    place.valid("run --system sqlite.toml --consistency serializable --clients 3 --rate 60 --min-time 2s --seed 1 -- journal=wal");
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
     assert_eq!(check(&verdict, "isolation")["verdict"], "valid", "{verdict:#}");
     assert!(check(&verdict, "crashes")["by_fault"].as_u64() > Some(0), "{verdict:#}");

@@ -93,6 +93,24 @@ fn etcd_serves_transactions_ranges_locks_and_watches() {
 }
 
 #[test]
+fn other_spellings_mean_the_same_to_etcd() {
+    if !there_is_etcd() {
+        return;
+    }
+    let place = Place::new();
+    let how = "how = { repeats = true, load.varies_spelling = true }";
+    place
+        .file("spelled.toml", format!("[[entry]]\nat = '0s'\nfault = 'backup'\nfor = '2s'\n{how}"));
+    place.valid(
+        "run --system etcd --nodes 1 --heartbeat 20ms --election 100ms --schedule spelled.toml \
+         --min-time 3s --clients 4 --attempt 20s --seed 1",
+    );
+    assert_eq!(check(&value(&place, "verdict.json"), "revisions")["verdict"], "valid");
+    let history = place.read("results/latest/history.jsonl");
+    assert!(!history.contains("other-error") && !history.contains("malformed"));
+}
+
+#[test]
 fn watches_are_decided_although_etcd_compacts_its_history() {
     if !there_is_etcd() {
         return;

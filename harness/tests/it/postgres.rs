@@ -49,6 +49,22 @@ fn read_committed_survives_a_kill_and_is_not_serializable() {
 }
 
 #[test]
+fn other_spellings_and_schemas_are_serializable_too() {
+    let place = Place::new();
+    let how = "how = { repeats = true, load.varies_spelling = true }";
+    place.file(
+        "spelled.toml",
+        format!("[[entry]]\nat = '0s'\nfault = 'checkpoint'\nfor = '2s'\n{how}"),
+    );
+    let left = place.harness("run --system postgres --schedule spelled.toml --min-time 3s --clients 4 --attempt 20s -- --harness.schema=hash");
+    if left.stderr.contains("apt-get install postgresql") {
+        return writeln!(std::io::stderr().lock(), "skipped: {}", left.stderr).unwrap();
+    }
+    assert_eq!(left.code, 0, "{} {}", left.stdout, left.stderr);
+    assert!(!place.read("results/latest/history.jsonl").contains("server-error"));
+}
+
+#[test]
 fn repeatable_read_keeps_its_promise_and_has_phantoms() {
     let place = Place::new();
     let left = place.harness("run --system postgres --workload predicate --isolation repeatable-read --faults checkpoint,vacuum,reindex --min-time 2s --rate 2000 --clients 8 --keys 1 --attempt 20s");

@@ -47,6 +47,9 @@ pub struct ClientProfile {
     /// Whether a system file has chosen the client with `protocol`.
     #[doc(hidden)]
     pub is_standard: bool,
+    /// Whether the clients of a built-in system [spell](super::spelling) operations in several ways.
+    #[doc(hidden)]
+    pub has_spellings: bool,
     /// Whether the system claims to execute a repeated request only once.
     #[doc(hidden)]
     pub detects_repeats: bool,
@@ -72,6 +75,7 @@ impl Default for ClientProfile {
             has_leases: false,
             is_program: false,
             is_standard: false,
+            has_spellings: false,
             detects_repeats: false,
             described: None,
             set_up: None,

@@ -54,6 +54,8 @@ mod profile;
 pub mod reference;
 mod registry;
 mod retry_timer;
+#[doc(hidden)]
+pub mod spelling;
 mod status;
 mod workplace;
 

@@ -67,8 +67,10 @@ pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'
     let header = header(plan, workload);
     let recorder = Recorder::start_on(clock, start_file(&folder.history(), Ok)?, &header)?;
     let client_profile = &settings.system.profile().clients;
-    let recorder =
-        recorder.keep_exchanges(client_profile.is_standard || client_profile.detects_repeats);
+    let shows_spellings = client_profile.has_spellings && plan.may_vary_spelling();
+    let recorder = recorder.keep_exchanges(
+        client_profile.is_standard || client_profile.detects_repeats || shows_spellings,
+    );
     recorder.recovery().set_claim(claim(plan, workload));
     // Only `--fail-fast` needs the events in memory.
     let recorder = Arc::new(if options.fail_fast { recorder.keep_events() } else { recorder });

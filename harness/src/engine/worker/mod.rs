@@ -103,7 +103,7 @@ impl Worker {
             self.generator().emphasize(self.pace.emphasis());
             self.generator().scale_weights(self.pace.weight_factors());
             let invocation = self.generator().next(&caller);
-            let completion = self.pace.with_ballast(session.perform(&invocation)).await?;
+            let completion = self.pace.under_load(session.perform(&invocation)).await?;
             self.generator().complete(&caller, &invocation, &completion);
             if matches!(&completion, Completion::Fail { error } if is_refusal(error)) {
                 let rest = self.rest_after(&session, &completion);

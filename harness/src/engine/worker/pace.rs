@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::RngCore;
 use runner::systems::ballast::BallastSupply;
+use runner::systems::spelling;
 use std::time::Duration;
 use tokio::sync::{RwLock, RwLockWriteGuard};
 use tokio::time::Instant;
@@ -104,6 +105,8 @@ impl Pace {
         match self.state.lock().load.mix {
             LoadMix::Contention => Emphasis::Contention,
             LoadMix::Growth => Emphasis::Growth,
+            LoadMix::Drain => Emphasis::Drain,
+            LoadMix::OneKey => Emphasis::OneKey,
             _ => Emphasis::Usual,
         }
     }
@@ -118,10 +121,11 @@ impl Pace {
         }
     }
 
-    /// Performs an operation with the ballast that the load asks for.
-    pub(super) fn with_ballast<F: Future>(&self, operation: F) -> impl Future<Output = F::Output> {
-        let state = self.state.lock();
-        state.ballast.clone().offer(state.load, operation)
+    /// Performs an operation with the ballast and the spellings that the load asks for.
+    pub(super) fn under_load<F: Future>(&self, operation: F) -> impl Future<Output = F::Output> {
+        let mut state = self.state.lock();
+        let seed = state.load.varies_spelling.then(|| state.rng.next_u64());
+        state.ballast.clone().offer(state.load, spelling::offer(seed, operation))
     }
 
     /// Returns whether the clients rest now. Rest and work alternate every `rest_ms`, beginning with a rest.

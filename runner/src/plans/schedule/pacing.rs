@@ -30,6 +30,14 @@ impl Plan {
         playback
     }
 
+    /// Returns whether some load of the run may ask the clients for other spellings.
+    #[doc(hidden)]
+    pub fn may_vary_spelling(&self) -> bool {
+        let entries = self.schedules().flat_map(|schedule| &schedule.entries);
+        let mut loads = entries.filter_map(faults::Entry::load_change);
+        self.pacing.explores || loads.any(|load| load.varies_spelling)
+    }
+
     /// Returns the length of the work that a progress bar shows at `elapsed`.
     pub fn time_limit_at(&self, elapsed: Duration) -> Duration {
         let goes_on =

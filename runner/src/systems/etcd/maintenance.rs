@@ -72,15 +72,19 @@ pub(super) fn thresholds(version: Option<&str>) -> Vec<Choice> {
     let numbers = version.unwrap_or_default().split('.').map_while(|part| part.parse::<u32>().ok());
     // Each version accepts the first `count` flags below.
     let (prefix, count) = match Vec::from_iter(numbers)[..] {
-        [3, 6..=u32::MAX, _] => ("--", 3),
-        [3, 5, 14..=u32::MAX] => ("--experimental-", 3),
-        [3, 4 | 5, _] => ("--experimental-", 2),
+        [3, 6..=u32::MAX, _] => ("--", 6),
+        [3, 5, 14..=u32::MAX] => ("--experimental-", 6),
+        [3, 5, _] => ("--experimental-", 5),
+        [3, 4, _] => ("--experimental-", 4),
         _ => ("", 1),
     };
     let snapshots = Choice::new("--snapshot-count", &["200", "500", "1000"]);
     let all = [
         Choice { is_snapshot_interval: true, ..snapshots },
-        Choice::new(&format!("{prefix}compaction-batch-limit"), &["50", "200", "1000"]),
+        Choice::new("--backend-batch-interval", &["10ms", "100ms", "100ms", "1s"]),
+        Choice::new("--backend-batch-limit", &["20", "10000", "10000"]),
+        Choice::new(&format!("{prefix}compaction-batch-limit"), &["10", "50", "1000"]),
+        Choice::new("--backend-bbolt-freelist-type", &["array", "map"]),
         Choice::new(&format!("{prefix}snapshot-catchup-entries"), &["100", "1000"]),
     ];
     all.into_iter().take(count).collect()
@@ -105,7 +109,8 @@ mod tests {
         for (version, last) in [
             (None, "--snapshot-count"),
             (Some("3.3.25"), "--snapshot-count"),
-            (Some("3.5.13"), "--experimental-compaction-batch-limit"),
+            (Some("3.4.7"), "--experimental-compaction-batch-limit"),
+            (Some("3.5.13"), "--backend-bbolt-freelist-type"),
             (Some("3.5.14"), "--experimental-snapshot-catchup-entries"),
             (Some("3.6.0"), "--snapshot-catchup-entries"),
         ] {

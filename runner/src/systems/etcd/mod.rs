@@ -237,7 +237,7 @@ fn profile(program: &Path) -> Profile {
             is_added_before_start: true,
             ..NodeProfile::default()
         },
-        clients: clients(),
+        clients: ClientProfile { has_spellings: true, ..clients() },
         faults: FaultProfile {
             capabilities: vec![
                 Capability::Cut,

@@ -1,6 +1,7 @@
 //! Makes PostgreSQL recycle its log, evict pages and rewrite tables within a short run.
 
 use super::connection::{Connection, SqlError};
+use super::spellings;
 use super::statements::{SCHEMA, table_names};
 use crate::systems::Choice;
 use faults::{OwnClass, Random, Target};
@@ -87,5 +88,9 @@ pub(super) fn thresholds(_version: Option<&str>) -> Vec<Choice> {
         Choice::new("--max_wal_size", &["2MB", "8MB", "64MB"]),
         Choice::new("--shared_buffers", &["1MB", "16MB"]),
         Choice::new("--wal_buffers", &["32kB", "512kB"]),
+        Choice::new("--wal_compression", &["off", "on"]),
+        Choice::new("--wal_recycle", &["on", "off"]),
+        Choice::new("--hot_standby_feedback", &["off", "on"]),
+        spellings::schema_choice(),
     ]
 }

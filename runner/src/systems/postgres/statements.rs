@@ -7,6 +7,7 @@
 //! Every table is named with its schema, so no search path can lead a statement to a table of the user.
 
 use super::connection::{Connection, SqlError};
+use super::spellings::{self, WriteSpelling};
 use crate::systems::Isolation;
 use crate::systems::ballast::Ballast;
 use records::values::secrets::masked;
@@ -47,8 +48,12 @@ pub(super) fn tables() -> String {
 
 /// Returns the names of all [`tables`], separated by commas.
 pub(super) fn table_names() -> String {
-    let of_keys: Vec<String> = (0..TABLES).map(table_of).collect();
-    format!("{}, {NUMBERS}, {ACCOUNTS}", of_keys.join(", "))
+    format!("{}, {ACCOUNTS}", keyed_tables().join(", "))
+}
+
+/// Returns the names of the tables with the columns `id` and `unindexed`.
+pub(super) fn keyed_tables() -> Vec<String> {
+    (0..TABLES).map(table_of).chain([NUMBERS.to_owned()]).collect()
 }
 
 fn table_of(key: u64) -> String {
@@ -133,7 +138,7 @@ impl Transaction {
                 let mut results = Vec::new();
                 for (f, key, value) in steps {
                     let result = match value {
-                        None => read(sql, *key, *has_lists, choice).await?,
+                        None => read(sql, *key, *has_lists, choice, self.writes()).await?,
                         Some(value) => write(sql, *key, *value, *has_lists).await?,
                     };
                     results.push(json!([f, key, result]));
@@ -158,10 +163,10 @@ async fn read(
     key: u64,
     is_list: bool,
     choice: u64,
+    may_lock: bool,
 ) -> Result<Value, SqlError> {
     let column = if choice.is_multiple_of(TRANSACTIONS_PER_SCAN) { "unindexed" } else { "id" };
-    let rows =
-        sql.select(&format!("select value from {} where {column} = {key}", table_of(key))).await?;
+    let rows = sql.select(&spellings::read(&table_of(key), column, key, may_lock)).await?;
     match (&rows[..], is_list) {
         ([], false) => Ok(Value::Null),
         ([], true) => Ok(json!([])),
@@ -171,16 +176,41 @@ async fn read(
     }
 }
 
-/// Appends to a list or sets a register. An even value is an upsert. An odd value is an update, followed by an insert
-/// if the row is missing.
+/// Appends to a list or sets a register.
 async fn write(
     sql: &mut Connection,
     key: u64,
     value: u64,
     is_list: bool,
 ) -> Result<Value, SqlError> {
+    let new = &if is_list { format!("t.value || ',{value}'") } else { format!("'{value}'") };
+    match WriteSpelling::choose(sql).await? {
+        None => upsert(sql, key, value, new).await?,
+        Some(WriteSpelling::Merge) => {
+            let merge = format!(
+                "merge into {} t using (select) s on id = {key} when matched then update set value = {new} \
+                 when not matched then insert values ({key}, {key}, '{value}')",
+                table_of(key)
+            );
+            sql.change(&merge).await?;
+        }
+        Some(spelling @ (WriteSpelling::Savepoint | WriteSpelling::Redone)) => {
+            sql.query("savepoint s").await?;
+            if spelling == WriteSpelling::Redone {
+                upsert(sql, key, value, new).await?;
+                sql.query("rollback to s").await?;
+            }
+            upsert(sql, key, value, new).await?;
+            sql.query("release s").await?;
+        }
+    }
+    Ok(json!(value))
+}
+
+/// Sets the row of `key` to the expression `new`, or inserts it with `value`. An even value takes one statement. An odd
+/// value is an update, followed by an insert if the row is missing.
+async fn upsert(sql: &mut Connection, key: u64, value: u64, new: &str) -> Result<(), SqlError> {
     let table = format!("{} as t", table_of(key));
-    let new = if is_list { format!("t.value || ',{value}'") } else { format!("'{value}'") };
     let insert = format!("insert into {table} values ({key}, {key}, '{value}')");
     let update = format!("update {table} set value = {new} where id = {key} returning id");
     if value.is_multiple_of(2) {
@@ -188,7 +218,7 @@ async fn write(
     } else if sql.select(&update).await?.is_empty() {
         sql.change(&insert).await?;
     }
-    Ok(json!(value))
+    Ok(())
 }
 
 /// Executes the steps of the workload `predicate`, and fills in the rows that each read found.

@@ -18,6 +18,7 @@
 
 mod messages;
 mod objects;
+mod spellings;
 mod store;
 mod watch;
 
@@ -31,6 +32,7 @@ use crate::systems::{ClientSettings, Connector, Route, ballast};
 use history::NodeId;
 use records::Revision;
 use serde_json::Value;
+use spellings::Spelling;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -85,6 +87,7 @@ pub struct EtcdClient {
     attempt: Duration,
     /// Whether to retry a write after a definite error.
     retries_writes: bool,
+    /// Whether the server is known to be etcd with its usual limits. Only then are ballast and other spellings sent.
     has_ballast: bool,
     /// Index in `nodes` of the member to ask next.
     target: usize,
@@ -292,7 +295,10 @@ impl KvClient for EtcdClient {
         let repeat = if reads { Repeat::Always } else { Repeat::IfRefused };
         let is_write = matches!(operation, KvOperation::Write { .. });
         let ballast = if is_write { self.take_ballast() } else { Vec::new() };
-        Box::pin(self.perform(repeat, move |_, stub| send(stub, operation, ballast.clone())))
+        let spelling =
+            if self.has_ballast && ballast.is_empty() { Spelling::choose() } else { None };
+        let send = move |_, stub| send(stub, operation, ballast.clone(), spelling);
+        Box::pin(self.perform(repeat, send))
     }
 
     fn request<'a>(
@@ -354,9 +360,22 @@ async fn send(
     mut stub: Stub,
     operation: &KvOperation,
     ballast: Vec<RequestOp>,
+    spelling: Option<Spelling>,
 ) -> AttemptResult<KvAnswer> {
+    let Answer { answer, revision, wrote } = match spelling {
+        Some(spelling) => spelling.send(&mut stub, operation).await?,
+        None => send_as_usual(stub, operation, ballast).await?,
+    };
+    Ok((answer, SeenRevision::new(function(operation), operation.key(), revision, wrote)))
+}
+
+async fn send_as_usual(
+    mut stub: Stub,
+    operation: &KvOperation,
+    ballast: Vec<RequestOp>,
+) -> Result<Answer, AttemptError> {
     let key = operation.key().as_bytes().to_vec();
-    let Answer { answer, revision, wrote } = match operation {
+    Ok(match operation {
         KvOperation::Read { key: name } => {
             answer::of_range(name, &stub.range(RangeRequest { key, range_end: Vec::new() }).await?)?
         }
@@ -376,8 +395,7 @@ async fn send(
         KvOperation::Cas { from, to, .. } => {
             answer::of_txn(&stub.txn(swap(key, *from, *to)).await?)
         }
-    };
-    Ok((answer, SeenRevision::new(function(operation), operation.key(), revision, wrote)))
+    })
 }
 
 /// Returns a transaction that writes `to` if the value of the key is `from`.

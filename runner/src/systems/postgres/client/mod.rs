@@ -15,7 +15,7 @@
 use super::connection::{Connection, Login, SqlError, within};
 use super::objects;
 use super::statements::{Transaction, store_ballast};
-use crate::systems::{ClientSettings, Isolation, Role, Route, ballast};
+use crate::systems::{ClientSettings, Isolation, Role, Route, ballast, spelling};
 use history::NodeId;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -60,6 +60,7 @@ pub(super) struct PostgresClient {
     asked: Option<NodeId>,
     /// Whether a pinned client reads on its own node even if that is a replica.
     reads_replicas: bool,
+    /// Whether the harness has set up the servers. Only then are ballast and other spellings sent.
     has_ballast: bool,
 }
 
@@ -103,8 +104,12 @@ impl PostgresClient {
         let routed = within(time_left(), self.route(transaction.writes())).await;
         let mut session = routed.map_err(|error| before_commit(&error))?;
         let statements = async {
-            let answer = transaction.execute(&mut session.sql, self.isolation).await?;
-            if self.has_ballast && transaction.writes() {
+            let execute = transaction.execute(&mut session.sql, self.isolation);
+            if !self.has_ballast {
+                return spelling::offer(None, execute).await;
+            }
+            let answer = execute.await?;
+            if transaction.writes() {
                 store_ballast(&mut session.sql, ballast::take()).await?;
             }
             Ok(answer)

@@ -9,7 +9,7 @@ mod folder;
 use super::connection::{Connection, Login, USER, within};
 use super::probe::StatusProbe;
 use super::sandbox::{PASSWORD_VARIABLE, Sandbox};
-use super::{FIRST_PRIMARY, statements};
+use super::{FIRST_PRIMARY, spellings, statements};
 use crate::systems::Probe;
 use failover::RoleChange;
 use faults::disk::Confined;
@@ -188,7 +188,9 @@ impl<'a> PostgresNode<'a> {
         self.run_program("initdb", &args, "").await?;
         Confined::entry(password.as_ref()).remove()?;
         let args = format!("--single -D {path} --exit_on_error=on --log_checkpoints=off {USER}");
-        let set_up = statements::schema() + &statements::ballast_table() + DROP_TEMPLATES;
+        let schema = spellings::schema_lines(&self.args.arguments, &statements::keyed_tables());
+        let tables = statements::schema() + &schema.map_err(io::Error::other)?;
+        let set_up = tables + &statements::ballast_table() + DROP_TEMPLATES;
         self.run_program("postgres", &args, &set_up).await?;
         self.run_program("initdb", &format!("-D {path} --sync-only"), "").await?;
         self.folder.install(self.args.id)

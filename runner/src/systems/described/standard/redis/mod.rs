@@ -2,12 +2,14 @@
 //!
 //! Each operation is one command, and only a master may answer it: a replica reads from its stale copy, and may keep
 //! a write to itself. A known replica gets no operation. A master may be demoted at any time, so a query of its role
-//! goes before each operation, in the same packet. `role` has these queries, and `wire` carries the commands.
+//! goes before each operation, in the same packet. `role` has these queries, `spellings` has other commands with
+//! the same meaning, and `wire` carries the commands.
 //!
 //! The workload `api` takes its commands from `offer`. Its reads, in `state`, are the only ones that a replica answers.
 
 mod offer;
 mod role;
+mod spellings;
 mod state;
 mod wire;
 
@@ -15,7 +17,7 @@ use super::routing::{Call, Reply, RoutingClient, Transport, not_understood, unkn
 use super::{HostNames, Protocol, ProtocolSettings};
 use crate::systems::connector::{Connector, Preamble};
 use crate::systems::{
-    ClientObservers, ClientProfile, ClientSettings, NodeStatus, Probe, SetUpError,
+    ClientObservers, ClientProfile, ClientSettings, NodeStatus, Probe, SetUpError, spelling,
 };
 use history::NodeId;
 use parking_lot::Mutex;
@@ -180,6 +182,8 @@ struct KnownServers {
     read_only: BTreeSet<SocketAddr>,
     /// The requests of the workload `api`.
     offer: Option<Value>,
+    /// The commands of other spellings that each server has.
+    spellings: BTreeMap<SocketAddr, Vec<&'static str>>,
 }
 
 /// Why no session was opened.
@@ -292,6 +296,28 @@ impl Commands {
         Ok(Reply::Done(self.servers.lock().offer.get_or_insert(offer).clone()))
     }
 
+    /// Returns the command to send in place of `usual`. A server that lacks `ROLE` may be a proxy, which could close the
+    /// connection at the question for its commands, so it gets the usual ones.
+    async fn spell(
+        &self,
+        session: &mut Session,
+        call: &Call<'_>,
+        usual: Command,
+    ) -> Result<Command, String> {
+        let is_plain_server = session.query == Some(RoleQuery::Role);
+        if !spelling::is_offered() || !is_plain_server || call.workload == api::NAME {
+            return Ok(usual);
+        }
+        if let Some(known) = self.servers.lock().spellings.get(&session.address) {
+            return Ok(spellings::respell(usual, known));
+        }
+        // If the question breaks the connection, it is not asked again.
+        self.servers.lock().spellings.insert(session.address, Vec::new());
+        let known = spellings::fetch_known(&mut session.connection).await?;
+        self.servers.lock().spellings.insert(session.address, known);
+        Ok(usual)
+    }
+
     /// Waits until the replicas have everything that the operation has written or seen. Returns `None` if they confirm
     /// it, and otherwise the operation's indefinite error. `Err` means that the connection failed.
     async fn await_replicas(
@@ -353,6 +379,7 @@ impl Transport for Commands {
         if let ServerRole::Replica(master) = &session.role {
             return Ok(Reply::Redirect { to: master.clone(), is_key_moving: false });
         }
+        let operation = self.spell(session, call, operation).await?;
         let commands = if call.is_key_moving {
             vec![command(&["ASKING"]), operation]
         } else {
