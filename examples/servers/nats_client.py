@@ -83,7 +83,9 @@ async def setup(nodes: list[str]) -> None:
     is_direct = {"direct": True, "leader": False}[os.environ["HARNESS_READS"]]
     connection = await nats.connect(nodes[0])
     # A stream has at most five replicas.
-    await connection.jetstream(timeout=2).create_key_value(bucket=BUCKET, replicas=min(len(nodes), 5), direct=is_direct)
+    replicas = min(len(nodes), 5)
+    history = int(os.environ["HARNESS_HISTORY"])
+    await connection.jetstream(timeout=2).create_key_value(bucket=BUCKET, replicas=replicas, direct=is_direct, history=history)
     await connection.close()
 
 
