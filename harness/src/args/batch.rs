@@ -70,7 +70,7 @@ pub struct NightArgs {
     /// The seed of the first run of each combination
     #[arg(long, value_name = "SEED", default_value = "1")]
     pub seed: Seed,
-    /// Runs at a time; each needs half a core to one core
+    /// Runs at a time; fewer if nodes starve
     #[arg(long, short, value_name = "N", default_value = "1", value_parser = value_parser!(u16).range(1..=256))]
     pub jobs: u16,
     /// The folder for this night and the earlier ones

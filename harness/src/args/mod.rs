@@ -162,9 +162,9 @@ pub(crate) struct RunArgs {
     /// Runs of a series at a time; fewer if nodes starve
     #[arg(long, short, value_name = "N", default_value = "1")]
     pub(crate) jobs: u16,
-    /// Carry the seen and struck moments from run to run in this file; `harness help moments`
+    /// Carry the moments and the played themes from run to run in this file; `harness help moments`
     ///
-    /// A series of runs uses moments.json in the folder of `--results` by default.
+    /// With it, most runs of 20s or more explore. A series of runs uses moments.json in the folder of `--results` by default.
     #[arg(long, value_name = "FILE")]
     pub(crate) moments: Option<PathBuf>,
     /// End a run as soon as a violation is found
@@ -193,12 +193,24 @@ impl RunArgs {
         self.count.is_some() || self.until_failure
     }
 
-    /// Returns the arguments with everything that follows from the run that `--replay` names.
+    /// Returns the file that carries moments from run to run. By default, only a series with drawn faults has one.
+    pub(crate) fn moments_file(&self) -> Option<PathBuf> {
+        // Nothing may enter an emulated machine while it runs.
+        if self.exact.is_on {
+            return None;
+        }
+        let learns = self.is_series() && self.replay.is_none() && self.request.schedule.is_none();
+        let usual = learns.then(|| records::moments::usual_shared_file(&self.results));
+        self.moments.clone().or(usual)
+    }
+
+    /// Returns the arguments with everything that follows from other flags, and from the run that `--replay` names.
     pub(crate) fn completed(&self) -> Result<Self, Failure> {
         let mut args = self.clone();
         args.exact.options =
             exact::Options { fail_fast: self.fail_fast, prove: self.prove, capture: self.capture };
         args.exact.complete(&mut args.replay, &self.request, self.is_series())?;
+        args.request.has_memory = args.moments_file().is_some();
         Ok(args)
     }
 

@@ -1,6 +1,7 @@
-//! How many runs `shrink` and `retest` execute at a time.
+//! How many runs a series, a night, `shrink` or `retest` executes at a time.
 
 use super::Throttle;
+use reader::output::terminal::{announce, status::count};
 use reader::verdicts::judging;
 use runner::plans::Plan;
 use runner::recording::stall::{Stalls, WaitMeter};
@@ -8,7 +9,7 @@ use std::time::Instant;
 
 /// The most runs for each processor. A light run mostly waits for its timers.
 const RUNS_PER_PROCESSOR: usize = 2;
-/// The most runs on any machine. Neither command has a use for more.
+/// The most runs on any machine. Neither `shrink` nor `retest` has a use for more.
 const MOST_RUNS: usize = 10;
 
 /// The limit that the user has set, or one that follows the load of the machine.
@@ -18,17 +19,24 @@ pub(crate) enum Jobs {
 }
 
 impl Jobs {
-    /// `flag` is the value of `--jobs`, in which 0 asks for the idle processors.
-    pub(crate) fn new(flag: u16, plan: &Plan) -> Self {
+    /// Allows up to `most` runs, and fewer while their nodes starve.
+    pub(crate) fn at_most(most: usize) -> Self {
+        if most <= 1 {
+            return Self::Fixed(1);
+        }
+        let throttle = Throttle::new(most, judging::threads());
+        Self::Measured { throttle, meter: WaitMeter::start(), sampled: Instant::now() }
+    }
+
+    /// `flag` is the `--jobs` of `shrink` or `retest`, in which 0 asks for the idle processors.
+    pub(crate) fn for_repeats(flag: u16, plan: &Plan) -> Self {
         // The load of containers and hosts is not measured, and runs in one network could reach each other's nodes.
         let is_contained =
             plan.hosts.is_empty() && plan.containers.is_none() && plan.shared_network.is_none();
         if flag > 0 || !is_contained {
             return Self::Fixed(flag.max(1).into());
         }
-        let processors = judging::threads();
-        let throttle = Throttle::new(MOST_RUNS.min(processors * RUNS_PER_PROCESSOR), processors);
-        Self::Measured { throttle, meter: WaitMeter::start(), sampled: Instant::now() }
+        Self::at_most(MOST_RUNS.min(judging::threads() * RUNS_PER_PROCESSOR))
     }
 
     pub(crate) fn limit(&self) -> usize {
@@ -38,14 +46,19 @@ impl Jobs {
         }
     }
 
-    /// Measures the load of the `running` runs. Call this at least once in [`Throttle::INTERVAL`].
-    pub(crate) fn adjust(&mut self, running: usize) {
-        if let Self::Measured { throttle, meter, sampled } = self
-            && sampled.elapsed() >= Throttle::INTERVAL
-        {
-            let lost = meter.sample(&[], &Stalls::default()).lost;
-            throttle.measure(lost, sampled.elapsed(), running);
-            *sampled = Instant::now();
+    /// Measures the load of the `running` runs, and says so if the limit falls. Call this at least once in
+    /// [`Throttle::INTERVAL`].
+    pub(crate) fn adjust(&mut self, running: usize, is_quiet: bool) {
+        let Self::Measured { throttle, meter, sampled } = self else { return };
+        if sampled.elapsed() < Throttle::INTERVAL {
+            return;
         }
+        let lost = meter.sample(&[], &Stalls::default()).lost;
+        if throttle.measure(lost, sampled.elapsed(), running) {
+            let runs = count(throttle.limit() as u64, "run");
+            let text = format!("to {runs} at a time, because nodes wait for the machine");
+            announce(is_quiet, "Slowing", &text);
+        }
+        *sampled = Instant::now();
     }
 }

@@ -1,8 +1,8 @@
 //! Starts many runs and compares their failures, for `nights`, `runs` and `shrinking`.
 //!
 //! `command` is the command line of one run, and `pool` executes such commands in child processes.
-//! `throttle` finds out how many runs the machine bears, and `rate` how many passes show that a failure has stopped.
-//! For `shrink` and `retest`, `choice` finds the failure to follow, and `jobs` the number of runs at a time.
+//! `jobs` says how many run at a time, for which `throttle` finds out how many the machine bears.
+//! `rate` says how many passes show that a failure has stopped. For `shrink` and `retest`, `choice` finds the failure.
 //! For series and nights, `steering` chooses the classes of faults that a run leaves out.
 
 mod choice;

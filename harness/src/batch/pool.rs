@@ -45,41 +45,34 @@ pub(crate) struct RunPool<T> {
     running: JoinSet<(T, RunEnd)>,
     runtime: Runtime,
     results: PathBuf,
-    jobs: usize,
     signals: Signals,
     is_stopping: watch::Sender<bool>,
 }
 
 impl<T: Send + 'static> RunPool<T> {
-    /// Creates a pool that executes `jobs` runs at a time and puts their folders in `results`.
-    pub(crate) fn new(results: &Path, jobs: u16, signals: &Signals) -> Result<Self, Failure> {
+    /// Creates a pool that puts the folders of its runs in `results`.
+    pub(crate) fn new(results: &Path, signals: &Signals) -> Result<Self, Failure> {
         // The parent-death signal fires when the spawning thread exits, so spawn all children from the caller's thread.
         let runtime = Builder::new_current_thread()
             .enable_all()
             .build()
             .map_err(|e| Failure::environment(format!("the async runtime cannot start: {e}")))?;
         let results = results.to_owned();
-        let jobs = jobs.into();
         let signals = signals.clone();
         Ok(Self {
             running: JoinSet::new(),
             runtime,
             results,
-            jobs,
             signals,
             is_stopping: watch::channel(false).0,
         })
-    }
-
-    pub(crate) fn has_room(&self) -> bool {
-        self.running.len() < self.jobs
     }
 
     pub(crate) fn running(&self) -> usize {
         self.running.len()
     }
 
-    /// Adds a run whose work phase lasts `time`. It starts during the next [`Self::wait`].
+    /// Adds a run whose work phase lasts `time`. It starts during the next wait.
     pub(crate) fn add(&mut self, tag: T, command: RunCommand, time: Duration) {
         let command = command.with("results", self.results.display());
         let command = command.with_switch("json", true).with_switch("quiet", true);
@@ -95,13 +88,7 @@ impl<T: Send + 'static> RunPool<T> {
         self.running.spawn_on(run, self.runtime.handle());
     }
 
-    /// Waits until a run ends. Returns `None` if there is no run, or after SIGINT or SIGTERM.
-    pub(crate) fn wait(&mut self) -> Option<(T, VerdictDocument)> {
-        self.wait_within(Duration::MAX)
-    }
-
-    /// Like [`Self::wait`], but also returns `None` after `limit`.
-    /// The first Ctrl-C or SIGTERM ends the wait with `None` too.
+    /// Waits until a run ends. Returns `None` if there is no run, after `limit`, or after SIGINT or SIGTERM.
     pub(crate) fn wait_within(&mut self, limit: Duration) -> Option<(T, VerdictDocument)> {
         self.runtime.block_on(async {
             tokio::select! {

@@ -3,7 +3,7 @@
 use crate::args::RunArgs;
 use crate::engine::Signals;
 use crate::exact;
-use crate::runs::{first_plan, moments_file, run_series, run_single};
+use crate::runs::{first_plan, run_series, run_single};
 use reader::output::terminal;
 use records::moments;
 use records::values::exit::{Exit, Failure};
@@ -23,7 +23,7 @@ pub(crate) fn execute(args: &RunArgs) -> Result<Exit, Failure> {
     }
     let first = first_plan(args)?;
     // The file is read here only to refuse a damaged one before any run starts.
-    if let Some(path) = moments_file(args).filter(|path| path.exists()) {
+    if let Some(path) = args.moments_file().filter(|path| path.exists()) {
         let hint = "remove the file, or name another with `--moments`";
         moments::read_shared(&path, "")
             .map_err(|error| Failure::usage(error.to_string()).hint(hint))?;

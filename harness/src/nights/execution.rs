@@ -5,7 +5,7 @@ use super::journal::{FORMAT, JournalLine, JournalWriter, NightHeader, NightJourn
 use super::plan::{Combination, NightPlan, RunId};
 use super::record::RunRecord;
 use crate::args::{NightArgs, Shard};
-use crate::batch::{RunCommand, RunPool, Steering};
+use crate::batch::{Jobs, RunCommand, RunPool, Steering, Throttle};
 use crate::engine::Signals;
 use crate::exact::TestedFiles;
 use reader::output::terminal::{announce, status::count};
@@ -216,9 +216,10 @@ fn execute(
             .is_none_or(|budget| spent_before + start.elapsed() + duration_of(*run) <= budget)
     };
     let mut waiting = waiting.into_iter().filter(fits_budget);
-    let mut pool = RunPool::new(&runs_folder, args.jobs, signals)?;
-    loop {
-        while pool.has_room()
+    let mut pool = RunPool::new(&runs_folder, signals)?;
+    let mut jobs = Jobs::at_most(args.jobs.into());
+    while !signals.any() {
+        while pool.running() < jobs.limit()
             && let Some(run) = waiting.next()
         {
             let faults = steering.entry(run.combination).or_default().next_faults();
@@ -230,7 +231,13 @@ fn execute(
             }
             pool.add((run, faults), command, duration_of(run));
         }
-        let Some(((run, faults), document)) = pool.wait() else { return Ok(()) };
+        if pool.running() == 0 {
+            break;
+        }
+        jobs.adjust(pool.running(), args.output.quiet);
+        let Some(((run, faults), document)) = pool.wait_within(Throttle::INTERVAL) else {
+            continue;
+        };
         let shown = command_of(plan, run, faults.as_deref(), args).without_secrets();
         let record = RunRecord { faults, ..RunRecord::new(run, &shown, &document, &runs_folder) };
         let folder = writer.journal.run_folder(&record);
@@ -240,6 +247,7 @@ fn execute(
         writer.append(JournalLine::Spent(spent_before + start.elapsed()))?;
         announce(args.output.quiet, &format!("{}/{total}", writer.journal.runs.len()), &line);
     }
+    Ok(())
 }
 
 /// Returns the command of a run: that of its combination, with the seed of its repetition and the steered `faults`.

@@ -10,7 +10,7 @@ mod series;
 mod single;
 mod tally;
 
-pub(crate) use planning::{first_plan, moments_file};
+pub(crate) use planning::first_plan;
 pub(crate) use retest::retest;
 pub(crate) use series::run_series;
 pub(crate) use single::run_single;

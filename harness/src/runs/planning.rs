@@ -15,19 +15,6 @@ use runner::plans::{Plan, Subject};
 use runner::systems::compose::starts_containers;
 use std::path::Path;
 
-/// Returns the file that carries moments from run to run. By default, only a series with drawn faults has one.
-pub(crate) fn moments_file(args: &RunArgs) -> Option<std::path::PathBuf> {
-    // Nothing may enter an emulated machine while it runs.
-    if args.exact.is_on {
-        return None;
-    }
-    if let Some(file) = &args.moments {
-        return Some(file.clone());
-    }
-    let learns = args.is_series() && args.replay.is_none() && args.request.schedule.is_none();
-    learns.then(|| moments::usual_shared_file(&args.results))
-}
-
 /// Returns the plan of the only run, or of the first run of a series.
 pub(crate) fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
     if let Some(path) = &args.replay {

@@ -5,11 +5,10 @@
 //! that is invalid or could not be judged ends the series too. After a failure, some runs leave out classes of faults
 //! ([`Steering`]), and the series ends with a table of its distinct failures.
 
-use super::planning::moments_file;
 use super::single::{announce, context, execute_one};
 use super::tally::FailureTally;
 use crate::args::RunArgs;
-use crate::batch::{FailureRate, RunCommand, RunEnd, RunPool, Steering, Throttle};
+use crate::batch::{FailureRate, Jobs, RunCommand, RunEnd, RunPool, Steering};
 use crate::engine::{RunResult, Signals};
 use crate::exact;
 use reader::output::terminal::style::Style;
@@ -21,10 +20,9 @@ use records::values::exit::{Exit, Failure};
 use records::values::seed::Seed;
 use records::{RunFolder, point_latest};
 use runner::plans::Plan;
-use runner::recording::stall::{Stalls, WaitMeter};
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// How soon a series passes a signal on to its child processes.
 const SIGNAL_DELAY: Duration = Duration::from_millis(200);
@@ -239,10 +237,8 @@ impl Series<'_> {
         let quiet = self.args.output.quiet;
         let command = child_command(self.args)?;
         announce(self.first, &Terminal::new(quiet));
-        let mut pool = RunPool::new(&args.results, args.jobs, self.signals)?;
-        let mut throttle = Throttle::new(args.jobs.into(), judging::threads());
-        let mut meter = WaitMeter::start();
-        let mut last_sample = Instant::now();
+        let mut pool = RunPool::new(&args.results, self.signals)?;
+        let mut jobs = Jobs::at_most(args.jobs.into());
         // The numbers of the runs that have not started yet.
         let mut waiting = 0..args.count.unwrap_or(u64::MAX);
         // The name of the run that has ended the series.
@@ -258,7 +254,7 @@ impl Series<'_> {
                     terminal::announce(quiet, "Stopping", &runs);
                 }
             }
-            while pool.running() < throttle.limit()
+            while pool.running() < jobs.limit()
                 && let Some(number) = waiting.next()
             {
                 self.start_child(&mut pool, number, command.clone());
@@ -266,15 +262,8 @@ impl Series<'_> {
             if pool.running() == 0 {
                 break;
             }
-            let since_sample = last_sample.elapsed();
-            if since_sample >= Throttle::INTERVAL && !waiting.is_empty() {
-                last_sample = Instant::now();
-                let lost_by_waiting = meter.sample(&[], &Stalls::default()).lost;
-                let has_limit_fallen =
-                    throttle.measure(lost_by_waiting, since_sample, pool.running());
-                if has_limit_fallen {
-                    announce_slowing(throttle.limit(), quiet);
-                }
+            if !waiting.is_empty() {
+                jobs.adjust(pool.running(), quiet);
             }
             let Some((run, end)) = pool.wait_for(SIGNAL_DELAY) else { continue };
             // A run that another run has cut short counts only if it found a violation.
@@ -325,16 +314,10 @@ impl Series<'_> {
     }
 }
 
-fn announce_slowing(limit: usize, quiet: bool) {
-    let runs = status::count(limit as u64, "run");
-    let text = format!("to {runs} at a time, because nodes wait for the machine");
-    terminal::announce(quiet, "Slowing", &text);
-}
-
 /// Returns the command of each child process, apart from its seed.
 fn child_command(args: &RunArgs) -> Result<RunCommand, Failure> {
     let mut command = RunCommand::of_series(std::env::args_os())?;
-    if let Some(path) = moments_file(args) {
+    if let Some(path) = args.moments_file() {
         command = command.with("moments", path.display());
     }
     command = command.with_switch("exact", args.exact.is_on);

@@ -1,6 +1,5 @@
 //! Executes one run in this process or in an emulated machine, and shows its plan and its result.
 
-use super::planning::moments_file;
 use crate::args::RunArgs;
 use crate::batch::{RunCommand, Steering};
 use crate::engine::{self, RunResult, Signals};
@@ -105,7 +104,7 @@ pub(super) fn execute_one(
         fail_fast: args.fail_fast,
         prove: args.prove,
         capture: args.capture,
-        moments: moments_file(args),
+        moments: args.moments_file(),
         ..engine::Options::default()
     };
     let sink: Arc<dyn Sink> = Arc::clone(&screen) as Arc<dyn Sink>;

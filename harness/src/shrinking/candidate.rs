@@ -1,5 +1,6 @@
 //! A candidate run for reproducing the failure, and its smaller variants.
 
+use super::settings::DrawnSetting;
 use crate::batch::RunCommand;
 use faults::{Entry, LoadChange, LoadMix, PartitionShape, Target, Trigger};
 use reader::output::terminal::status::count;
@@ -41,6 +42,8 @@ pub(super) struct Candidate {
     pub(super) scripts: Vec<Script>,
     /// The shortest script that has failed, as the server's own commands.
     pub(super) commands: Vec<String>,
+    /// The settings that the seed of the failed run chose.
+    pub(super) settings: Vec<DrawnSetting>,
     /// The flags that are not shrunk.
     pub(super) fixed: RunCommand,
 }
@@ -143,6 +146,7 @@ impl Candidate {
             election: plan.election,
             scripts: plan.scripts.clone(),
             commands: Vec::new(),
+            settings: DrawnSetting::all_of(plan),
             fixed: fixed_flags(plan),
         }
     }
@@ -253,6 +257,18 @@ impl Candidate {
         self.with_faults(kept.cloned().collect()).described(format!("without {class}"))
     }
 
+    /// Returns a variant in which these settings have other values.
+    pub(super) fn with_others(&self, settings: &[DrawnSetting]) -> Variant {
+        let mut variant = self.clone();
+        for setting in settings {
+            setting.change_in(&mut variant.fixed.arguments);
+        }
+        variant.described(match settings {
+            [setting] => setting.describe_change(),
+            _ => "with other settings".to_owned(),
+        })
+    }
+
     /// Returns variants without one class, and variants with half of the faults removed, a quarter, and so on. The
     /// smallest come first.
     pub(super) fn fewer_faults(&self) -> Vec<Variant> {
@@ -303,11 +319,12 @@ impl Candidate {
     /// Returns a variant without changes of the load, and then variants in which all loads lack one part.
     fn plainer_loads(&self) -> Vec<Variant> {
         type Removal = fn(&mut LoadChange);
-        let removals: [(&str, Removal); 5] = [
+        let removals: [(&str, Removal); 6] = [
             ("with a steady load", |load| *load = LoadChange::default()),
             ("without large values", |load| load.value_bytes = None),
             ("without cold keys", |load| load.cold_keys = None),
             ("with the usual mix of operations", |load| load.weights = None),
+            ("with the usual spellings", |load| load.varies_spelling = false),
             ("without rests", |load| load.rest_ms = None),
         ];
         let mut variants = Vec::new();

@@ -117,7 +117,7 @@ impl<'a> RealTrials<'a> {
 
     /// Executes the runs of a race. Those still in progress at its end are killed, and not counted.
     fn execute(&mut self, trials: &mut [Trial], goal: Goal) -> Result<(), Failure> {
-        let mut pool = RunPool::new(&self.folder, u16::MAX, &self.signals)?;
+        let mut pool = RunPool::new(&self.folder, &self.signals)?;
         let mut running = vec![0; trials.len()];
         let mut last_end = Instant::now();
         while !is_won(trials) && !self.time_left(goal).is_zero() {
@@ -136,7 +136,7 @@ impl<'a> RealTrials<'a> {
             let Some(open) = trials.iter().position(|trial| trial.missing_runs() > 0) else {
                 break;
             };
-            self.jobs.adjust(pool.running());
+            self.jobs.adjust(pool.running(), self.args.output.quiet);
             let ended = pool.wait_within(self.time_left(goal).min(Throttle::INTERVAL));
             if self.signals.any() {
                 let command = trials[open].candidate.command(&self.schedule(open));
@@ -150,7 +150,7 @@ impl<'a> RealTrials<'a> {
                 self.count(&mut trials[run.trial], &run, document);
                 last_end = Instant::now();
             } else if trials.iter().all(|trial| self.is_overdue(trial, last_end.elapsed())) {
-                pool = RunPool::new(&self.folder, u16::MAX, &self.signals)?;
+                pool = RunPool::new(&self.folder, &self.signals)?;
                 for (trial, killed) in trials.iter_mut().zip(&mut running) {
                     trial.misses += std::mem::take(killed);
                 }

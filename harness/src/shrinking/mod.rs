@@ -7,7 +7,8 @@
 //! `episodes` extracts the faults that preceded the failure. `search` looks for a subset that reproduces the failure,
 //! and then tries the smaller variants that `candidate` offers. `trial` says how many runs decide about a variant, and
 //! `execution` starts them, with the same command that the user gets. `steps` describes the result in prose, and
-//! `publish` writes and prints it. `requests` shortens what an object of the workload `api` gets.
+//! `publish` writes and prints it. `requests` shortens what an object of the workload `api` gets, and `settings`
+//! varies what the seed chose.
 
 mod candidate;
 mod episodes;
@@ -15,6 +16,7 @@ mod execution;
 mod publish;
 mod requests;
 mod search;
+mod settings;
 mod steps;
 mod trial;
 
@@ -53,7 +55,7 @@ pub(crate) fn shrink(
     {
         announce(args.output.quiet, "Warning", warning);
     }
-    let mut trials = RealTrials::new(folder, wanted, Jobs::new(args.jobs, plan), args)?;
+    let mut trials = RealTrials::new(folder, wanted, Jobs::for_repeats(args.jobs, plan), args)?;
     let shrunk = search::shrink(&starts(&run), &mut trials)?.ok_or_else(|| {
         let failure = Failure::usage(
             "none of the schedules that were tried within the `--budget` failed in the same way",

@@ -51,7 +51,7 @@ pub(super) fn result(confirmation: &Trial, schedule: &Path) -> Result<String, Fa
 
 /// Keeps the example of the confirmation. If that was reliable, records the cause for the report, nights and `retest`.
 fn record_cause(shrunk: &Shrunk, run: &FailedRun) -> Result<Option<MeasuredCause>, Failure> {
-    let Shrunk { confirmation, needs } = shrunk;
+    let Shrunk { confirmation, needs, .. } = shrunk;
     let Some(example) = &confirmation.example else { return Ok(None) };
     let trials = run.folder.shrink_trials();
     tidy(&run.folder, std::slice::from_ref(&example.run));
@@ -110,6 +110,7 @@ pub(super) fn publish(shrunk: &Shrunk, run: &FailedRun, is_json: bool) -> Result
             "format": 1, "runs": confirmation.runs(), "failures": confirmation.hits, "faults": candidate.faults.len(),
             "schedule": path.to_string_lossy(), "command": command, "steps": steps, "example": example.run,
             "id": run.wanted.id(), "cause": cause, "commands": candidate.commands,
+            "settings": Vec::from_iter(shrunk.settings.iter().map(|setting| &setting.word)),
         });
         format!("{document:#}\n")
     } else {
@@ -145,6 +146,9 @@ fn terminal_text(
     let label = if shrunk.is_complete() { "Shrunk" } else { "Unfinished" };
     lines.push(style.labelled(label, result));
     lines.extend(cause.map(|cause| style.labelled("Cause", &printable(&cause.to_string()))));
+    for setting in &shrunk.settings {
+        lines.push(style.labelled("Setting", &printable(&setting.describe_need())));
+    }
     lines.push(style.labelled("Steps", &style.path(&steps_file.to_string_lossy())));
     lines.push(style.command("Repeat", command));
     if !shrunk.is_complete() {

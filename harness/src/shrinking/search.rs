@@ -2,10 +2,12 @@
 //!
 //! The variants of a candidate race each other in runs that are just long enough, and the first to fail twice wins. Luck
 //! lets some weak variants through, so the result is confirmed by ten new and longer runs. If too few of them fail, the
-//! search backtracks. Finally, control runs leave out each class of faults, to measure whether the failure needs it.
+//! search backtracks. Finally, control runs leave out each class of faults and each drawn setting, to measure whether
+//! the failure needs it.
 
 use super::candidate::{Candidate, Variant};
 use super::requests;
+use super::settings::DrawnSetting;
 use super::trial::{CONTROL_RUNS, Goal, Trial, Trials};
 use records::values::exit::Failure;
 use std::collections::BTreeSet;
@@ -29,6 +31,8 @@ pub(super) struct Shrunk {
     pub(super) confirmation: Trial,
     /// The classes without which the candidate stopped failing.
     pub(super) needs: Vec<String>,
+    /// The drawn settings without which it stopped failing.
+    pub(super) settings: Vec<DrawnSetting>,
 }
 
 impl Shrunk {
@@ -165,7 +169,7 @@ impl Search<'_> {
     /// Runs a reliable candidate without each of its classes. A variant that still fails reliably replaces it.
     fn measure_needs(&mut self, confirmation: Trial) -> Result<Shrunk, Failure> {
         if !confirmation.is_reliable() {
-            return Ok(Shrunk { confirmation, needs: Vec::new() });
+            return Ok(Shrunk { confirmation, needs: Vec::new(), settings: Vec::new() });
         }
         let candidate = &confirmation.candidate;
         let shortened = candidate.lasting(candidate.time.min(confirmation.slowest * TRIAL_MARGIN));
@@ -189,7 +193,32 @@ impl Search<'_> {
                 return self.measure_needs(smaller);
             }
         }
-        Ok(Shrunk { confirmation, needs })
+        let settings = self.measure_settings(&shortened)?;
+        Ok(Shrunk { confirmation, needs, settings })
+    }
+
+    /// Returns the drawn settings that the failure needs. Mostly it needs none, which one trial shows.
+    fn measure_settings(&mut self, candidate: &Candidate) -> Result<Vec<DrawnSetting>, Failure> {
+        let all = &candidate.settings[..];
+        if all.is_empty() || !self.passes(candidate.with_others(all))? {
+            return Ok(Vec::new());
+        }
+        if all.len() == 1 {
+            return Ok(all.to_vec());
+        }
+        let mut needed = Vec::new();
+        for setting in all.chunks(1) {
+            if self.passes(candidate.with_others(setting))? {
+                needed.extend_from_slice(setting);
+            }
+        }
+        Ok(needed)
+    }
+
+    /// Returns whether enough control runs could have shown the failure, and none did.
+    fn passes(&mut self, variant: Variant) -> Result<bool, Failure> {
+        let control = self.race(Goal::Control, [variant])?.remove(0);
+        Ok(control.hits == 0 && control.passes >= CONTROL_RUNS)
     }
 }
 

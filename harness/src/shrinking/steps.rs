@@ -186,6 +186,8 @@ fn load(load: faults::LoadChange) -> String {
     let operations = match load.mix {
         faults::LoadMix::Contention => "operations on few keys",
         faults::LoadMix::Growth => "mostly writes, also of new keys,",
+        faults::LoadMix::Drain => "their operations, with as many removals as possible,",
+        faults::LoadMix::OneKey => "operations on one key",
         _ => "their operations",
     };
     let mut parts = vec![format!(
@@ -203,6 +205,7 @@ fn load(load: faults::LoadChange) -> String {
     let value_bytes = load.value_bytes.filter(|bytes| *bytes > 0);
     parts.extend(value_bytes.map(|bytes| format!("with further values of {bytes} bytes")));
     parts.extend(load.cold_keys.map(|keys| format!("beside {keys} cold keys")));
+    parts.extend(load.varies_spelling.then(|| "in other spellings too".to_owned()));
     parts.join(", ")
 }
 
@@ -213,6 +216,7 @@ fn option(name: &str, value: &serde_json::Value) -> Option<String> {
         (_, "false" | "0" | "null") | ("accept", "serve") | ("torn", "nothing") => return None,
         // The rest of the step already describes these options.
         ("from" | "moment" | "load" | "orderly" | "connection", _) => return None,
+        ("repeats", _) => "do so again and again for that time".to_owned(),
         ("again_ms", _) => format!("in between, start and stop again after {value} ms"),
         ("only", "name") => "choose the next creation, rename or removal".to_owned(),
         ("only", kind) => format!("choose the next {kind}"),

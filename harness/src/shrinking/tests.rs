@@ -3,6 +3,7 @@
 use super::candidate::{Candidate, Variant};
 use super::execution::MeasuredRun;
 use super::search::{Shrunk, shrink};
+use super::settings::DrawnSetting;
 use super::steps::{fault, steps};
 use super::trial::{Goal, Trial, Trials, is_won};
 use crate::batch::RunCommand;
@@ -29,8 +30,8 @@ fn start(classes: &[&str]) -> Candidate {
     Candidate::from_plan(&plan).with_faults((1..).zip(classes).map(entry).collect())
 }
 
-/// A bug that needs a kill, a pause, 5 clients and 3 nodes. Given those, it triggers with a fixed probability per
-/// second.
+/// A bug that needs a kill, a pause, 5 clients and 3 nodes, and no `sync=on`. Given those, it triggers with a fixed
+/// probability per second.
 struct SimulatedBug {
     random: Random,
     percent: u64,
@@ -52,8 +53,12 @@ impl SimulatedBug {
     fn run(&mut self, trial: &mut Trial) {
         let candidate = &trial.candidate;
         let has = |class: &str| candidate.classes().contains(class);
-        let can_fail =
-            has("kill") && has("pause") && candidate.clients >= 5 && candidate.nodes >= 3;
+        let is_safe = candidate.fixed.arguments.contains(&"sync=on".to_owned());
+        let can_fail = has("kill")
+            && has("pause")
+            && candidate.clients >= 5
+            && candidate.nodes >= 3
+            && !is_safe;
         let mut seconds = 4..=candidate.time.as_secs();
         if can_fail && let Some(second) = seconds.find(|_| self.random.chance(self.percent)) {
             trial.hits += 1;
@@ -94,7 +99,7 @@ fn starts() -> [Candidate; 3] {
 
 #[test]
 fn exactly_what_a_certain_bug_needs_remains() {
-    let Shrunk { confirmation, needs } = SimulatedBug::new(0, 100).shrunk();
+    let Shrunk { confirmation, needs, .. } = SimulatedBug::new(0, 100).shrunk();
     assert_eq!(confirmation.candidate.size(), "2 faults, 5 clients, 1 key, 3 nodes");
     assert_eq!(confirmation.hits, 10);
     assert_eq!(needs, ["kill", "pause"]);
@@ -106,6 +111,19 @@ fn the_keys_that_show_a_loss_are_kept() {
     let starts = starts().map(|start| Candidate { least_keys: 8, ..start });
     let shrunk = shrink(&starts, &mut SimulatedBug::new(0, 100)).unwrap().unwrap();
     assert_eq!(shrunk.confirmation.candidate.size(), "2 faults, 5 clients, 8 keys, 3 nodes");
+}
+
+#[test]
+fn only_the_setting_that_a_bug_needs_is_named() {
+    let mut start = start(&["kill", "pause"]);
+    let settings = [("size=1", Some("size=2")), ("sync=off", Some("sync=on")), ("--a=1", None)];
+    for (word, other) in settings {
+        start.fixed.arguments.push(word.to_owned());
+        start.settings.push(DrawnSetting { word: word.into(), other: other.map(Into::into) });
+    }
+    let shrunk = shrink(&[start], &mut SimulatedBug::new(0, 100)).unwrap().unwrap();
+    let needs = Vec::from_iter(shrunk.settings.iter().map(DrawnSetting::describe_need));
+    assert_eq!(needs, ["needs sync=off: failed in 0 of 3 runs with sync=on"]);
 }
 
 #[test]
@@ -160,7 +178,7 @@ fn a_race_waits_for_a_larger_step_that_fails_as_quickly() {
 #[test]
 fn a_rare_bug_gets_runs_that_are_long_enough_and_no_false_cause() {
     let is_shrunk = |seed: &u64| {
-        let Shrunk { confirmation, needs } = SimulatedBug::new(*seed, 10).shrunk();
+        let Shrunk { confirmation, needs, .. } = SimulatedBug::new(*seed, 10).shrunk();
         assert!(needs.iter().all(|class| class == "kill" || class == "pause"), "{seed}: {needs:?}");
         confirmation.is_reliable() && confirmation.candidate.faults.len() == 2
     };

@@ -140,6 +140,10 @@ pub struct Request {
     /// Arguments for every node, for a system that takes some
     #[arg(last = true, value_name = "ARGS")]
     pub arguments: Vec<String>,
+    /// Whether the run shares what it learns with others, as in a series or a night.
+    #[arg(skip)]
+    #[doc(hidden)]
+    pub has_memory: bool,
 }
 
 impl Default for Request {

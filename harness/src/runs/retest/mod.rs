@@ -108,9 +108,9 @@ impl<'a> Retest<'a> {
         let played = if self.baseline.is_shrunk { "shrunk schedule" } else { "whole plan" };
         let id = self.answers[0].failure.id();
         announce(is_quiet, "Looking for", &format!("{id}, with the {played}"));
-        let mut jobs = Jobs::new(jobs, &plan);
+        let mut jobs = Jobs::for_repeats(jobs, &plan);
         // The tag of a run says whether it fails fast.
-        let mut pool = RunPool::new(results, u16::MAX, signals)?;
+        let mut pool = RunPool::new(results, signals)?;
         let mut ended = 0;
         while !signals.any() {
             while pool.running() < jobs.limit() && self.answers[0].counts.wants_run(pool.running())
@@ -122,7 +122,7 @@ impl<'a> Retest<'a> {
             if pool.running() == 0 {
                 break;
             }
-            jobs.adjust(pool.running());
+            jobs.adjust(pool.running(), is_quiet);
             let Some((fails_fast, document)) = pool.wait_within(Throttle::INTERVAL) else {
                 continue;
             };

@@ -2,7 +2,7 @@
 //!
 //! The values become words after `--`, as if the user had typed them. Replays, `shrink` and hosts need nothing else.
 
-use crate::plans::Request;
+use crate::plans::{Plan, Request};
 use crate::systems::{Choice, System};
 use records::values::seed::Seed;
 
@@ -29,6 +29,19 @@ pub(in crate::plans) fn draw(
     choices.iter().filter(|choice| !is_given(choice, request)).filter_map(word).collect()
 }
 
+impl Plan {
+    /// Returns a word that gives another value to the drawn setting `word`, or `None` for a threshold, which has the
+    /// server's default without its word.
+    #[doc(hidden)]
+    pub fn other_setting(&self, word: &str) -> Option<String> {
+        let (name, drawn) = word.split_once('=')?;
+        let choices = self.system().lifecycle()?.choices();
+        let values = &choices.iter().find(|choice| choice.name == name)?.values;
+        let other = values.iter().find(|value| *value != drawn).map_or(drawn, String::as_str);
+        Some(format!("{name}={other}"))
+    }
+}
+
 /// Returns whether the user has set this setting: after `--`, in `--upgrade-to`, or with `--snapshot-every`.
 fn is_given(choice: &Choice, request: &Request) -> bool {
     if choice.is_snapshot_interval && request.snapshot_every.is_some() {
@@ -46,7 +59,6 @@ fn is_given(choice: &Choice, request: &Request) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plans::Plan;
     use clap::Parser;
 
     #[derive(Parser)]
@@ -76,6 +88,8 @@ mod tests {
                     serde_json::from_str(&serde_json::to_string(&plan).unwrap()).unwrap();
                 replay.check().unwrap();
                 assert_eq!((size(&replay), plan.arguments.len()), (size(&plan), 1));
+                let other = if size(&plan) == "1" { "size=2" } else { "size=1" };
+                assert_eq!(replay.other_setting(&plan.arguments[0]).unwrap(), other);
                 size(&plan)
             });
             sizes.sort();

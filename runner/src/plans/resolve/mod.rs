@@ -169,14 +169,13 @@ impl Plan {
         match &request.schedule {
             Some(path) => self.load_schedule(path)?,
             None => {
-                let draw =
-                    |plan: &mut Self| plan.draw_rounds(system, has_fast_rounds, is_drawn(request));
+                let draw = |plan: &mut Self| plan.draw_rounds(request, system, has_fast_rounds);
                 if self.kinds.is_empty() {
                     draw(self)?;
                 } else {
                     self.draw_for_kinds(&kinds::chosen(request, system, self.nodes)?, draw)?;
                 }
-                self.open_with_outage(system);
+                self.open_with_outage(request, system);
                 self.confine(request);
                 self.allow_further_rounds(request, has_fast_rounds);
             }
@@ -451,7 +450,7 @@ fn find_nodes(request: &Request, system: &dyn System, seed: Seed) -> u16 {
             && (1..=most).contains(&down)
             && request.slow_node.is_none_or(|slow| slow.0 <= nodes)
     };
-    let sizes = rounds::sizes(request, system);
+    let sizes = rounds::sizes(request, system, seed);
     choice::nodes(sizes, seed, is_possible).unwrap_or(USUAL_NODES)
 }
 

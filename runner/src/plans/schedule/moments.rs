@@ -1,5 +1,6 @@
 //! Decides whether a run strikes the moments that it learns, and checks the entries that name a moment.
 
+use super::rounds::explores_in_series;
 use crate::plans::{Plan, Request};
 use faults::{Entry, Fault, Schedule};
 use records::values::exit::Failure;
@@ -12,15 +13,21 @@ const LEAST_TIME: Duration = Duration::from_secs(20);
 const FIRST_START_TIME: Duration = Duration::from_secs(120);
 
 impl Plan {
-    /// Decides which rounds the run adds to the drawn ones. A system that is tuned for fast rounds does not explore: it
-    /// is in its rare states all the time.
+    /// Decides which rounds the run adds to the drawn ones. A system that is tuned for fast rounds is in its rare states
+    /// all the time, so it explores only in a series.
     pub(in crate::plans) fn allow_further_rounds(&mut self, request: &Request, is_fast: bool) {
         let is_tuned = is_fast && self.system().profile().nodes.fastest_timing.is_some();
-        let has_time = self.has_time_to_explore(self.pacing.has_named_classes());
+        let wants_to_explore = if is_tuned {
+            explores_in_series(request, self.seed)
+        } else {
+            self.has_time_to_explore(request, self.pacing.has_named_classes())
+        };
         self.pacing.strikes_moments = self.has_room_for_strikes();
-        self.pacing.explores = self.pacing.strikes_moments && has_time && !is_tuned;
+        self.pacing.explores = self.pacing.strikes_moments && wants_to_explore;
         if self.pacing.explores {
             self.limit_exploration(request);
+            // A tuned system would miss its short timeouts at a higher rate.
+            self.pacing.keeps_rate |= is_tuned;
         }
         self.shares = self.usual_shares();
     }
@@ -121,4 +128,22 @@ pub(in crate::plans) fn check(schedule: &Schedule) -> Result<(), String> {
 fn crashes_one_node(entry: &Entry) -> bool {
     let is_crash = [faults::Kill.name(), faults::PowerLoss.name()].contains(&entry.fault.as_str());
     is_crash && entry.target.size(usize::MAX) == 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use records::values::seed::Seed;
+
+    #[test]
+    fn three_of_four_short_runs_explore_if_they_have_a_memory() {
+        for (faults, has_memory, expected) in
+            [("all", true, 6), ("partition,kill", true, 6), ("all", false, 0)]
+        {
+            let faults = Some(faults.to_owned());
+            let request = Request { faults, has_memory, ..Request::default() };
+            let plans = (0..8).map(|seed| Plan::resolve(&request, Seed(seed)).unwrap());
+            assert_eq!(plans.filter(|plan| plan.pacing.explores).count(), expected);
+        }
+    }
 }

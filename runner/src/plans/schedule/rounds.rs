@@ -3,6 +3,7 @@
 //! The more elections a run has, the more bugs it finds. In fast rounds, nodes therefore get the shortest timeouts that
 //! their system offers, and the timing of faults and clients is scaled to match.
 
+use crate::plans::classes::is_drawn;
 use crate::plans::machines::Machines;
 use crate::plans::{Pacing, Plan, Request, choice};
 use crate::systems::{System, Timing};
@@ -17,6 +18,10 @@ const LEAST_CLASS_TIME: Duration = Duration::from_millis(400);
 const LEAST_ELECTIONS: u32 = 300;
 /// The least length of a run of `all` or `swarm` that explores.
 const EXPLORING_TIME: Duration = Duration::from_secs(60);
+/// The least length of a run of a series that explores.
+const SERIES_EXPLORING_TIME: Duration = Duration::from_secs(20);
+/// One in so many runs of a series is planned like a single run.
+const PLAIN_EVERY: u64 = 4;
 /// How many attempts fit into the deadline of an operation.
 const ATTEMPTS: u32 = 5;
 /// The number of differently seeded variants of a schedule file. After that many rounds, the variants repeat.
@@ -44,10 +49,17 @@ pub(in crate::plans) fn timing(
     allows_fast_rounds.then_some(timing)
 }
 
+/// Returns whether a short run explores because it is a part of a series or a night, whose other runs make up for the
+/// drawn rounds that it omits. A seeded bug is hunted with the rounds that were tuned on it.
+pub(super) fn explores_in_series(request: &Request, seed: Seed) -> bool {
+    let is_plain = seed.0 % PLAIN_EVERY == 1 || request.bug.is_some();
+    request.has_memory && !is_plain && request.time >= SERIES_EXPLORING_TIME
+}
+
 /// Returns the cluster sizes from which the seed chooses.
-pub(in crate::plans) fn sizes(request: &Request, system: &dyn System) -> [u16; 6] {
-    let explores =
-        request.time >= EXPLORING_TIME && system.profile().nodes.fastest_timing.is_none();
+pub(in crate::plans) fn sizes(request: &Request, system: &dyn System, seed: Seed) -> [u16; 6] {
+    let has_time = request.time >= EXPLORING_TIME || explores_in_series(request, seed);
+    let explores = has_time && system.profile().nodes.fastest_timing.is_none();
     if explores { choice::EXPLORING_SIZES } else { choice::SIZES }
 }
 
@@ -91,17 +103,19 @@ impl Plan {
     }
 
     /// Returns whether the run is long enough to explore. A user who names classes wants mostly their usual rounds.
-    pub(in crate::plans) fn has_time_to_explore(&self, has_named_classes: bool) -> bool {
-        self.time >= EXPLORING_TIME * if has_named_classes { 3 } else { 1 }
+    pub(super) fn has_time_to_explore(&self, request: &Request, has_named_classes: bool) -> bool {
+        let least = EXPLORING_TIME * if has_named_classes { 3 } else { 1 };
+        self.time >= least || explores_in_series(request, self.seed)
     }
 
-    /// Draws the rounds. With `may_omit`, the run need not have time for every class.
+    /// Draws the rounds. With `all` or `swarm`, the run need not have time for every class.
     pub(in crate::plans) fn draw_rounds(
         &mut self,
+        request: &Request,
         system: &dyn System,
         is_fast: bool,
-        may_omit: bool,
     ) -> Result<(), Failure> {
+        let may_omit = is_drawn(request);
         let profile = system.profile();
         let classes = self.faults.len();
         if classes == 0 {
@@ -120,7 +134,7 @@ impl Plan {
         options.has_shards = self.shards.is_some();
         options.uses_udp = profile.uses_udp;
         options.skips_opening = is_fast;
-        options.shuffles_opening = self.has_time_to_explore(!may_omit);
+        options.shuffles_opening = self.has_time_to_explore(request, !may_omit);
         self.rounds = Round::draw(&self.schedule_settings(), &options)
             .map_err(|error| Failure::usage(error.to_string()))?;
         if !is_fast {
