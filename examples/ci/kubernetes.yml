@@ -32,7 +32,7 @@ spec:
             - -c
             - |
               mkdir -p "/data/shards-$SEED"
-              cp -n /data/nights/moments.json "/data/shards-$SEED/" || true
+              ln /data/nights/moments.json "/data/shards-$SEED/" || true
               exec harness nightly /nightly.toml --shard "$JOB_COMPLETION_INDEX/8" --seed "$SEED" --results "/data/shards-$SEED"
           # For the namespaces and the FUSE device that system files and disk faults need.
           securityContext: { privileged: true }

@@ -122,6 +122,21 @@ async fn evidence_gets_what_was_injected_on_its_own_node() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_repeating_fault_rests_while_its_node_is_down() {
+    let entries = json!([
+        { "id": 1, "fault": "compact", "trigger": { "at": { "ms": 0 } }, "duration_ms": 900,
+            "target": "n2", "seed": 1, "how": { "repeats": true } },
+        { "id": 2, "fault": "kill", "trigger": { "at": { "ms": 50 } }, "duration_ms": 500,
+            "target": "n2", "seed": 2 },
+    ]);
+    let schedule = Schedule { entries: serde_json::from_value(entries).unwrap() };
+    let environment = cluster();
+    classes(false).scope(Nemesis::play(&schedule, &environment, pending())).await;
+    let calls = calls(&environment);
+    assert!(calls.starts_with("inject, evidence, kill, restart, heal, inject"), "{calls}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_repeating_fault_heals_between_its_turns_and_outlives_a_failed_one() {
     let entry = json!({ "id": 1, "fault": "compact", "trigger": { "at": { "ms": 0 } },
         "duration_ms": 300, "target": "n2", "seed": 1, "how": { "repeats": true } });

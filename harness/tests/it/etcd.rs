@@ -103,8 +103,10 @@ fn other_spellings_mean_the_same_to_etcd() {
         .file("spelled.toml", format!("[[entry]]\nat = '0s'\nfault = 'backup'\nfor = '2s'\n{how}"));
     place.valid(
         "run --system etcd --nodes 1 --heartbeat 20ms --election 100ms --schedule spelled.toml \
-         --min-time 3s --clients 4 --attempt 20s --seed 1",
+         --min-time 3s --clients 4 --attempt 20s --seed 1 -- --log-level=debug",
     );
+    let has_failure_branch = place.read("results/latest/nodes/n1/log").contains("result:LESS");
+    assert!(has_failure_branch);
     assert_eq!(check(&value(&place, "verdict.json"), "revisions")["verdict"], "valid");
     let history = place.read("results/latest/history.jsonl");
     assert!(!history.contains("other-error") && !history.contains("malformed"));

@@ -56,12 +56,14 @@ fn other_spellings_and_schemas_are_serializable_too() {
         "spelled.toml",
         format!("[[entry]]\nat = '0s'\nfault = 'checkpoint'\nfor = '2s'\n{how}"),
     );
-    let left = place.harness("run --system postgres --schedule spelled.toml --min-time 3s --clients 4 --attempt 20s -- --harness.schema=hash");
+    let left = place.harness("run --system postgres --schedule spelled.toml --min-time 3s --clients 4 --attempt 20s -- --harness.schema=hash --log_statement=all");
     if left.stderr.contains("apt-get install postgresql") {
         return writeln!(std::io::stderr().lock(), "skipped: {}", left.stderr).unwrap();
     }
     assert_eq!(left.code, 0, "{} {}", left.stdout, left.stderr);
     assert!(!place.read("results/latest/history.jsonl").contains("server-error"));
+    let log = place.read("results/latest/nodes/n1/log");
+    assert!(log.contains("rollback to s") && log.contains("for key share"));
 }
 
 #[test]

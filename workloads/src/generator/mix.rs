@@ -98,9 +98,9 @@ impl Generator for MixGenerator {
         let (f, _, argument) = *read.unwrap_or(drawn);
         if self.keys.emphasis == Emphasis::Drain
             && let Some(stock) = self.stock.as_ref().filter(|stock| stock.add == f)
-            && let Some(removal) = stock.removal(&key)
+            && let Some(step) = stock.next_step(&key)
         {
-            return removal;
+            return step;
         }
         let latest = self.latest.entry(key.clone()).or_default();
         let value = match argument {
@@ -134,6 +134,11 @@ impl Generator for MixGenerator {
     fn emphasize(&mut self, emphasis: Emphasis) {
         let is_ignored = matches!(emphasis, Emphasis::Contention | Emphasis::Growth);
         self.keys.emphasis = if is_ignored { Emphasis::Usual } else { emphasis };
+        if emphasis != Emphasis::Drain
+            && let Some(stock) = &mut self.stock
+        {
+            stock.read.clear();
+        }
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

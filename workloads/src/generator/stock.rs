@@ -5,7 +5,7 @@
 
 use crate::{Completion, Invocation};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) struct Stock {
     /// The function that adds its argument.
@@ -16,23 +16,30 @@ pub(super) struct Stock {
     names_item: bool,
     /// The items of each key that has any.
     items: BTreeMap<String, Vec<Value>>,
+    /// The keys that were read during this drain. Removing a named item would hide that it was lost, so a read comes first.
+    pub(super) read: BTreeSet<String>,
 }
 
 impl Stock {
     pub(super) fn new(add: &'static str, remove: &'static str, names_item: bool) -> Self {
-        Self { add, remove, names_item, items: BTreeMap::new() }
+        Self { add, remove, names_item, items: BTreeMap::new(), read: BTreeSet::new() }
     }
 
-    /// Returns a removal from `preferred`, or else from any key, also a retired one. `None` if all are empty.
-    pub(super) fn removal(&self, preferred: &str) -> Option<Invocation> {
+    /// Returns the next step that empties `preferred`, or else any key, also a retired one. `None` if all are empty.
+    pub(super) fn next_step(&self, preferred: &str) -> Option<Invocation> {
         let (key, items) = self.items.get_key_value(preferred).or(self.items.first_key_value())?;
+        if self.names_item && !self.read.contains(key) {
+            return Some(Invocation::on_key("read", key, Value::Null));
+        }
         let value = if self.names_item { items.last()?.clone() } else { Value::Null };
         Some(Invocation::on_key(self.remove, key, value))
     }
 
     pub(super) fn complete(&mut self, invocation: &Invocation, completion: &Completion) {
         let key = invocation.key_text();
-        if invocation.f == self.add && !matches!(completion, Completion::Fail { .. }) {
+        if invocation.f == "read" && matches!(completion, Completion::Ok(_)) {
+            self.read.insert(key.to_owned());
+        } else if invocation.f == self.add && !matches!(completion, Completion::Fail { .. }) {
             self.items.entry(key.to_owned()).or_default().push(invocation.value.clone());
         } else if invocation.f == self.remove
             && let Some(items) = self.items.get_mut(key)
@@ -82,6 +89,18 @@ mod tests {
             }
             store.values().map(Vec::len).sum()
         })
+    }
+
+    #[test]
+    fn a_set_is_read_before_its_elements_are_removed() {
+        let mut stock = super::Stock::new("add", "remove", true);
+        let mut step = crate::Invocation::on_key("add", "k1", json!(7));
+        for expected in [Some("read"), Some("remove"), None] {
+            stock.complete(&step, &Completion::Ok(json!(7)));
+            let next = stock.next_step("k2");
+            assert_eq!(next.as_ref().map(|next| next.f), expected);
+            step = next.unwrap_or(step);
+        }
     }
 
     #[test]

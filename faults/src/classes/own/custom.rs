@@ -63,24 +63,42 @@ impl Player<'_> {
         Ok(())
     }
 
-    /// Like [`Self::observe`], but heals and injects again whenever the evidence has come. A failed turn ends nothing,
-    /// because other faults may be keeping the node down.
+    /// Like [`Self::observe`], but heals and injects again whenever the evidence has come. It goes on after a failed
+    /// `inject` or `evidence`, which other faults may have caused.
     pub(super) async fn repeat(mut self, seen: &mut Value) -> Result<(), EnvironmentError> {
         let end = Instant::now() + self.context.entry.duration;
         let mut outcomes = outcomes(seen);
         loop {
             self.await_evidence(&mut outcomes).await;
             *seen = json!(outcomes);
-            if !self.context.sleep(REPEAT_PAUSE).await || Instant::now() >= end {
+            // If a heal fails here, the fault's own heal tries again.
+            if !self.await_turn(end).await || self.run_heals(&outcomes).await.is_err() {
                 return Ok(());
             }
-            self.run_heals(&outcomes).await?;
+            if self.has_dead_node() {
+                return Ok(());
+            }
             self.seed = self.seed.wrapping_add(1);
             for (outcome, next) in outcomes.iter_mut().zip(self.run_injections().await) {
                 *outcome = Outcome { evidence: outcome.evidence.take(), ..next };
             }
             *seen = json!(outcomes);
         }
+    }
+
+    /// Waits until the next turn may begin. Returns false if the fault ends first.
+    async fn await_turn(&self, end: Instant) -> bool {
+        while self.context.sleep(REPEAT_PAUSE).await && Instant::now() < end {
+            if !self.has_dead_node() {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// A command must not begin while its node is down or starting, because it may touch the node's files.
+    fn has_dead_node(&self) -> bool {
+        self.context.environment.dead_nodes().iter().any(|node| self.context.nodes.contains(node))
     }
 
     /// Runs the command `evidence` for all injected nodes at once, and records each output or failure. If the fault

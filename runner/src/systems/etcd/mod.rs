@@ -176,7 +176,7 @@ impl System for Etcd {
     fn client(&self, settings: &ClientSettings, observers: &ClientObservers) -> Box<dyn KvClient> {
         Box::new(
             client::EtcdClient::new(settings, observers.revisions.clone())
-                .with_ballast(self.hosts.is_none() && ballast::fits(&self.arguments))
+                .with_varied_requests(self.hosts.is_none() && ballast::fits(&self.arguments))
                 .with_hosts(self.hosts.clone()),
         )
     }

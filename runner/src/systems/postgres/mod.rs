@@ -160,7 +160,7 @@ impl System for Postgres {
 
     fn client(&self, settings: &ClientSettings, _: &ClientObservers) -> Box<dyn KvClient> {
         let client = client::PostgresClient::new(settings, self.isolation, self.login());
-        Box::new(client.with_ballast(self.login.is_none()))
+        Box::new(client.with_varied_requests(self.login.is_none()))
     }
 
     fn probe(&self, _: Option<&NodeSpec>, address: SocketAddr) -> Box<dyn Probe> {

@@ -88,7 +88,7 @@ pub struct EtcdClient {
     /// Whether to retry a write after a definite error.
     retries_writes: bool,
     /// Whether the server is known to be etcd with its usual limits. Only then are ballast and other spellings sent.
-    has_ballast: bool,
+    varies_requests: bool,
     /// Index in `nodes` of the member to ask next.
     target: usize,
     pinned: bool,
@@ -126,7 +126,7 @@ impl EtcdClient {
             nodes,
             attempt: settings.attempt,
             retries_writes: true,
-            has_ballast: false,
+            varies_requests: false,
             target,
             pinned,
             located: false,
@@ -153,14 +153,14 @@ impl EtcdClient {
         Self { login, connector, ..self }
     }
 
-    pub(super) fn with_ballast(self, has_ballast: bool) -> Self {
-        Self { has_ballast, ..self }
+    pub(super) fn with_varied_requests(self, varies_requests: bool) -> Self {
+        Self { varies_requests, ..self }
     }
 
     /// Returns further steps for a write. None are wasted on a client whose last attempt has failed.
     fn take_ballast(&self) -> Vec<RequestOp> {
         let is_served = self.asked.is_some_and(|node| self.channels.contains_key(&node));
-        if self.has_ballast && is_served {
+        if self.varies_requests && is_served {
             super::ballast::steps(ballast::take())
         } else {
             Vec::new()
@@ -296,7 +296,7 @@ impl KvClient for EtcdClient {
         let is_write = matches!(operation, KvOperation::Write { .. });
         let ballast = if is_write { self.take_ballast() } else { Vec::new() };
         let spelling =
-            if self.has_ballast && ballast.is_empty() { Spelling::choose() } else { None };
+            if self.varies_requests && ballast.is_empty() { Spelling::choose() } else { None };
         let send = move |_, stub| send(stub, operation, ballast.clone(), spelling);
         Box::pin(self.perform(repeat, send))
     }

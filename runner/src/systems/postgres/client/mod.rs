@@ -61,7 +61,7 @@ pub(super) struct PostgresClient {
     /// Whether a pinned client reads on its own node even if that is a replica.
     reads_replicas: bool,
     /// Whether the harness has set up the servers. Only then are ballast and other spellings sent.
-    has_ballast: bool,
+    varies_requests: bool,
 }
 
 impl PostgresClient {
@@ -74,7 +74,7 @@ impl PostgresClient {
             primary: NodeId(1),
             asked: None,
             reads_replicas: true,
-            has_ballast: false,
+            varies_requests: false,
         }
     }
 
@@ -86,8 +86,8 @@ impl PostgresClient {
         Self { primary, reads_replicas: self.settings.workload == api::NAME, ..self }
     }
 
-    pub(super) fn with_ballast(self, has_ballast: bool) -> Self {
-        Self { has_ballast, ..self }
+    pub(super) fn with_varied_requests(self, varies_requests: bool) -> Self {
+        Self { varies_requests, ..self }
     }
 
     fn pinned(&self) -> Option<NodeId> {
@@ -105,7 +105,7 @@ impl PostgresClient {
         let mut session = routed.map_err(|error| before_commit(&error))?;
         let statements = async {
             let execute = transaction.execute(&mut session.sql, self.isolation);
-            if !self.has_ballast {
+            if !self.varies_requests {
                 return spelling::offer(None, execute).await;
             }
             let answer = execute.await?;

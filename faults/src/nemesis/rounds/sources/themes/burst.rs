@@ -1,7 +1,7 @@
 //! Composes a burst of a theme: one action, and others that begin inside it.
 //!
 //! The first action follows the last one of the previous burst, on the same node or on another. A crash may wait for a
-//! moment. The theme's background spans all of them. Every action is drawn by its class, and is left out if the system does
+//! moment. The theme's background lasts beside them. Every action is drawn by its class, and is left out if the system does
 //! not claim to survive the result.
 
 use super::choice::{Theme, is_crash};

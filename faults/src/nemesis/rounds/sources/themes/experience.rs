@@ -40,7 +40,10 @@ impl Experience {
     /// Takes note of a burst, and adds the pairs that its effective faults have formed to `played`.
     pub(super) fn add(&mut self, outcome: &RoundOutcome, played: &mut PlayMemory) {
         let mut receipts = outcome.receipts.clone();
-        receipts.retain(|receipt| !receipt.nodes.is_empty());
+        // Only the background begins with the burst itself. Its length says nothing about its class.
+        let is_background =
+            |receipt: &Receipt| receipt.planned.is_some_and(|due| due.earliest().is_zero());
+        receipts.retain(|receipt| !receipt.nodes.is_empty() && !is_background(receipt));
         receipts.sort_by_key(|receipt| receipt.healed);
         for receipt in receipts.iter().filter(|receipt| !receipt.effective) {
             *self.misses.entry(receipt.fault.clone()).or_default() += 1;

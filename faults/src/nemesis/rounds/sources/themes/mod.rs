@@ -54,6 +54,7 @@ impl RoundSource for Themes {
     fn propose(&mut self, run: &mut RunState<'_>, log: &mut MomentLog) -> Option<Proposal> {
         if self.current.is_none() && self.is_due(run, log) {
             self.has_asked_for_stop = true;
+            self.unproven = None;
             return orderly_stop(run);
         }
         let theme = match self.current.take() {

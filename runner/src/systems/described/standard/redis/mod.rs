@@ -311,8 +311,6 @@ impl Commands {
         if let Some(known) = self.servers.lock().spellings.get(&session.address) {
             return Ok(spellings::respell(usual, known));
         }
-        // If the question breaks the connection, it is not asked again.
-        self.servers.lock().spellings.insert(session.address, Vec::new());
         let known = spellings::fetch_known(&mut session.connection).await?;
         self.servers.lock().spellings.insert(session.address, known);
         Ok(usual)
@@ -386,6 +384,10 @@ impl Transport for Commands {
             vec![operation]
         };
         let answer = session.ask(commands).await?;
+        if has_code(&answer, "NOPERM") {
+            // A server also lists the commands that this user may not call.
+            self.servers.lock().spellings.insert(session.address, Vec::new());
+        }
         let role = match session.query {
             Some(_) => session.role.clone(),
             None => self.infer_role(session.address, call.f, &answer),
