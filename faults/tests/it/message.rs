@@ -294,6 +294,9 @@ fn every_drawn_rule_passes_the_check_of_written_ones() {
             schedule(&Settings::new(&["message"], 5, Duration::from_secs(60), seed)).unwrap();
         for entry in &drawn.entries {
             assert_eq!(fault.check(entry, 5, &budget), Ok(()), "{entry:?}");
+            let rule: MessageRule = serde_json::from_value(entry.how.clone()).unwrap();
+            let without_repeats = MessageRule { duplicate: 0.0, replay: false, ..rule };
+            assert_ne!(without_repeats, NOTHING, "it needs a claim to have an effect");
             entries += 1;
         }
     }

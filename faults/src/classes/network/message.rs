@@ -98,6 +98,9 @@ fn draw_rule(random: &mut Random) -> MessageRule {
     let drop_request = draw_share(random, 60, [1, 5, 15]);
     let drop_reply = draw_share(random, 40, [5, 10, 20]);
     let duplicate = draw_share(random, 80, [5, 20, 50]);
+    // Repeats need a claim that the system may lack, so every rule also delays or loses messages.
+    let loses = drop_request > 0.0 || drop_reply > 0.0;
+    let max_delay_ms = if max_delay_ms == 0 && !loses { 40 } else { max_delay_ms };
     let keeps_order = max_delay_ms == 0 && duplicate == 0.0;
     let replay = random.chance(60) || keeps_order;
     MessageRule { drop_request, drop_reply, duplicate, delay_ms: [0, max_delay_ms], replay }
