@@ -285,6 +285,16 @@ async fn a_rule_begins_and_ends_and_counts_only_if_something_came_of_it() {
 }
 
 #[test]
+fn every_drawn_rule_acts_without_a_claim_about_replays() {
+    let fault = registry::by_name("message").unwrap();
+    for seed in 0..200 {
+        let draft = fault.draw(&mut Random::new(seed, 1), 5, &Budget::majority(5));
+        let rule: MessageRule = serde_json::from_value(draft.how).unwrap();
+        assert_ne!(MessageRule { duplicate: 0.0, replay: false, ..rule }, NOTHING, "seed {seed}");
+    }
+}
+
+#[test]
 fn every_drawn_rule_passes_the_check_of_written_ones() {
     let fault = registry::by_name("message").unwrap();
     let budget = Budget::majority(5);
@@ -294,9 +304,6 @@ fn every_drawn_rule_passes_the_check_of_written_ones() {
             schedule(&Settings::new(&["message"], 5, Duration::from_secs(60), seed)).unwrap();
         for entry in &drawn.entries {
             assert_eq!(fault.check(entry, 5, &budget), Ok(()), "{entry:?}");
-            let rule: MessageRule = serde_json::from_value(entry.how.clone()).unwrap();
-            let without_repeats = MessageRule { duplicate: 0.0, replay: false, ..rule };
-            assert_ne!(without_repeats, NOTHING, "it needs a claim to have an effect");
             entries += 1;
         }
     }
