@@ -73,7 +73,7 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
         receipts.retain(|receipt| receipt.injected <= first_sign);
     }
     let mut calm = Candidate::from_plan(plan);
-    // A busy key is overwritten at once, so its loss cannot be told from a stale read.
+    // With fewer keys, a lost value is soon overwritten, and the loss looks like a stale read.
     if wanted.gravity == Gravity::DataLoss {
         calm.least_keys = calm.keys;
     }

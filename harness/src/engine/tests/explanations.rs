@@ -106,7 +106,7 @@ fn verify_report(run: &SimulatedRun) {
 #[test]
 #[allow(clippy::print_stderr, reason = "the lines are the measurement")]
 fn explanations_are_true_and_name_the_planted_cause() {
-    // A share of nine in ten cannot be told from a few runs.
+    // The test demands 90 %, and it takes many runs to measure such a share.
     let seeds = std::env::var("EXPLAINED_SEEDS").unwrap_or_else(|_| "0..99".to_owned());
     let (first, end) = seeds.split_once("..").unwrap();
     let mut named = Vec::new();

@@ -49,8 +49,8 @@ pub(in crate::plans) fn timing(
     allows_fast_rounds.then_some(timing)
 }
 
-/// Returns whether a short run explores because it is a part of a series or a night, whose other runs make up for the
-/// drawn rounds that it omits. A seeded bug is hunted with the rounds that were tuned on it.
+/// Returns whether a short run of a series or a night plays themes. It then omits drawn rounds, which other runs of the
+/// series play. A run with a seeded bug keeps the drawn rounds, because they were tuned on that bug.
 pub(super) fn explores_in_series(request: &Request, seed: Seed) -> bool {
     let is_plain = seed.0 % PLAIN_EVERY == PLAIN_EVERY - 1 || request.bug.is_some();
     request.has_memory && !is_plain && request.time >= SERIES_EXPLORING_TIME
