@@ -62,7 +62,9 @@ async fn a_cluster_serves_redirects_forwards_and_survives_a_restart() {
     assert_eq!(client.execute(lost).await, expired);
     let status = nodes.status(leader).await.unwrap();
     assert_eq!((status.id, status.role(), status.members), (leader, Role::Leader, vec![1, 2, 3]));
-    assert!(status.commit >= 10 && status.durable >= status.commit, "{}", status.commit);
+    assert!(status.commit >= 10, "{}", status.commit);
+    // The followers alone are a majority, so an entry can commit before the leader has synced it.
+    nodes.until(leader, |later| later.durable >= status.commit).await;
 }
 
 #[tokio::test(start_paused = true)]
