@@ -33,7 +33,11 @@ impl Axis<'_> {
             let units_in_gap = at.clamp(from, to) - from;
             let share_of_gap = units_in_gap as f64 / (to - from) as f64;
             units_outside_gaps -= units_in_gap;
-            columns_in_gaps += share_of_gap * GAP_WIDTH as f64;
+            let columns = share_of_gap * GAP_WIDTH as f64;
+            // A position inside a gap must not seem to touch the operations at its ends.
+            let is_inside = from < at && at < to;
+            columns_in_gaps +=
+                if is_inside { columns.clamp(1.0, (GAP_WIDTH - 1) as f64) } else { columns };
         }
         let column = units_outside_gaps as f64 * columns_per_unit + columns_in_gaps;
         (column.round() as usize).min(last_column)
@@ -166,4 +170,25 @@ fn gap_legend(drawing: &Drawing) -> Option<String> {
     };
     let lengths: Vec<String> = drawing.gaps.iter().map(length).collect();
     (!lengths.is_empty()).then(|| format!("≈ stands for {}", lengths.join(", then ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_position_inside_a_gap_is_drawn_apart_from_both_ends() {
+        let drawing = Drawing {
+            unit: Unit::Time,
+            origin: 0,
+            length: 1020,
+            gaps: vec![(10, 1010)],
+            bars: Vec::new(),
+            omitted: 0,
+            bands: Vec::new(),
+            noun: "operation",
+        };
+        let axis = Axis { drawing: &drawing, width: 25 };
+        assert_eq!([10, 11, 1009, 1010].map(|at| axis.column(at)), [10, 11, 13, 14]);
+    }
 }
