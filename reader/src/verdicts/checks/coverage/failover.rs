@@ -167,7 +167,7 @@ fn warn_of_omitted(check: &mut Check, facts: &Facts<'_>, plan: &PlanRecord) {
     }
     if !unplayed.is_empty() {
         check.warn_of_time(format!(
-            "the run had no time to test {}; use a longer `--min-time`, or name them in `--faults`",
+            "the run had no time to test {}; use a longer `--time` or `--min-time`, or name them in `--faults`",
             unplayed.join(", ")
         ));
     }
