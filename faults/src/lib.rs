@@ -82,6 +82,8 @@ mod target;
 
 pub use classes::*;
 pub use clock::Clocks;
+#[doc(hidden)]
+pub use entry::ScheduledFault;
 pub use entry::{Entry, LoadChange, LoadMix, LoadWeights, Trigger};
 pub use environment::{
     Administration, AppliedPlan, BackupMode, Backups, CpuShare, Environment, Handover, Member,

@@ -2,9 +2,11 @@
 
 mod load;
 pub(crate) mod milliseconds;
+mod scheduled;
 
 pub(crate) use load::LoadLimits;
 pub use load::{LoadChange, LoadMix, LoadWeights};
+pub use scheduled::ScheduledFault;
 
 use crate::moments::Aim;
 use crate::network::link::Heal;
@@ -106,21 +108,7 @@ impl Entry {
     /// Returns the latest time at which the fault can still be in effect, if nothing is delayed.
     #[must_use]
     pub fn latest_end(&self) -> Duration {
-        let wait_for_moment = match self.aim() {
-            Some(aim) if aim.in_restart => aim.within + self.duration,
-            Some(aim) => aim.within,
-            None => Duration::ZERO,
-        };
-        self.trigger.latest() + wait_for_moment + self.duration
-    }
-
-    /// Shortens the wait for a moment, so that the entry ends by `end` if it can.
-    pub fn limit_wait(&mut self, end: Duration) {
-        if let Some(mut aim) = self.aim() {
-            let overrun = self.latest_end().saturating_sub(end);
-            aim.within = whole_milliseconds(aim.within.saturating_sub(overrun));
-            self.set_aim(Some(&aim));
-        }
+        latest_end(self.trigger, self.aim().as_ref(), self.duration)
     }
 
     /// Returns the moments that the entry waits for once it is due.
@@ -129,45 +117,16 @@ impl Entry {
         Aim::deserialize(self.how.get(AIM)?).ok()
     }
 
-    /// Sets or removes the aim. A `how` that is no table stays as wrong as it is.
-    pub fn set_aim(&mut self, aim: Option<&Aim>) {
-        match aim {
-            Some(aim) if self.how.is_null() || self.how.is_object() => {
-                self.how[AIM] = serde_json::json!(aim)
-            }
-            None if self.aim().is_some() => remove_option(&mut self.how, AIM),
-            _ => {}
-        }
-    }
-
     /// Returns how the clients work from shortly before the entry is due until it has ended, if not as usual.
     #[must_use]
     pub fn load_change(&self) -> Option<LoadChange> {
         LoadChange::deserialize(self.how.get(LOAD)?).ok()
     }
 
-    /// Sets or removes the change of the load. A `how` that is no table stays as wrong as it is.
-    pub fn set_load_change(&mut self, load: Option<LoadChange>) {
-        match load {
-            Some(load) if self.how.is_null() || self.how.is_object() => {
-                self.how[LOAD] = serde_json::json!(load)
-            }
-            None if self.load_change().is_some() => remove_option(&mut self.how, LOAD),
-            _ => {}
-        }
-    }
-
     /// Returns the [kind of node](crate::NodeKind) that the entry names.
     #[must_use]
     pub fn kind(&self) -> Option<&str> {
         self.how.get(KIND)?.as_str()
-    }
-
-    /// Names the kind of node among which the target is chosen. A `how` that is no table stays as wrong as it is.
-    pub fn set_kind(&mut self, name: &str) {
-        if self.how.is_null() || self.how.is_object() {
-            self.how[KIND] = name.into();
-        }
     }
 
     /// Returns the nodes of one side, if the shape is a split.
@@ -181,13 +140,7 @@ impl Entry {
 
     /// Returns `how` without the options that all classes have.
     fn class_options(&self) -> Value {
-        let mut plain = self.clone();
-        plain.set_aim(None);
-        plain.set_load_change(None);
-        if self.kind().is_some() {
-            remove_option(&mut plain.how, KIND);
-        }
-        plain.how
+        ScheduledFault::from(self).options
     }
 
     /// Shortens the fault and its delay in the same proportion, so that it ends no later than `end`.
@@ -221,8 +174,18 @@ impl Entry {
     }
 }
 
+/// Returns when a fault ends at the latest. A fault that strikes again in its restart lasts twice.
+fn latest_end(trigger: Trigger, aim: Option<&Aim>, duration: Duration) -> Duration {
+    let wait_for_moment = match aim {
+        Some(aim) if aim.in_restart => aim.within + duration,
+        Some(aim) => aim.within,
+        None => Duration::ZERO,
+    };
+    trigger.latest() + wait_for_moment + duration
+}
+
 /// Removes an option from a `how`, which becomes null if it has no other.
-fn remove_option(how: &mut Value, name: &str) {
+pub(crate) fn remove_option(how: &mut Value, name: &str) {
     let Some(options) = how.as_object_mut() else { return };
     if options.remove(name).is_some() && options.is_empty() {
         *how = Value::Null;

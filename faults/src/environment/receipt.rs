@@ -4,7 +4,7 @@
 //! A fault without an effect must not count as tested. A receipt therefore contains evidence, and
 //! not only the intention. Each receipt is one line of `faults.jsonl`.
 
-use crate::entry::{AIM, Entry, KIND, Trigger};
+use crate::entry::{AIM, Entry, KIND, Trigger, remove_option};
 use crate::moments::{Aim, Moment};
 use crate::network::link::{Heal, Link};
 use crate::network::shape::PartitionShape;
@@ -197,8 +197,8 @@ impl Receipt {
     #[must_use]
     pub fn begin(entry: &Entry, injected: Nanos) -> Self {
         // The receipt leaves out the moments that the entry waits for. The one that comes is added later.
-        let mut plain = entry.clone();
-        plain.set_aim(None);
+        let mut how = entry.how.clone();
+        remove_option(&mut how, AIM);
         Self {
             id: entry.id,
             fault: entry.fault.clone(),
@@ -206,7 +206,7 @@ impl Receipt {
             planned: Some(entry.trigger),
             shape: entry.shape,
             heal: entry.heal,
-            how: plain.how,
+            how,
             nodes: Vec::new(),
             note: None,
             cut: Vec::new(),

@@ -2,7 +2,7 @@
 
 use super::settings::DrawnSetting;
 use crate::batch::RunCommand;
-use faults::{Entry, LoadChange, LoadMix, PartitionShape, Target, Trigger};
+use faults::{Entry, LoadChange, LoadMix, PartitionShape, ScheduledFault, Target, Trigger};
 use reader::output::terminal::status::count;
 use records::values::duration;
 use runner::plans::{Plan, schedule_text, scripts_text};
@@ -29,7 +29,7 @@ const QUIET_TIME: Duration = Duration::from_secs(4);
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Candidate {
     /// The faults, with ids from 1. Their times are relative to the moment the cluster becomes healthy.
-    pub(super) faults: Vec<Entry>,
+    pub(super) faults: Vec<ScheduledFault>,
     pub(super) clients: usize,
     pub(super) rate: u32,
     pub(super) keys: usize,
@@ -77,18 +77,15 @@ pub(super) fn delayed(trigger: Trigger, shift: impl Fn(Duration) -> Duration) ->
 }
 
 /// Returns a partition that isolates the leader, if `entry` is a partition of another shape.
-fn isolating_leader(entry: &Entry) -> Option<Entry> {
+fn isolating_leader(entry: &ScheduledFault) -> Option<ScheduledFault> {
     if entry.fault != "partition" || entry.shape == Some(PartitionShape::Isolate) {
         return None;
     }
-    let shape = Some(PartitionShape::Isolate);
-    let how = serde_json::Value::Null;
-    let mut plain = Entry { shape, how, target: Target::Leader, ..entry.clone() };
-    // Of the options in `how`, keep only the kind of node and the load change.
-    if let Some(kind) = entry.kind() {
-        plain.set_kind(kind);
-    }
-    plain.set_load_change(entry.load_change());
+    let mut plain = entry.clone();
+    plain.shape = Some(PartitionShape::Isolate);
+    plain.target = Target::Leader;
+    plain.options = serde_json::Value::Null;
+    plain.aim = None;
     Some(plain)
 }
 
@@ -151,9 +148,14 @@ impl Candidate {
         }
     }
 
+    /// Like [`Self::with_faults`], for faults in their released form.
+    pub(super) fn with_entries(&self, entries: &[Entry]) -> Self {
+        self.with_faults(entries.iter().map(ScheduledFault::from).collect())
+    }
+
     /// Returns a copy with these faults. Renumbers them, shifts them to the start of the round, and extends the run so
     /// that they fit.
-    pub(super) fn with_faults(&self, mut faults: Vec<Entry>) -> Self {
+    pub(super) fn with_faults(&self, mut faults: Vec<ScheduledFault>) -> Self {
         let old_ids: Vec<u64> = faults.iter().map(|entry| entry.id).collect();
         if let Some(first) = faults.first_mut() {
             // The first fault cannot wait for an event, because no earlier fault would cause it.
@@ -172,7 +174,7 @@ impl Candidate {
 
     /// Returns a copy that works for `time`, in whole seconds, or for longer if the faults need more time.
     pub(super) fn lasting(&self, time: Duration) -> Self {
-        let round = self.faults.iter().map(Entry::latest_end).max().unwrap_or_default();
+        let round = self.faults.iter().map(ScheduledFault::latest_end).max().unwrap_or_default();
         let least = LEAST_TIME.max(round + round.min(REPEAT_TIME) + QUIET_TIME);
         Self { time: Duration::from_secs(time.max(least).as_secs()), ..self.clone() }
     }
@@ -182,18 +184,18 @@ impl Candidate {
     /// that is cut off.
     pub(super) fn coarsened(&self, plan: &Plan) -> Self {
         let mut faults = self.faults.clone();
-        let end = faults.iter().map(Entry::latest_end).max();
+        let end = faults.iter().map(ScheduledFault::latest_end).max();
         for entry in &mut faults {
             let outlasts_others = self.faults.len() > 1 && Some(entry.latest_end()) == end;
-            entry.set_aim(None);
-            entry.set_load_change(None);
+            entry.aim = None;
+            entry.load = None;
             let class = faults::registry::by_name(&entry.fault);
             if outlasts_others || class.is_some_and(|class| class.heal_time() <= QUICK_HEAL) {
                 entry.duration += plan.attempt * 2;
             }
         }
         // If no leader was observed, the node of a single fault may have led, and may not lead in the next run.
-        if let [Entry { target: target @ Target::Node(_), .. }] = &mut faults[..]
+        if let [ScheduledFault { target: target @ Target::Node(_), .. }] = &mut faults[..]
             && !plan.pacing.is_leaderless
         {
             *target = Target::Leader;
@@ -331,13 +333,8 @@ impl Candidate {
         for (change, remove) in removals {
             let mut variant = self.clone();
             for entry in &mut variant.faults {
-                let Some(original) = entry.load_change() else { continue };
-                let mut load = original;
-                remove(&mut load);
-                if load != original {
-                    let has_effect = load != LoadChange::default();
-                    entry.set_load_change(has_effect.then_some(load));
-                }
+                entry.load.iter_mut().for_each(remove);
+                entry.load.take_if(|load| *load == LoadChange::default());
             }
             variants.push(variant.described(change));
         }
@@ -365,7 +362,7 @@ impl Candidate {
 
     /// Returns the fault at `position`, triggered by a change of leader instead of a time. Returns `None` unless the
     /// previous fault hits the leader more than an election timeout earlier.
-    fn triggered_by_election(&self, position: usize) -> Option<Entry> {
+    fn triggered_by_election(&self, position: usize) -> Option<ScheduledFault> {
         let entry = &self.faults[position];
         let Trigger::At { time } = entry.trigger else { return None };
         let previous = self.faults[..position].last()?;
@@ -374,8 +371,9 @@ impl Candidate {
         if !hits_leader || time <= armed + self.election {
             return None;
         }
-        let trigger = Trigger::OnLeaderChange { armed, after: Duration::ZERO, latest: time };
-        Some(Entry { trigger, ..entry.clone() })
+        let mut triggered = entry.clone();
+        triggered.trigger = Trigger::OnLeaderChange { armed, after: Duration::ZERO, latest: time };
+        Some(triggered)
     }
 
     fn lower_rate(&self) -> u32 {

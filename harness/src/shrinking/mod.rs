@@ -84,7 +84,7 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
     }
     let outages = episodes::outages(plan, &receipts, &observations);
     let schedules = episodes::schedules(plan, receipts, &observations);
-    let exact = Vec::from_iter(schedules.into_iter().map(|faults| calm.with_faults(faults)));
+    let exact = Vec::from_iter(schedules.iter().map(|entries| calm.with_entries(entries)));
     let coarse = exact.iter().take(LIKELIEST_STARTS).map(|start| start.coarsened(plan));
     let mut starts = Vec::from_iter(coarse);
     for start in exact {
@@ -97,7 +97,7 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
     // Lost data and resting objects may be read only long after the crash that changed them.
     let shows_late = wanted.gravity == Gravity::DataLoss || !calm.scripts.is_empty();
     let position = if shows_late { 0 } else { position };
-    starts.splice(position..position, outages.into_iter().map(|faults| calm.with_faults(faults)));
+    starts.splice(position..position, outages.iter().map(|entries| calm.with_entries(entries)));
     // Replicas often differ without any fault, and a script shows that in the shortest run.
     if !calm.scripts.is_empty() && calm.nodes > 1 {
         starts.sort_by_key(|start| *start != calm);

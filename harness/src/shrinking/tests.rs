@@ -27,7 +27,7 @@ fn start(classes: &[&str]) -> Candidate {
     };
     let plan =
         RunCommand::default().with("faults", "none").resolve(&mut Default::default()).unwrap();
-    Candidate::from_plan(&plan).with_faults((1..).zip(classes).map(entry).collect())
+    Candidate::from_plan(&plan).with_entries(&Vec::from_iter((1..).zip(classes).map(entry)))
 }
 
 /// A bug that needs a kill, a pause, 5 clients and 3 nodes, and no `sync=on`. Given those, it triggers with a fixed
@@ -152,9 +152,10 @@ fn control_runs_that_tested_nothing_show_no_need() {
 #[test]
 fn each_part_of_a_load_is_dropped_by_itself() {
     let mut candidate = start(&["kill"]);
-    candidate.faults[0].how = serde_json::json!({"load": {"rest_ms": 5, "cold_keys": 9}});
+    let load = serde_json::json!({"rest_ms": 5, "cold_keys": 9});
+    candidate.faults[0].load = serde_json::from_value(load).unwrap();
     let parts = |variant: &Variant| {
-        variant.candidate.faults[0].load_change().map(|load| (load.rest_ms, load.cold_keys))
+        variant.candidate.faults[0].load.map(|load| (load.rest_ms, load.cold_keys))
     };
     let left = Vec::from_iter(candidate.plainer().iter().skip(1).take(3).map(parts));
     assert_eq!(left, [None, Some((Some(5), None)), Some((None, Some(9)))]);
@@ -207,7 +208,7 @@ fn steps_name_the_shards_and_the_peers_of_a_partial_partition() {
         .resolve(&mut Default::default())
         .unwrap();
     let mut faults = start(&["partition"]).faults;
-    faults[0].how = serde_json::json!({"from": "map"});
+    faults[0].options = serde_json::json!({"from": "map"});
     let example = reader::verdicts::VerdictDocument::provisional("run");
     let failure = DistinctFailure::new(Signature::new("crash", ""), Gravity::Crash, "");
     let steps = steps(&Candidate::from_plan(&plan).with_faults(faults), &plan, &example, &failure);

@@ -3,7 +3,7 @@
 use super::Playback;
 use crate::classes::{Partition, PowerLoss, registry};
 use crate::disk::Torn;
-use crate::entry::{Entry, LoadChange, LoadLimits, LoadMix, Trigger, whole_milliseconds};
+use crate::entry::{LoadChange, LoadLimits, LoadMix, ScheduledFault, Trigger, whole_milliseconds};
 use crate::environment::Environment;
 use crate::fault::Fault;
 use crate::moments::{Aim, Catalog, Moment};
@@ -26,10 +26,19 @@ pub(super) const BRIEF: Duration = Duration::from_millis(30);
 /// How many usual moments a crash waits for. They begin to count one after the other.
 const USUAL_MOMENTS: usize = 4;
 
+/// Returns one drawn fault for each class, kind of node and target. The composer uses no other classes and kinds, so that
+/// its rounds stay within the run's faults.
+pub(super) fn patterns_of(rounds: &[Round]) -> Vec<ScheduledFault> {
+    let drawn = rounds.iter().filter(|round| round.name != Round::OUTAGE);
+    let mut patterns = Vec::from_iter(drawn.flat_map(|round| &round.schedule.entries));
+    patterns.sort_by_key(|entry| (&entry.fault, entry.kind(), entry.target.name()));
+    patterns.dedup_by_key(|entry| (&entry.fault, entry.kind(), entry.target.name()));
+    patterns.into_iter().map(ScheduledFault::from).collect()
+}
+
 pub(super) struct Composer<'a> {
-    /// One drawn entry for each class, kind of node and target. No other classes and kinds are used, so that the
-    /// rounds stay within the run's faults.
-    pub(super) patterns: Vec<&'a Entry>,
+    /// See [`patterns_of`].
+    pub(super) patterns: &'a [ScheduledFault],
     pub(super) settings: &'a Settings,
     pub(super) playback: Playback,
     pub(super) environment: &'a dyn Environment,
@@ -40,15 +49,11 @@ pub(super) struct Composer<'a> {
 
 impl<'a> Composer<'a> {
     pub(super) fn new(
-        rounds: &'a [Round],
+        patterns: &'a [ScheduledFault],
         settings: &'a Settings,
         playback: Playback,
         environment: &'a dyn Environment,
     ) -> Self {
-        let drawn = rounds.iter().filter(|round| round.name != Round::OUTAGE);
-        let mut patterns = Vec::from_iter(drawn.flat_map(|round| &round.schedule.entries));
-        patterns.sort_by_key(|entry| (&entry.fault, entry.kind(), entry.target.name()));
-        patterns.dedup_by_key(|entry| (&entry.fault, entry.kind(), entry.target.name()));
         let random = Random::new(settings.seed, STREAM);
         Self { patterns, settings, playback, environment, random, failover: Duration::ZERO }
     }
@@ -58,61 +63,67 @@ impl<'a> Composer<'a> {
     pub(super) fn entry(
         &mut self,
         classes: &[(u64, &str)],
-        beside: Option<&Entry>,
-    ) -> Option<Entry> {
-        let mut choices: Vec<(u64, &Entry)> = Vec::new();
-        for &pattern in &self.patterns {
+        beside: Option<&ScheduledFault>,
+    ) -> Option<ScheduledFault> {
+        let mut choices: Vec<(u64, &ScheduledFault)> = Vec::new();
+        for pattern in self.patterns {
             let class = classes.iter().find(|(_, class)| *class == pattern.fault);
-            let fits = beside.is_none_or(|other| other.kind() == pattern.kind());
+            let fits = beside.is_none_or(|other| other.kind == pattern.kind);
             if fits && let Some((weight, _)) = class {
                 choices.push((*weight, pattern));
             }
         }
-        choices.dedup_by(|(_, a), (_, b)| a.fault == b.fault && a.kind() == b.kind());
+        choices.dedup_by(|(_, a), (_, b)| a.fault == b.fault && a.kind == b.kind);
         let pattern = self.random.weighted(&choices)?;
-        let mut entry = Entry {
+        let mut entry = ScheduledFault {
             target: Target::One,
             shape: pattern.shape.map(|_| PartitionShape::Isolate),
-            how: Value::Null,
+            options: Value::Null,
+            aim: None,
+            load: None,
             ..self.copy(pattern)
         };
         if entry.shape.is_some() {
-            Partition::set_accept_policy(&mut entry.how, AcceptPolicy::Serve);
-        }
-        if let Some(kind) = pattern.kind() {
-            entry.set_kind(kind);
+            Partition::set_accept_policy(&mut entry.options, AcceptPolicy::Serve);
         }
         if entry.fault == POWER_LOSS {
             let torn =
                 [(35, Torn::Nothing), (20, Torn::Sectors), (15, Torn::Pages), (30, Torn::Subset)];
-            PowerLoss::set_torn(&mut entry.how, self.random.weighted(&torn).unwrap_or_default());
+            PowerLoss::set_torn(
+                &mut entry.options,
+                self.random.weighted(&torn).unwrap_or_default(),
+            );
         }
         Some(entry)
     }
 
     /// Returns a brief fault like `pattern`, as the first of a round.
-    pub(super) fn copy(&mut self, pattern: &Entry) -> Entry {
+    pub(super) fn copy(&mut self, pattern: &ScheduledFault) -> ScheduledFault {
         // JSON readers that use doubles keep only 53 bits of an integer.
         let seed = self.random.draw() >> 11;
         let trigger = at(LEAD_IN);
-        Entry { id: 1, trigger, duration: BRIEF, same_as: None, seed, ..pattern.clone() }
+        ScheduledFault { id: 1, trigger, duration: BRIEF, same_as: None, seed, ..pattern.clone() }
     }
 
     /// Returns a brief crash that joins a round at `time`, under the same load. A disk has one fault at a time.
-    pub(super) fn crash(&mut self, round: &[Entry], time: Duration) -> Option<Entry> {
+    pub(super) fn crash(
+        &mut self,
+        round: &[ScheduledFault],
+        time: Duration,
+    ) -> Option<ScheduledFault> {
         let is_taken = round.iter().any(|entry| entry.fault == POWER_LOSS);
         let classes = [(60, "kill"), (if is_taken { 0 } else { 40 }, POWER_LOSS)];
         let mut crash = self.entry(&classes, round.first())?;
-        crash.set_load_change(round.first()?.load_change());
+        crash.load = round.first()?.load;
         let id = round.iter().map(|entry| entry.id).max()? + 1;
-        Some(Entry { id, trigger: at(time), ..crash })
+        Some(ScheduledFault { id, trigger: at(time), ..crash })
     }
 
     /// Makes `crash` wait, for at most `within`, for any of up to `most` rare moments that fit and
     /// were tried least. Returns false, and leaves `crash` alone, if there are none.
     pub(super) fn aim_at_rare(
         &mut self,
-        crash: &mut Entry,
+        crash: &mut ScheduledFault,
         catalog: &Catalog,
         fits: impl Fn(&Moment) -> bool,
         (most, within): (usize, Duration),
@@ -132,7 +143,7 @@ impl<'a> Composer<'a> {
         let any_of =
             Vec::from_iter(wanted.into_iter().take(most).map(|candidate| candidate.moment));
         let at_once = any_of.len();
-        crash.set_aim(Some(&Aim { at_once, ..Aim::new(any_of, whole_milliseconds(within)) }));
+        crash.aim = Some(Aim { at_once, ..Aim::new(any_of, whole_milliseconds(within)) });
         true
     }
 
@@ -140,20 +151,24 @@ impl<'a> Composer<'a> {
     /// already have the first half of the wait to themselves. Returns whether the crash waits for anything.
     pub(super) fn aim_at_usual(
         &mut self,
-        crash: &mut Entry,
+        crash: &mut ScheduledFault,
         catalog: &Catalog,
         within: Duration,
     ) -> bool {
         let mut aim =
-            crash.aim().unwrap_or_else(|| Aim::new(Vec::new(), whole_milliseconds(within)));
+            crash.aim.clone().unwrap_or_else(|| Aim::new(Vec::new(), whole_milliseconds(within)));
         let mut usual = catalog.usual();
         self.random.shuffle(&mut usual);
         aim.any_of.extend(usual.into_iter().take(USUAL_MOMENTS).cloned());
         if aim.any_of.is_empty() {
             return false;
         }
-        crash.set_aim(Some(&aim));
+        crash.aim = Some(aim);
         true
+    }
+
+    pub(super) fn any_pattern(&mut self) -> Option<&'a ScheduledFault> {
+        self.pick(&Vec::from_iter(self.patterns))
     }
 
     pub(super) fn pick<T: Copy>(&mut self, choices: &[T]) -> Option<T> {
@@ -168,8 +183,8 @@ impl<'a> Composer<'a> {
     }
 
     /// Lets the clients work hard during an entry, as far as the user's settings allow.
-    pub(super) fn add_load(&self, entry: &mut Entry, mix: LoadMix) {
-        entry.set_load_change(self.playback.heavy_load(mix));
+    pub(super) fn add_load(&self, entry: &mut ScheduledFault, mix: LoadMix) {
+        entry.load = self.playback.heavy_load(mix);
     }
 
     /// Draws a load from all that the user's settings allow. `None` is the usual one.
@@ -192,25 +207,31 @@ impl<'a> Composer<'a> {
         (explores && load != LoadChange::default()).then_some(load)
     }
 
+    /// Returns the nodes among which an entry's target is chosen.
+    pub(super) fn scope_of(&self, entry: &ScheduledFault) -> Scope<'a> {
+        Scope::of(&entry.to_entry(), self.environment)
+    }
+
     /// Returns the settings of the kind of node that an entry hits.
-    pub(super) fn settings_of(&self, entry: &Entry) -> Settings {
-        let scope = Scope::of(entry, self.environment);
+    pub(super) fn settings_of(&self, entry: &ScheduledFault) -> Settings {
+        let scope = self.scope_of(entry);
         let budget = scope.budget().unwrap_or(self.settings.budget);
         Settings { nodes: scope.nodes.len(), budget, ..self.settings.clone() }
     }
 
     /// Adds an entry to a round if the system claims to survive the result, by the rule for drawn rounds. Returns
     /// whether it does.
-    pub(super) fn add(&self, round: &mut Vec<Entry>, entry: Entry) -> bool {
+    pub(super) fn add(&self, round: &mut Vec<ScheduledFault>, entry: ScheduledFault) -> bool {
         let settings = self.settings_of(&entry);
         let nodes = settings.nodes;
         let budget = &settings.budget;
-        let is_valid = |fault: &dyn Fault| fault.check(&entry, nodes, budget).is_ok();
+        let is_valid = |fault: &dyn Fault| fault.check(&entry.to_entry(), nodes, budget).is_ok();
         if budget.down == 0 || !registry::by_name(&entry.fault).is_some_and(is_valid) {
             return false;
         }
         round.push(entry);
-        let is_claimed = budget.survives_outage(nodes) || is_within_budget(round, &settings);
+        let is_claimed = budget.survives_outage(nodes)
+            || is_within_budget(&ScheduledFault::to_entries(round), &settings);
         if !is_claimed {
             round.pop();
         }
@@ -218,9 +239,13 @@ impl<'a> Composer<'a> {
     }
 
     /// Returns a round of one entry, with the first of these targets that the system survives.
-    pub(super) fn round(&self, entry: &Entry, targets: &[Target]) -> Option<Vec<Entry>> {
+    pub(super) fn round(
+        &self,
+        entry: &ScheduledFault,
+        targets: &[Target],
+    ) -> Option<Vec<ScheduledFault>> {
         let mut round = Vec::new();
-        let mut entries = targets.iter().map(|&target| Entry { target, ..entry.clone() });
+        let mut entries = targets.iter().map(|&target| ScheduledFault { target, ..entry.clone() });
         let is_added = entries.any(|entry| self.add(&mut round, entry));
         is_added.then_some(round)
     }

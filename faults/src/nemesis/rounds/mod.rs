@@ -121,8 +121,9 @@ impl Nemesis {
         let mut played = PlayedSchedule::default();
         let mut last_id = 0;
         let mut to_outlast = playback.failover;
+        let patterns = composer::patterns_of(rounds);
         let mut interlude = Interlude {
-            scheduler: Scheduler::new(rounds, settings, playback, environment),
+            scheduler: Scheduler::new(rounds, &patterns, settings, playback, environment),
             convalescence: Convalescence::default(),
             start: Instant::now(),
         };

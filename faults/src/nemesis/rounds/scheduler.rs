@@ -10,6 +10,7 @@ use super::pacer::Pacer;
 use super::source::{Proposal, RoundSource, RunState};
 use super::sources::{SOURCES, STRIKE};
 use super::timed::TimedFaults;
+use crate::entry::ScheduledFault;
 use crate::environment::Environment;
 use crate::schedule::rounds::Round;
 use crate::schedule::settings::Settings;
@@ -46,11 +47,12 @@ impl<'a> Scheduler<'a> {
     /// first half of the work phase for the outage. In other runs, all sources begin at once.
     pub(super) fn new(
         rounds: &'a [Round],
+        patterns: &'a [ScheduledFault],
         settings: &'a Settings,
         playback: Playback,
         environment: &'a dyn Environment,
     ) -> Self {
-        let mut composer = Composer::new(rounds, settings, playback, environment);
+        let mut composer = Composer::new(patterns, settings, playback, environment);
         let span = if playback.explores { settings.work } else { Duration::ZERO };
         // Draws a time in the first `1 / divisor` of `span`.
         let mut draw_start = |divisor: u32| composer.random.between(Duration::ZERO, span / divisor);

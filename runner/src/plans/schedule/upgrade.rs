@@ -245,7 +245,7 @@ impl Plan {
             seed: 0,
         };
         if !self.kinds.is_empty() {
-            step.set_kind(&kind.name);
+            step.edit(|fault| fault.kind = Some(kind.name.clone()));
         }
         vec![step; count]
     }

@@ -213,12 +213,10 @@ fn entry(written: FileEntry, number: u64) -> Result<Entry, String> {
         how: how.map_err(|error| format!("`how`: {error}"))?.unwrap_or_default(),
         seed: written.seed.unwrap_or(number),
     };
-    if let Some(name) = &written.kind {
-        entry.set_kind(name);
-    }
-    if let Some(aim) = &aim {
-        entry.set_aim(Some(aim));
-    }
+    entry.edit(|fault| {
+        fault.kind = written.kind.or(fault.kind.take());
+        fault.aim = aim.or(fault.aim.take());
+    });
     Ok(entry)
 }
 

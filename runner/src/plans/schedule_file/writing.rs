@@ -1,13 +1,13 @@
 //! Serializes faults as a schedule file, one line per fault. The schedule repeats whenever the cluster is healthy.
 
 use super::NO_FAULTS;
-use faults::{Entry, Trigger};
+use faults::{ScheduledFault, Trigger};
 use records::values::duration::text;
 use serde_json::{Value, json};
 use workloads::api::Script;
 
 /// Returns the contents of the file. Entry ids must be numbered from 1.
-pub fn schedule_text(entries: &[Entry]) -> String {
+pub fn schedule_text(entries: &[ScheduledFault]) -> String {
     if entries.is_empty() {
         return format!("{NO_FAULTS}\n");
     }
@@ -30,17 +30,16 @@ pub fn scripts_text(scripts: &[Script]) -> String {
 }
 
 /// Formats an entry as an inline table.
-fn line(entry: &Entry) -> String {
+fn line(entry: &ScheduledFault) -> String {
     let (on, from, after, until) = match entry.trigger {
         Trigger::At { time } => ("healthy", None, time, None),
         Trigger::OnLeaderChange { armed, after, latest } => {
             ("leader-change", Some(armed), after, Some(latest))
         }
     };
-    let aim = entry.aim();
-    // An entry stores its aim in `how`, but the file has separate keys for it.
+    // The file has keys for the aim. The other fields are in `how`, as in a released entry.
     let mut plain = entry.clone();
-    plain.set_aim(None);
+    let aim = plain.aim.take();
     let fields = [
         ("on", json!(on)),
         ("from", json!(from.map(text))),
@@ -55,7 +54,7 @@ fn line(entry: &Entry) -> String {
         ("for", json!(text(entry.duration))),
         ("shape", json!(entry.shape)),
         ("heal", json!(entry.heal)),
-        ("how", plain.how),
+        ("how", plain.to_entry().how),
     ];
     inline_table(&mut fields.iter().map(|(name, value)| (*name, value)))
 }
@@ -78,6 +77,7 @@ mod tests {
     use super::*;
     use crate::plans::schedule_file::parse;
     use crate::plans::{Plan, Request};
+    use faults::Entry;
     use records::values::seed::Seed;
 
     #[test]
@@ -99,7 +99,8 @@ mod tests {
         let plan = Plan::resolve(&request, Seed(4)).unwrap();
         assert!(plan.rounds.len() > 40);
         for round in plan.record.rounds {
-            let written = schedule_text(&round.schedule.entries);
+            let faults = Vec::from_iter(round.schedule.entries.iter().map(ScheduledFault::from));
+            let written = schedule_text(&faults);
             let mut read = parse(&written).unwrap_or_else(|why| panic!("{why}\n{written}"));
             assert!(read.repeats, "{written}");
             read.schedule.entries.sort_by_key(|entry| entry.id);

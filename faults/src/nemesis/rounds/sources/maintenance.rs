@@ -7,7 +7,7 @@ use super::composer::at;
 use super::outcome::RoundOutcome;
 use super::source::{Proposal, RoundSource, RunState};
 use crate::classes::registry;
-use crate::entry::Entry;
+use crate::entry::ScheduledFault;
 use crate::fault::{Capability, Fault};
 use crate::moments::{Moment, MomentLog};
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +35,7 @@ impl RoundSource for Maintenance {
     /// Proposes a round of the maintenance class whose turn it is, with a crash if the class has run before.
     fn propose(&mut self, run: &mut RunState<'_>, log: &mut MomentLog) -> Option<Proposal> {
         let composer = &mut run.composer;
-        let mut patterns = composer.patterns.clone();
+        let mut patterns = Vec::from_iter(composer.patterns);
         patterns.retain(|entry| registry::by_name(&entry.fault).is_some_and(is_maintenance));
         let classes = Vec::from_iter(patterns.chunk_by(|a, b| a.fault == b.fault));
         if classes.is_empty() {
@@ -45,10 +45,11 @@ impl RoundSource for Maintenance {
         self.turn += 1;
         let pattern = class[composer.random.below(class.len() as u64) as usize];
         let duration = registry::by_name(&pattern.fault)?.shortest_duration().max(MARGIN);
-        let mut maintenance = Entry { trigger: at(MARGIN), duration, ..composer.copy(pattern) };
+        let mut maintenance =
+            ScheduledFault { trigger: at(MARGIN), duration, ..composer.copy(pattern) };
         let is_first = !self.known.contains_key(&maintenance.fault);
         let needs_writes = is_first;
-        maintenance.set_load_change(composer.any_load(needs_writes, composer.failover));
+        maintenance.load = composer.any_load(needs_writes, composer.failover);
         let mut round = composer.round(&maintenance, &[maintenance.target])?;
         if let Some((steps, took)) = self.known.get(&maintenance.fault)
             && let Some(mut crash) = composer.crash(&round, MARGIN * 3 / 4)

@@ -4,9 +4,8 @@
 //! interrupts the repair after the previous one.
 
 use super::source::{Proposal, RoundSource, RunState};
-use crate::entry::{Entry, LoadMix};
+use crate::entry::{LoadMix, ScheduledFault};
 use crate::moments::MomentLog;
-use crate::nemesis::scope::Scope;
 use crate::schedule::rounds::{LeaderReturn, succession};
 use std::time::Duration;
 
@@ -33,8 +32,8 @@ impl RoundSource for Successions {
 
     fn propose(&mut self, run: &mut RunState<'_>, _log: &mut MomentLog) -> Option<Proposal> {
         let composer = &mut run.composer;
-        let pattern = composer.pick(&composer.patterns.clone())?;
-        let scope = Scope::of(pattern, composer.environment);
+        let pattern = composer.any_pattern()?;
+        let scope = composer.scope_of(pattern);
         let has_failovers = scope.leader_changes() > 0 || run.pacer.has_measured();
         let longest = composer.settings.work / LONGEST_PART;
         let time_per_leader = composer.failover * 2;
@@ -45,21 +44,20 @@ impl RoundSource for Successions {
         let mut settings = composer.settings_of(pattern);
         settings.classes.retain(|class| {
             let mut patterns = composer.patterns.iter();
-            patterns.any(|other| other.fault == *class && other.kind() == pattern.kind())
+            patterns.any(|other| other.fault == *class && other.kind == pattern.kind)
         });
         let returns =
             composer.pick(&[LeaderReturn::AfterElection, LeaderReturn::DuringElection])?;
-        let mut entries =
+        let drawn =
             succession(leaders, returns, composer.failover, &settings, &mut composer.random);
+        let mut entries = Vec::from_iter(drawn.iter().map(ScheduledFault::from));
         // A stale read shows on a busy key, and a lost write on a key that is not overwritten soon.
         let mix = composer.pick(&[LoadMix::Contention, LoadMix::Growth, LoadMix::Growth])?;
         for entry in &mut entries {
             composer.add_load(entry, mix);
-            if let Some(kind) = pattern.kind() {
-                entry.set_kind(kind);
-            }
+            entry.kind.clone_from(&pattern.kind);
         }
-        let length = entries.iter().map(Entry::latest_end).max()?;
+        let length = entries.iter().map(ScheduledFault::latest_end).max()?;
         let proposal = run.fit(entries)?;
         self.played += length;
         Some(proposal)

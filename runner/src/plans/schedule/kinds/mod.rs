@@ -213,7 +213,9 @@ impl Plan {
         }
         let Some(name) = request.faults_on.first() else { return };
         let entries = self.rounds.iter_mut().flat_map(|round| &mut round.schedule.entries);
-        entries.filter(|entry| entry.kind().is_none()).for_each(|entry| entry.set_kind(name));
+        for entry in entries.filter(|entry| entry.kind().is_none()) {
+            entry.edit(|fault| fault.kind = Some(name.clone()));
+        }
     }
 }
 

@@ -10,10 +10,9 @@ use super::is_maintenance;
 use super::pairs::count_new;
 use super::source::RunState;
 use crate::classes::registry;
-use crate::entry::{Entry, LoadChange};
+use crate::entry::{LoadChange, ScheduledFault};
 use crate::fault::Fault;
 use crate::moments::PlayMemory;
-use crate::nemesis::scope::Scope;
 use history::NodeId;
 use std::time::Duration;
 
@@ -37,7 +36,7 @@ pub(super) struct Theme {
     /// The classes that are in effect throughout each burst.
     pub(super) background: Vec<&'static dyn Fault>,
     /// An entry for the kind of node that the theme hits.
-    pub(super) pattern: Entry,
+    pub(super) pattern: ScheduledFault,
     /// The node that most actions prefer.
     pub(super) focus: NodeId,
     pub(super) load: Option<LoadChange>,
@@ -65,8 +64,8 @@ pub(super) fn choose(
     played: &PlayMemory,
 ) -> Option<Theme> {
     let composer = &mut run.composer;
-    let pattern = composer.pick(&composer.patterns.clone())?.clone();
-    let of_kind = composer.patterns.iter().filter(|entry| entry.kind() == pattern.kind());
+    let pattern = composer.any_pattern()?.clone();
+    let of_kind = composer.patterns.iter().filter(|entry| entry.kind == pattern.kind);
     let mut classes = Vec::from_iter(of_kind.filter_map(|entry| registry::by_name(&entry.fault)));
     classes.dedup_by_key(|class| class.name());
     let background = draw_background(composer, &classes);
@@ -105,7 +104,7 @@ pub(super) fn choose(
         .iter()
         .any(|action| run.pacer.untested.contains(action.name()) || loses_files(action.name()));
     let load = composer.any_load(needs_writes, longest_action);
-    let focus = composer.pick(&Scope::of(&pattern, composer.environment).nodes)?;
+    let focus = composer.pick(&composer.scope_of(&pattern).nodes)?;
     Some(Theme {
         actions,
         background,
@@ -125,8 +124,11 @@ fn draw_background(
 ) -> Vec<&'static dyn Fault> {
     let mut background = Vec::new();
     if composer.random.chance(35) {
-        let commands = classes.iter().filter(|class| class.is_own() && is_maintenance(**class));
-        background.extend(commands.filter(|_| composer.random.chance(70)));
+        for &command in classes.iter().filter(|class| class.is_own() && is_maintenance(**class)) {
+            if composer.random.chance(70) {
+                background.push(command);
+            }
+        }
     }
     if composer.random.chance(35) {
         let lasting = Vec::from_iter(LASTING.into_iter().filter_map(|(weight, name)| {
