@@ -104,6 +104,10 @@ impl Steering {
 
 /// Returns the class of the fault that began or ended last before the first sign. One that was never healed wins.
 fn last_class<'a>(failure: &DistinctFailure, receipts: &'a [Receipt]) -> Option<&'a str> {
+    // The simulated power loss has no receipt. A run without this class tries no crash states.
+    if failure.is_of_crash_state() {
+        return Some(faults::PowerLoss.name());
+    }
     let sign = failure.time?;
     let last_step = |receipt: &&Receipt| match receipt.healed {
         None => Nanos(u64::MAX),
@@ -162,6 +166,15 @@ mod tests {
     fn the_class_before_a_wrong_answer_is_left_out_once() {
         let runs = next_runs(None, "kill,partition,pause", Gravity::WrongAnswer, &[12; 5]);
         assert_eq!(runs[..2], ["kill,pause", ""]);
+    }
+
+    #[test]
+    fn a_failure_on_a_crash_state_leaves_out_power_losses() {
+        let mut failure = DistinctFailure::new(Signature::new("any", ""), Gravity::Crash, "");
+        failure.check = "states".to_owned();
+        let mut steering = Steering::of_classes(None, ["partition", "power-loss"].into_iter());
+        steering.avoid(&failure, &[]);
+        assert_eq!(steering.faults().as_deref(), Some("partition"));
     }
 
     #[test]

@@ -30,7 +30,7 @@ use execution::RealTrials;
 use publish::FailedRun;
 use reader::output::terminal::announce;
 use reader::verdicts::failures::{DistinctFailure, Gravity};
-use reader::verdicts::{CheckName, judging};
+use reader::verdicts::judging;
 use records::RunFolder;
 use records::crash_states::StateFolder;
 use records::values::exit::{Exit, Failure};
@@ -112,13 +112,10 @@ fn read_run(folder: &RunFolder, typed: Option<&str>) -> Result<FailedRun, Failur
         let run = shell_path(&folder.root().to_string_lossy());
         Failure::usage("it has no verdict").hint(format!("`harness check {run}` judges it"))
     })?;
-    let is_of_state = |failure: &DistinctFailure| {
-        failure.check_in(&document).is_some_and(|check| check.is(CheckName::States))
-    };
     let mut failures = judging::read_failures(folder);
-    failures.sort_by_key(is_of_state);
+    failures.sort_by_key(DistinctFailure::is_of_crash_state);
     let wanted = choose_failure(&failures, typed)?.clone();
-    if is_of_state(&wanted) {
+    if wanted.is_of_crash_state() {
         let state = StateFolder::new(folder.root(), 0).root.path();
         return Err(Failure::usage("only a crash state had this failure, which needs no schedule")
             .hint(format!("{} has its files and the command of its server", state.display())));

@@ -20,7 +20,12 @@ impl DistinctFailure {
 
     /// Returns whether this failure may keep a run from injecting further faults. A crash state is tried beside the run.
     pub fn halts_faults(&self) -> bool {
-        matches!(self.gravity, Gravity::Crash | Gravity::Stall) && self.check != "states"
+        matches!(self.gravity, Gravity::Crash | Gravity::Stall) && !self.is_of_crash_state()
+    }
+
+    /// Returns whether the failure showed on a copy of a node's files, after a power loss that was only simulated.
+    pub fn is_of_crash_state(&self) -> bool {
+        self.check == "states"
     }
 
     /// Returns whether `wanted` may go unseen beside this failure, or may be this failure under another signature.
