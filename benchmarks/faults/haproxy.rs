@@ -2,7 +2,7 @@
 //! CPU time. Also measures how closely a slow link matches its configured pace, and how long bytes keep arriving after
 //! a request to hold their link.
 //!
-//! Run it with `cargo benchmark faults --bench haproxy`; the figures are in `docs/internals/results.md`. The client and the
+//! Run it with `cargo benchmark faults --bench haproxy`. The client and the
 //! echo server have a thread each and are the same for all three paths. The paths take turns in every round, so that
 //! other activity on the machine affects them equally. If haproxy is not installed, its rows are skipped with a
 //! message.

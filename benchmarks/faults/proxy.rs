@@ -1,7 +1,7 @@
 //! Measures the latency that the proxy adds to a round trip of 1 KiB over loopback on one connection,
 //! and how long it takes to apply a plan while that connection is busy.
 //!
-//! Run it with `cargo benchmark faults --bench proxy`; the figures are in `docs/internals/results.md`.
+//! Run it with `cargo benchmark faults --bench proxy`.
 
 use criterion::{Criterion, criterion_group, criterion_main};
 use faults::proxy::{Proxies, Upstream};

@@ -1,5 +1,5 @@
 //! Measures what it costs to record one operation: two timestamps, two lines and two `write(2)` calls. A second
-//! benchmark does the same with eight threads that share one lock. Figures are in docs/internals/results.md.
+//! benchmark does the same with eight threads that share one lock.
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use harness::records::recorder::Recorder;
