@@ -37,6 +37,10 @@ impl Stock {
 
     pub(super) fn complete(&mut self, invocation: &Invocation, completion: &Completion) {
         let key = invocation.key_text();
+        // The cause may be a fault that has lost items since they were read.
+        if !matches!(completion, Completion::Ok(_)) {
+            self.read.clear();
+        }
         if invocation.f == "read" && matches!(completion, Completion::Ok(_)) {
             self.read.insert(key.to_owned());
         } else if invocation.f == self.add && !matches!(completion, Completion::Fail { .. }) {
@@ -101,6 +105,16 @@ mod tests {
             assert_eq!(next.as_ref().map(|next| next.f), expected);
             step = next.unwrap_or(step);
         }
+    }
+
+    #[test]
+    fn a_set_is_read_again_after_an_operation_has_failed() {
+        let mut stock = super::Stock::new("add", "remove", true);
+        let step = |f| crate::Invocation::on_key(f, "k1", json!(7));
+        stock.complete(&step("add"), &Completion::Ok(json!(7)));
+        stock.complete(&step("read"), &Completion::Ok(json!([7])));
+        stock.complete(&step("remove"), &Completion::Fail { error: "refused".into() });
+        assert_eq!(stock.next_step("k1").map(|next| next.f), Some("read"));
     }
 
     #[test]
