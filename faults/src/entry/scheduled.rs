@@ -112,9 +112,13 @@ impl Entry {
     /// Changes the entry through its successor.
     #[doc(hidden)]
     pub fn edit(&mut self, change: impl FnOnce(&mut ScheduledFault)) {
-        let mut fault = ScheduledFault::from(&*self);
+        let original = ScheduledFault::from(&*self);
+        let mut fault = original.clone();
         change(&mut fault);
-        *self = fault.to_entry();
+        // The conversion spells out the defaults of a load, so an entry without a change is left alone.
+        if fault != original {
+            *self = fault.to_entry();
+        }
     }
 }
 
