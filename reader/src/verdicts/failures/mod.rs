@@ -77,6 +77,12 @@ pub struct DistinctFailure {
     /// The time of the first sign. `None` if the failure has no time, as when a final check finds it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<Nanos>,
+    /// When the state that failed was last seen to be right. The failure's window runs from here to `time`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seen_right: Option<Nanos>,
+    /// For a missed write, whether the healed cluster was asked for the resting keys, and had them all.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_all_resting_keys: bool,
     /// The position of the proof among the violations of the check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub violation: Option<usize>,
@@ -102,6 +108,8 @@ impl DistinctFailure {
             verdict: Verdict::Invalid,
             headline: String::new(),
             time: None,
+            seen_right: None,
+            has_all_resting_keys: false,
             violation: None,
             faults_before: BTreeSet::new(),
             follows_crash: None,

@@ -115,7 +115,8 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
         let points_to_loss = is_lost || (doubts_all && !change.is_ambiguous);
         let follows_crash = points_to_loss.then(|| cluster.crashes_before(change).next().is_some());
         for &operation in &change.misses {
-            answers.push(WrongAnswer { operation, kind, missed, follows_crash });
+            let shows_loss = is_lost && change.misses.last() == Some(&operation);
+            answers.push(WrongAnswer { operation, kind, missed, shows_loss, follows_crash });
         }
     }
     answers

@@ -40,6 +40,8 @@ pub(crate) struct WrongAnswer<'a> {
     pub(crate) kind: AnswerKind,
     /// The operation that had made or shown the change which the answer lacks.
     pub(crate) missed: Option<&'a Operation>,
+    /// Whether the healed cluster gave this answer when it was asked, and so showed that the change is lost.
+    pub(crate) shows_loss: bool,
     /// Whether a fault had ended processes since that change was made. `None` if nothing points to its loss.
     pub(crate) follows_crash: Option<bool>,
 }

@@ -200,7 +200,13 @@ impl<'a> Scan<'a> {
     }
 
     fn classify(&mut self, operation: &'a Operation, kind: AnswerKind) {
-        self.classified.push(WrongAnswer { operation, kind, missed: None, follows_crash: None });
+        self.classified.push(WrongAnswer {
+            operation,
+            kind,
+            missed: None,
+            shows_loss: false,
+            follows_crash: None,
+        });
     }
 
     /// Scans one register, or one element of a set.
