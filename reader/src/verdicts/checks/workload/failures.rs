@@ -13,12 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use workloads::api::Difference;
 use workloads::{AnomalySummary, JudgeOptions, Rule, Workload};
 
-/// On how many keys a counterexample is sought for a kind that has none.
-const PROOF_ATTEMPTS: usize = 3;
-
 /// One occurrence of a failure.
 pub(super) struct Occurrence {
-    failure: DistinctFailure,
+    pub(super) failure: DistinctFailure,
     may_follow_from_loss: bool,
 }
 
@@ -41,7 +38,7 @@ impl Occurrence {
         }
     }
 
-    fn of_kind(kind: AnswerKind) -> Self {
+    pub(super) fn of_kind(kind: AnswerKind) -> Self {
         match kind {
             AnswerKind::LostWrite(_) => {
                 let mut loss = Self::of_reason(Some(Reason::Broken(Rule::LostWrite)));
@@ -110,7 +107,7 @@ impl Occurrence {
         occurrence
     }
 
-    fn is_listed(&self, has_loss: bool) -> bool {
+    pub(super) fn is_listed(&self, has_loss: bool) -> bool {
         !(has_loss && self.may_follow_from_loss)
     }
 }
@@ -124,53 +121,6 @@ pub(super) fn note_crashes(occurrences: &mut [Occurrence], answers: &[WrongAnswe
             failure.follows_crash = follows_crash;
         }
     }
-}
-
-/// Returns, for each kind that no occurrence in `proven` has, its first answers on a few keys.
-pub(super) fn unproven_kinds<'a, 'h>(
-    answers: &'a [WrongAnswer<'h>],
-    proven: &[Occurrence],
-) -> Vec<Vec<&'a WrongAnswer<'h>>> {
-    let has_loss = answers.iter().any(WrongAnswer::is_loss);
-    let listed = proven.iter().filter(|occurrence| occurrence.is_listed(has_loss));
-    let known = BTreeSet::from_iter(listed.map(|occurrence| &occurrence.failure.signature));
-    let mut kinds: BTreeMap<Signature, Vec<&WrongAnswer<'_>>> = BTreeMap::new();
-    for answer in answers {
-        let occurrence = Occurrence::of_kind(answer.kind);
-        if !occurrence.is_listed(has_loss) || known.contains(&occurrence.failure.signature) {
-            continue;
-        }
-        let examples = kinds.entry(occurrence.failure.signature).or_default();
-        let is_new_key = examples.iter().all(|other| other.operation.key != answer.operation.key);
-        if is_new_key && examples.len() < PROOF_ATTEMPTS {
-            examples.push(answer);
-        }
-    }
-    kinds.into_values().collect()
-}
-
-/// Returns the history of an answer's key without the other reads, whose errors the checker would prove instead.
-/// Leaving out reads makes no legal history illegal.
-pub(super) fn without_other_reads(
-    answer: &WrongAnswer<'_>,
-    history: &History,
-    workload: &dyn Workload,
-) -> Option<History> {
-    let needed = [answer.operation.index, answer.missed.unwrap_or(answer.operation).index];
-    let reads = workload.properties().reads;
-    let only_reads = |operation: &Operation| match &operation.outcome {
-        history::Outcome::Fail { error, .. } => error.as_deref() == Some(workloads::MISMATCH),
-        _ => reads.contains(&operation.f.as_str()),
-    };
-    let on_key =
-        history.operations.iter().filter(|operation| operation.key == answer.operation.key);
-    let kept =
-        on_key.filter(|operation| needed.contains(&operation.index) || !only_reads(operation));
-    let mut part = History::from_events(history.header.clone(), Vec::new(), history.order).ok()?;
-    part.operations = kept.cloned().collect();
-    part.has_equal_times = history.has_equal_times;
-    part.initial_assumed = history.initial_assumed;
-    Some(part)
 }
 
 /// Returns the rule that each violation breaks. A linearizable queue also delivers exactly once, and the check of

@@ -5,11 +5,12 @@ mod durability;
 mod failures;
 mod levels;
 mod models;
+mod proofs;
 mod wrong_answers;
 
 use super::coverage::overlapping;
 use crate::verdicts::evidence::facts::{Facts, completed};
-use crate::verdicts::explanation::{self, AnswerKind, Recording, WrongAnswer, explain};
+use crate::verdicts::explanation::{self, AnswerKind, Recording, explain};
 use crate::verdicts::{
     Blocked, Check, CheckName, Earlier, EventPositions, OperationRow, OutcomeKind, Reason, Step,
     UnknownKey, Verdict, Violation, fact,
@@ -90,9 +91,10 @@ fn classify(
     }
     advice.resize(occurrences.len(), 0);
     let mut unproven = Vec::new();
-    for examples in failures::unproven_kinds(&answers, &occurrences) {
-        let proof =
-            examples.iter().find_map(|answer| prove_answer(answer, workload, facts, options));
+    for examples in proofs::unproven_kinds(&answers, &occurrences) {
+        let proof = examples
+            .iter()
+            .find_map(|answer| proofs::prove_answer(answer, workload, facts, options));
         if let Some((violation, sentences)) = proof {
             occurrences.push(Occurrence::of_violation(&violation, None, &answers));
             check.violations.push(violation);
@@ -110,23 +112,6 @@ fn classify(
     failures::record(check, occurrences, &mut advice);
     explain(check, &Recording { advice: &advice, answers: &answers, ..recording });
     answers.iter().any(|answer| answer.is_loss() || answer.kind == AnswerKind::MissedWrite)
-}
-
-/// Seeks a counterexample for a wrong answer that is not the first of its key. Returns it with its [`Recording::advice`].
-fn prove_answer(
-    answer: &WrongAnswer<'_>,
-    workload: &dyn Workload,
-    facts: &Facts<'_>,
-    options: &JudgeOptions<'_>,
-) -> Option<(Violation, usize)> {
-    let history = &failures::without_other_reads(answer, facts.history, workload)?;
-    let judge = || judge_with_notation(workload, &Facts { history, ..*facts }, options);
-    let Ok(Ok(Judged::Decided(judgement, advice))) = catch_unwind(AssertUnwindSafe(judge)) else {
-        return None;
-    };
-    let violation = judgement.violations.into_iter().next()?;
-    let has_answer = violation.operations.contains(&answer.operation.index);
-    has_answer.then(|| (prove(workload, facts, violation), advice.first().copied().unwrap_or(0)))
 }
 
 /// Judges a history, so that the way in which it was recorded neither causes nor hides a violation.
