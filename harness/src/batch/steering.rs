@@ -127,7 +127,7 @@ fn are_alike(class: &str, other: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use reader::verdicts::failures::{Gravity, Signature};
+    use reader::verdicts::failures::{FailureKind, Gravity, Signature};
 
     /// Returns `--faults` of the runs after failures at `times`, among a partition, a kill and a pause.
     fn next_runs(
@@ -143,7 +143,7 @@ mod tests {
             });
             serde_json::from_value(receipt).unwrap()
         });
-        let mut failure = DistinctFailure::new(Signature::new("any", ""), gravity, "");
+        let mut failure = DistinctFailure::new(Signature::new(FailureKind::Crash, ""), gravity, "");
         let mut steering = Steering::of_classes(drawn.map(str::to_owned), classes.split(','));
         assert_eq!(steering.next_faults(), None);
         for time in times {
@@ -170,7 +170,8 @@ mod tests {
 
     #[test]
     fn a_failure_on_a_crash_state_leaves_out_power_losses() {
-        let mut failure = DistinctFailure::new(Signature::new("any", ""), Gravity::Crash, "");
+        let mut failure =
+            DistinctFailure::new(Signature::new(FailureKind::Crash, ""), Gravity::Crash, "");
         failure.check = "states".to_owned();
         let mut steering = Steering::of_classes(None, ["partition", "power-loss"].into_iter());
         steering.avoid(&failure, &[]);

@@ -10,7 +10,7 @@ use super::plan::{NightPlan, subject};
 use super::record::RunRecord;
 use super::symptom::{Symptom, short_hash};
 use reader::verdicts::Verdict;
-use reader::verdicts::failures::{DistinctFailure, Gravity};
+use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// One failure of one run, or the reason why the run is undecided.
@@ -86,11 +86,11 @@ impl<'a> Occurrence<'a> {
 
     /// Returns whether this is a loss, or a missing write of which that cannot be told.
     pub(super) fn may_be_loss(&self) -> bool {
-        self.is_loss() || self.has_kind("missed-write")
+        self.is_loss() || self.has_kind(&FailureKind::MissedWrite)
     }
 
-    pub(super) fn has_kind(&self, kind: &str) -> bool {
-        self.failure.is_some_and(|failure| failure.signature.kind == kind)
+    pub(super) fn has_kind(&self, kind: &FailureKind) -> bool {
+        self.failure.is_some_and(|failure| failure.signature.kind == *kind)
     }
 
     /// Returns whether an earlier release would have recorded this occurrence as it recorded `old`.

@@ -7,6 +7,7 @@ use super::groups::{FailureGroup, Occurrence};
 use super::journal::NightJournal;
 use super::plan::NightPlan;
 use super::symptom::Symptom;
+use reader::verdicts::failures::FailureKind;
 
 /// The entries of a plan that refer to one failure.
 #[derive(Debug, Default)]
@@ -97,7 +98,7 @@ fn covers_all(ids: &[&str], occurrences: &[Occurrence<'_>]) -> bool {
     let needs_no_fault = occurrences.iter().any(|seen| seen.run.suspects.is_empty());
     let is_covered = |seen: &Occurrence<'_>, symptom| {
         ids.iter().filter_map(|id| fault_in(id, seen, symptom)).any(|fault| match fault {
-            _ if seen.has_kind("stale-read") => true,
+            _ if seen.has_kind(&FailureKind::StaleRead) => true,
             "none" => needs_no_fault,
             // Earlier releases did not steer, so their plans have no entries for runs without the fault.
             _ => seen.run.faults.is_some() || seen.run.suspects.iter().any(|class| class == fault),

@@ -6,7 +6,7 @@ use super::plan::workload;
 use crate::batch::RunCommand;
 use history::Nanos;
 use reader::verdicts::explanation::promise;
-use reader::verdicts::failures::{DistinctFailure, Gravity};
+use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
 use reader::verdicts::judging::read_cluster_events;
 use reader::verdicts::{Check, CheckName, OutcomeKind, Reason, Verdict, VerdictDocument};
 use records::values::text::{label, without_more};
@@ -126,8 +126,11 @@ pub(super) fn of_failure(
     if let Some(crash) = later_failures(check).find(|later| later.message == failure.headline) {
         return vec![Symptom::new(&crash, workload)];
     }
-    let names = |symptom: &Symptom, DistinctFailure { signature, .. }: &DistinctFailure| {
-        symptom.identity() == signature.kind || symptom.identity() == signature.detail
+    let names = |symptom: &Symptom, failure: &DistinctFailure| {
+        let Signature { kind, detail } = &failure.signature;
+        // The detail of a check without reasons was its title.
+        let detail = if matches!(kind, FailureKind::Other(_)) { &failure.title } else { detail };
+        symptom.identity() == kind.to_string() || symptom.identity() == detail
     };
     let all = Vec::from_iter(of_check(check, workload).into_iter().map(|(symptom, _)| symptom));
     if let Some(own) = all.iter().find(|symptom| names(symptom, failure)) {

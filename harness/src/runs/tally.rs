@@ -80,7 +80,9 @@ mod tests {
 
     #[test]
     fn the_gravest_failure_comes_first_and_an_example_proves_its_failure() {
-        let failure = |kind, gravity| DistinctFailure::new(Signature::new(kind, ""), gravity, kind);
+        let failure = |kind: &str, gravity| {
+            DistinctFailure::new(Signature::new(kind.to_owned().into(), ""), gravity, kind)
+        };
         let both = [failure("loss", Gravity::DataLoss), failure("crash", Gravity::Crash)];
         let mut tally = FailureTally::default();
         tally.add("first", &[], false);

@@ -1,7 +1,8 @@
-//! The types and sentences of earlier releases. `checks` is exported by `crate::verdicts`, and the methods in
-//! `verdicts` read old files.
+//! The types and sentences of earlier releases. `checks` is exported by `crate::verdicts`, the methods in
+//! `verdicts` read old files, and those in `failures` give a failure its former ids.
 
 pub(crate) mod checks;
+mod failures;
 mod verdicts;
 
 use crate::commands::cli::{CheckArgs, ReportArgs, WithModel};

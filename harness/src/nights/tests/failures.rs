@@ -2,7 +2,7 @@
 
 use super::*;
 use reader::verdicts::ClassTests;
-use reader::verdicts::failures::{DistinctFailure, Gravity, Signature};
+use reader::verdicts::failures::{DistinctFailure, Signature};
 use records::causes::{self, MeasuredCause};
 use serde_json::json;
 
@@ -12,19 +12,18 @@ const LOSS: &str = "lost-write";
 const OLD_ID: &str = "32a8d6-partition";
 
 fn id(kind: &str) -> String {
-    Signature::new(kind, "").id()
+    Signature::new(kind.to_owned().into(), "").id()
 }
 
 /// Returns a run with wrong answers of these kinds, after a fault of this class.
 fn run(kinds: &[&str], class: &str) -> RunRecord {
     let verdict = if kinds.is_empty() { Verdict::Valid } else { Verdict::Invalid };
     let mut check = Check::new("linearizable", verdict, "").fact("reason", "contradicted-change");
-    for &kind in kinds {
-        let gravity = if kind == LOSS { Gravity::DataLoss } else { Gravity::WrongAnswer };
-        let mut failure = DistinctFailure::new(Signature::new(kind, ""), gravity, kind);
-        failure.faults_before.insert(class.to_owned());
-        check.add_failure(failure);
-    }
+    check.set_failures(kinds.iter().map(|&kind| DistinctFailure {
+        title: kind.to_owned(),
+        faults_before: [class.to_owned()].into(),
+        ..DistinctFailure::of_answer_kind(kind.to_owned().into())
+    }));
     let others = ["coverage", "power"].map(|name| Check::new(name, Verdict::Valid, ""));
     let mut document = VerdictDocument::of("run", [&[check][..], &others].concat());
     document.coverage.faults.entry(class.to_owned()).or_default().effective = 1;

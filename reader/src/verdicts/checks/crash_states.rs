@@ -167,7 +167,7 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
     });
     if let [first, further @ ..] = &failed[..] {
         check = with_failure(check, first, has_own_model);
-        further.iter().for_each(|trial| add_further(&mut check, trial, has_own_model));
+        add_failures(&mut check, first, further, has_own_model);
     } else if let Some(why) = unconfirmed {
         check.verdict = Verdict::Unknown;
         check.message = format!("on a crash state, {why}");
@@ -195,17 +195,27 @@ fn with_failure(mut check: Check, trial: &FailedTrial<'_>, has_own_model: bool) 
     let symptom = if is_wrong_answer { "a crash state has wrong data" } else { &failure.what };
     check = check.at_nodes(&[state.node]).with_symptom(Some(symptom.to_owned()));
     explain(&mut check, folder, state, failure);
-    check.add_failure(trial.distinct(Some(0)));
     check
 }
 
-/// Lists a further failure, or warns of it if another consistency model found its answer wrong.
-fn add_further(check: &mut Check, trial: &FailedTrial<'_>, has_own_model: bool) {
-    let failure = trial.distinct(None);
-    if trial.failure.kind == StateFailureKind::WrongAnswer && !has_own_model {
-        check.warnings.push(format!("a further crash state failed: {}", failure.headline));
-    } else {
-        check.add_failure(failure);
+/// Lists the failures. A further one gets only a warning if another consistency model found its answer wrong.
+fn add_failures(
+    check: &mut Check,
+    first: &FailedTrial<'_>,
+    further: &[FailedTrial<'_>],
+    has_own_model: bool,
+) {
+    let mut failures = vec![first.distinct(Some(0))];
+    for trial in further {
+        let failure = trial.distinct(None);
+        if trial.failure.kind == StateFailureKind::WrongAnswer && !has_own_model {
+            check.warnings.push(format!("a further crash state failed: {}", failure.headline));
+        } else {
+            failures.push(failure);
+        }
+    }
+    if check.verdict == Verdict::Invalid {
+        check.set_failures(failures);
     }
 }
 

@@ -84,7 +84,9 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     .fact("by_fault", by_fault)
     .fact("permitted", permitted)
     .with(fact::UNEXPLAINED, unexplained);
-    failures.into_iter().for_each(|failure| check.add_failure(failure));
+    if !failures.is_empty() {
+        check.set_failures(failures);
+    }
     if restarts > 0 { check.fact("restarts", restarts) } else { check }
 }
 

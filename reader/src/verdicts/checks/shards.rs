@@ -4,6 +4,7 @@
 //! version must be equal. After the clients have stopped, all handovers and transactions must end. Otherwise the
 //! verdict is unknown, and the check `recovery` decides whether that is a violation.
 
+use crate::verdicts::failures::DistinctFailure;
 use crate::verdicts::{Check, CheckName, Verdict};
 use faults::ShardMap;
 use history::NodeId;
@@ -30,15 +31,25 @@ pub struct ShardComparison {
 impl ShardComparison {
     /// Describes the contradiction between the event and the earlier ones, if there is one.
     pub fn add(&mut self, event: &ShardEvent) -> Option<String> {
+        self.compare(event).map(|(_, text)| text)
+    }
+
+    /// Like [`Self::add`], with the code by which the failure is told from others.
+    fn compare(&mut self, event: &ShardEvent) -> Option<(&'static str, String)> {
         match event {
             ShardEvent::Map { node, map } => {
                 let (other, old) = self.map.replace((*node, map.clone()))?;
                 (old.version == map.version && old != *map).then(|| {
-                    format!("{other} and {node} reported different maps of version {}", map.version)
+                    let version = map.version;
+                    (
+                        "maps",
+                        format!("{other} and {node} reported different maps of version {version}"),
+                    )
                 })
             }
             ShardEvent::Replica { node, replica } => {
-                self.compare_leader(*node, replica).or_else(|| self.compare_digest(*node, replica))
+                let leaders = self.compare_leader(*node, replica).map(|text| ("leaders", text));
+                leaders.or_else(|| Some(("states", self.compare_digest(*node, replica)?)))
             }
             ShardEvent::Fault { .. } | ShardEvent::End { .. } => None,
         }
@@ -91,11 +102,13 @@ pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check 
     let mut while_prepared = 0_u64;
     let mut while_in_transit = 0_u64;
     for ShardRecord { time, what } in records {
-        if let Some(text) = comparison.add(what) {
+        if let Some((code, text)) = comparison.compare(what) {
             let message = format!("{text} (seen at {:.1} s)", time.as_seconds());
-            return check(Verdict::Invalid, message)
+            let mut check = check(Verdict::Invalid, message)
                 .with_symptom(Some(text.clone()))
                 .fact("differences", vec![text]);
+            check.set_failures([DistinctFailure::of_check(&check, code)]);
+            return check;
         }
         match what {
             ShardEvent::End { unfinished, .. } => {

@@ -20,8 +20,6 @@ const REASON: FactKey<String> = FactKey::new("reason");
 const TIME_WARNINGS: FactKey<Vec<usize>> = FactKey::new("time_warnings");
 /// The fact of a check that has the nodes of its first failure, if that has no operations.
 const NODES: FactKey<Vec<NodeId>> = FactKey::new("nodes");
-/// The fact of a check that tells its first failure from others, if no [`Reason`] does.
-const SYMPTOM: FactKey<String> = FactKey::new("symptom");
 
 /// The result of judging a run or history.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -203,34 +201,17 @@ impl Check {
         self.get(NODES).unwrap_or_else(|| self.released_nodes())
     }
 
-    /// Records what the first failure was, if there is one.
-    pub(crate) fn with_symptom(self, symptom: Option<String>) -> Self {
-        let Some(symptom) = symptom else { return self };
-        self.with(SYMPTOM, symptom)
-    }
-
-    /// Records each different symptom, starting with that of the first failure.
-    pub(crate) fn with_symptoms(mut self, symptoms: Vec<String>) -> Self {
-        symptoms.into_iter().for_each(|symptom| self.add_distinct(SYMPTOM, symptom));
-        self
-    }
-
     /// Sets the reason, or records it as that of another failure if the check has one already.
     pub(crate) fn add_reason(&mut self, reason: Reason) {
         self.add_distinct(REASON, reason.code());
     }
 
     /// Stores the first failure under `key`, and each different one under [`OTHER_FAILURES`].
-    fn add_distinct(&mut self, key: FactKey<String>, failure: String) {
+    pub(crate) fn add_distinct(&mut self, key: FactKey<String>, failure: String) {
         let Some(first) = self.get_str(key) else { return self.set(key, failure) };
         if first != failure && !self.get(OTHER_FAILURES).unwrap_or_default().contains(&failure) {
             self.push(OTHER_FAILURES, failure);
         }
-    }
-
-    #[doc(hidden)]
-    pub fn symptom(&self) -> &str {
-        self.get_str(SYMPTOM).unwrap_or_else(|| self.released_symptom())
     }
 
     /// Adds a warning that only says that the run was short.

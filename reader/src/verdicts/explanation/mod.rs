@@ -37,7 +37,6 @@ pub(crate) use divergence::may_store;
 pub(crate) use effects::effects;
 pub(super) use fault_bars::add_fault_bars;
 pub(crate) use fault_bars::fault_bars;
-pub use kinds::UNTOLD_KINDS;
 pub(crate) use kinds::{AnswerKind, WrongAnswer, wrong_answers};
 pub(crate) use levels::LevelTable;
 pub(crate) use origin::{ORIGIN, Origin};

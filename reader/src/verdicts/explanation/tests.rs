@@ -285,7 +285,7 @@ fn a_node_that_stays_down_may_hold_a_missed_write() {
         let exit = json!({"time": crash_ms * 1_000_000, "type": "exit", "node": "n3", "status": "exit code 1", "cause": "unexplained"});
         input.observations.push(serde_json::from_value(exit).unwrap());
         let document = judge(&input, &CheckOptions::default()).unwrap().0;
-        assert_eq!(document.checks[0].failures()[0].signature.kind, expected);
+        assert_eq!(document.checks[0].failures()[0].signature.kind.to_string(), expected);
     }
 }
 
@@ -304,7 +304,7 @@ fn stale_reads_excuse_only_the_reads_of_their_own_node() {
         let document = judged("kv", &format!("{start}; write 2; write 3; {rest}"), &[]);
         let mut found = document.checks[0].failures();
         found.sort_by_key(|failure| failure.time);
-        let kinds = Vec::from_iter(found.iter().map(|failure| failure.signature.kind.as_str()));
+        let kinds = Vec::from_iter(found.iter().map(|failure| failure.signature.kind.to_string()));
         assert_eq!(kinds, expected, "{rest}");
     }
 }
@@ -323,7 +323,8 @@ fn every_violation_has_a_kind_or_is_said_to_have_none() {
         ("append", r#"txn [["append","x",1]]; txn [["r","x",[1,1]]]"#, "anomaly"),
     ] {
         let found = crate::verdicts::failures::failures(&judged(workload, operations, &[]));
-        let kinds = Vec::from_iter(found.into_iter().map(|failure| failure.signature.kind));
+        let kinds =
+            Vec::from_iter(found.into_iter().map(|failure| failure.signature.kind.to_string()));
         assert_eq!(kinds, [expected], "{operations}");
     }
 }

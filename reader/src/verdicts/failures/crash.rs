@@ -2,7 +2,7 @@
 //!
 //! Lines and folders are left out, so that a fix elsewhere and a build on another machine keep the signature.
 
-use super::{DistinctFailure, Gravity, Signature};
+use super::{DistinctFailure, FailureKind, Gravity, Signature};
 use records::fatal_error;
 use records::logs::frames::own_functions;
 use records::values::exit_status::ExitStatus;
@@ -29,20 +29,23 @@ impl DistinctFailure {
             (None, Some(signal)) if signal != libc::SIGABRT => {
                 ExitStatus::Signal(signal).to_string()
             }
-            (None, _) => log.last().map_or("no output".to_owned(), |line| without_details(line)),
+            (None, _) => log.last().map(|line| without_details(line)).unwrap_or_default(),
         };
         if !functions.is_empty() {
             detail += BEFORE_FUNCTIONS;
             detail += &functions.join(", called by ");
         }
-        let title = format!("a node crashed: {detail}");
-        Self::new(Signature::new("crash", detail), Gravity::Crash, title)
+        let title =
+            format!("a node crashed: {}", if detail.is_empty() { "no output" } else { &detail });
+        let signature = Signature::new(FailureKind::Crash, detail);
+        let former_ids = signature.former_crash_ids();
+        Self { former_ids, ..Self::new(signature, Gravity::Crash, title) }
     }
 
     /// Returns the failure of a server that runs after a restart, but does not become ready.
     pub(in crate::verdicts) fn not_ready() -> Self {
         let title = "a node did not become ready after a restart";
-        Self::new(Signature::new("not-ready", ""), Gravity::Crash, title)
+        Self::new(Signature::new(FailureKind::NotReady, ""), Gravity::Crash, title)
     }
 }
 
@@ -57,7 +60,7 @@ impl Signature {
 }
 
 /// Removes from a message what differs between two occurrences of one failure.
-pub(super) fn without_details(message: &str) -> String {
+pub(crate) fn without_details(message: &str) -> String {
     static REPLACEMENTS: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
         let months = "Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec";
         let dates = format!(r"(?-u:\b({months}|Mon|Tue|Wed|Thu|Fri|Sat|Sun)\b)");

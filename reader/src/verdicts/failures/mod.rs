@@ -1,18 +1,21 @@
 //! The distinct failures of a run, which the terminal, the report, series, nights, `shrink` and `retest` all use.
 //!
-//! A check records each failure with [`Check::add_failure`], and [`failures`] lists those of all checks. Two failures
+//! A check records its failures with [`Check::set_failures`], and [`failures`] lists those of all checks. Two failures
 //! are the same if their signatures are equal. Nothing here says what caused a failure: only `shrink` measures that.
 //!
-//! `crash` makes the signature of a crash, `reasons` that of any check with a reason, and `json` adds the list to
-//! `verdict.json`. `reach` says whether a run without a failure could have shown it.
+//! `kind` lists the kinds. `crash` makes the failure of a crash, `reasons` that of any other kind or check, and `json`
+//! adds the list to `verdict.json`. `reach` says whether another run has a failure too, or could have shown it.
 
 mod crash;
 mod json;
+mod kind;
 mod reach;
 mod reasons;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use crash::without_details;
+pub use kind::FailureKind;
 pub use reach::Reach;
 
 use super::fact::FactKey;
@@ -27,22 +30,22 @@ pub(super) const FAILURES: FactKey<Vec<DistinctFailure>> = FactKey::new("distinc
 
 /// What tells a failure from others. It holds only what was seen, and never a fault, a node, a key or a time.
 ///
-/// Plans list the ids of signatures, so the signature of a failure must never change.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+/// Plans list the ids of signatures. So a signature holds only codes and the words of the server or the user, and if it
+/// has to change, the failure keeps the old id in [`DistinctFailure::former_ids`].
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Signature {
-    /// The code of the kind, such as `stale-read`, `crash` or `not-served`.
-    pub kind: String,
+    pub kind: FailureKind,
     /// What tells failures of one kind apart, such as the name of an assertion. Empty if the kind says all.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub detail: String,
 }
 
 impl Signature {
-    pub fn new(kind: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self { kind: kind.into(), detail: detail.into() }
+    pub fn new(kind: FailureKind, detail: impl Into<String>) -> Self {
+        Self { kind, detail: detail.into() }
     }
 
-    /// Returns the kind and a hash, such as `crash-3fa2c1`. The ids of earlier releases begin with their hash.
+    /// Returns the kind and a hash, such as `crash-3fa2c1`.
     pub fn id(&self) -> String {
         let text = format!("{}\n{}", self.kind, self.detail);
         let hash = records::values::hash::fnv1a(text.as_bytes());
@@ -65,6 +68,9 @@ pub enum Gravity {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DistinctFailure {
     pub signature: Signature,
+    /// The other ids under which earlier releases listed this occurrence. They may cover more or less than its own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_ids: Vec<String>,
     /// What went wrong, in words that fit every run with this signature.
     pub title: String,
     pub gravity: Gravity,
@@ -102,6 +108,7 @@ impl DistinctFailure {
     pub fn new(signature: Signature, gravity: Gravity, title: impl Into<String>) -> Self {
         Self {
             signature,
+            former_ids: Vec::new(),
             title: title.into(),
             gravity,
             check: String::new(),
@@ -119,6 +126,11 @@ impl DistinctFailure {
 
     pub fn id(&self) -> String {
         self.signature.id()
+    }
+
+    /// Returns whether `id` is the id of this failure, or was in an earlier release.
+    pub fn has_id(&self, id: &str) -> bool {
+        self.id() == id || self.former_ids.iter().any(|former| former == id)
     }
 
     /// Returns the check that found this failure.
@@ -155,15 +167,11 @@ impl DistinctFailure {
 }
 
 impl Check {
-    /// Records an occurrence of a failure.
+    /// Records all occurrences of failures, and joins those with one signature. The released struct cannot get a field,
+    /// so they are a fact. An empty list says that the check failed only as a consequence of another.
     #[doc(hidden)]
-    pub fn add_failure(&mut self, failure: DistinctFailure) {
-        self.add_failures([failure]);
-    }
-
-    /// Records occurrences of failures. An empty list says that the check failed only as a consequence of another.
-    pub(crate) fn add_failures(&mut self, occurrences: impl IntoIterator<Item = DistinctFailure>) {
-        let mut recorded = self.get(FAILURES).unwrap_or_default();
+    pub fn set_failures(&mut self, occurrences: impl IntoIterator<Item = DistinctFailure>) {
+        let mut recorded: Vec<DistinctFailure> = Vec::new();
         for failure in occurrences {
             match recorded.iter_mut().find(|known| known.signature == failure.signature) {
                 Some(known) => known.merge(failure),

@@ -1,21 +1,31 @@
 //! Decides what a run says about the failure of another run: whether it has that failure too, or could have shown it.
 
 use super::crash::BEFORE_FUNCTIONS;
-use super::{DistinctFailure, Gravity, failures};
-use crate::verdicts::explanation::UNTOLD_KINDS;
+use super::{DistinctFailure, FailureKind, Gravity, failures};
 use crate::verdicts::{CheckName, Reason, Verdict, VerdictDocument, fact};
 use faults::{Fault, PowerLoss};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 impl DistinctFailure {
-    /// Returns this failure as another run has it. That run may have the evidence that tells what a missed write is.
+    /// Returns the kinds under which this failure counts if it has such a neighbour, the preferred one first. A missed
+    /// write may be a loss. It passes for a stale read only if the cluster had all resting keys.
+    pub fn neighbours(&self) -> &'static [FailureKind] {
+        match self.signature.kind {
+            FailureKind::MissedWrite if self.has_all_resting_keys => {
+                &[FailureKind::LOST_WRITE, FailureKind::StaleRead]
+            }
+            FailureKind::MissedWrite => &[FailureKind::LOST_WRITE],
+            _ => &[],
+        }
+    }
+
+    /// Returns this failure as another run has it, or else its neighbour in that run.
     pub fn among<'a>(&self, found: &'a [Self]) -> Option<&'a Self> {
-        found.iter().find(|seen| {
-            let kinds = (self.signature.kind.as_str(), seen.signature.kind.as_str());
-            self.signature.may_equal(&seen.signature)
-                || matches!(kinds, ("missed-write", "stale-read" | "lost-write"))
-        })
+        let id = self.id();
+        let is_same = |seen: &&Self| self.signature.may_equal(&seen.signature) || seen.has_id(&id);
+        let of_kind = |kind: &FailureKind| found.iter().find(|seen| seen.signature.kind == *kind);
+        found.iter().find(is_same).or_else(|| self.neighbours().iter().find_map(of_kind))
     }
 
     /// Returns whether this failure may keep a run from injecting further faults. A crash state is tried beside the run.
@@ -30,7 +40,7 @@ impl DistinctFailure {
 
     /// Returns whether `wanted` may go unseen beside this failure, or may be this failure under another signature.
     fn may_hide(&self, wanted: &Self) -> bool {
-        let is_untold = |failure: &Self| UNTOLD_KINDS.contains(&failure.signature.kind.as_str());
+        let is_untold = |failure: &Self| failure.signature.kind.is_untold();
         match (wanted.gravity, self.gravity) {
             (Gravity::Stall, Gravity::Stall | Gravity::Crash) => true,
             // A function in the backtrace may only have been renamed.
@@ -41,7 +51,10 @@ impl DistinctFailure {
             }
             // Beside a loss, the answers that it may explain are not listed.
             (_, Gravity::DataLoss)
-                if matches!(&*wanted.signature.kind, "stale-read" | "anomaly") =>
+                if matches!(
+                    wanted.signature.kind,
+                    FailureKind::StaleRead | FailureKind::Anomaly
+                ) =>
             {
                 true
             }
@@ -120,7 +133,8 @@ mod tests {
             "lost-write" => ("linearizable", Gravity::DataLoss),
             _ => ("linearizable", Gravity::WrongAnswer),
         };
-        let failure = DistinctFailure::new(Signature::new(kind, ""), gravity, kind);
+        let failure =
+            DistinctFailure::new(Signature::new(kind.to_owned().into(), ""), gravity, kind);
         DistinctFailure { check: check.into(), faults_before: ["kill".into()].into(), ..failure }
     }
 
@@ -150,6 +164,21 @@ mod tests {
             let reach = Reach { failures: vec![failure(other)], ..Reach::of(&document) };
             let could_show = reach.could_show(&failure(wanted));
             assert_eq!(could_show, expected, "{wanted} beside {other}; {unknown_checks}");
+        }
+    }
+
+    #[test]
+    fn a_stale_read_repeats_a_missed_write_only_if_the_resting_keys_were_there() {
+        for (has_all_resting_keys, found, expected) in [
+            (false, "stale-read", None),
+            (true, "stale-read", Some("stale-read")),
+            (false, "stale-read lost-write", Some("lost-write")),
+            (true, "stale-read lost-write", Some("lost-write")),
+            (true, "stale-read missed-write", Some("missed-write")),
+        ] {
+            let missed = DistinctFailure { has_all_resting_keys, ..failure("missed-write") };
+            let found = Vec::from_iter(found.split(' ').map(failure));
+            assert_eq!(missed.among(&found).map(|seen| &*seen.title), expected);
         }
     }
 

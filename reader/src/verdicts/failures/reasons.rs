@@ -1,7 +1,7 @@
-//! The failures of an invalid check that has recorded none: it can fail in only one way, or an earlier release wrote it.
+//! Makes failures from codes: that of a kind, that of a reason, or the name of a check.
 
 use super::crash::without_details;
-use super::{DistinctFailure, Gravity, Signature};
+use super::{DistinctFailure, FailureKind, Gravity, Signature};
 use crate::verdicts::{Check, CheckName, Reason, fact};
 use workloads::Rule;
 
@@ -15,6 +15,47 @@ const LOSSES: [Rule; 5] = [
 ];
 
 impl DistinctFailure {
+    /// Returns the wrong answer of a kind that says all.
+    pub fn of_answer_kind(kind: FailureKind) -> Self {
+        use Gravity::{DataLoss, WrongAnswer};
+        let (gravity, title) = match kind {
+            FailureKind::LOST_WRITE => (DataLoss, "an acknowledged write is lost"),
+            FailureKind::StaleRead => (WrongAnswer, "a read returned a stale value"),
+            FailureKind::MissedWrite => {
+                (WrongAnswer, "a write was missed; whether it is lost cannot be told")
+            }
+            FailureKind::AppliedTwice => {
+                (WrongAnswer, "changes took effect more often than they were accepted")
+            }
+            _ => (WrongAnswer, "a wrong answer whose kind cannot be told"),
+        };
+        Self::new(Signature::new(kind, ""), gravity, title)
+    }
+
+    /// Returns the failure of an invalid check that has no reasons. `code` tells its ways of failing apart.
+    pub(in crate::verdicts) fn of_check(check: &Check, code: &str) -> Self {
+        let mut failure = check.released_failure(check.symptom());
+        failure.former_ids.push(failure.id());
+        failure.signature.detail = code.to_owned();
+        failure.proved_first_by(check)
+    }
+
+    /// Returns why a run is undecided, if this check has decided its verdict.
+    pub fn of_undecided(check: &Check) -> Self {
+        let detail = format!("{} {}", check.name, check.code().unwrap_or_default());
+        let signature = Signature::new(FailureKind::Undecided, detail.trim_end());
+        let failure = Self::new(signature, Gravity::Stall, without_details(&check.message));
+        Self { check: check.name.clone(), verdict: check.verdict, ..failure }
+    }
+
+    /// Makes this the failure that the first violation of `check` proves, or that its message describes.
+    fn proved_first_by(self, check: &Check) -> Self {
+        match check.violations.is_empty() {
+            true => Self { headline: check.message.clone(), ..self },
+            false => Self { violation: Some(0), ..self },
+        }
+    }
+
     /// Returns the failure whose kind is the code of a reason.
     pub fn of_reason(reason: Reason) -> Self {
         use Gravity::{DataLoss, Stall, WrongAnswer};
@@ -49,40 +90,24 @@ impl DistinctFailure {
             Reason::StuckShard => (Stall, "a shard did not come to rest"),
             Reason::EndedEarly | Reason::MissingFiles => (Stall, "the run was incomplete"),
         };
-        Self::new(Signature::new(reason.code(), ""), gravity, title)
+        Self::new(Signature::new(FailureKind::Reason(reason), ""), gravity, title)
     }
 }
 
-/// Returns a failure for the reason or the symptom of a check, and for each later one.
+/// Returns the failures of an invalid check that has recorded none: one for each reason, or else one for the check.
 pub(super) fn implied_failures(check: &Check) -> Vec<DistinctFailure> {
-    let mut first = of_text(check, check.code().unwrap_or(check.symptom()));
-    first.violation = (!check.violations.is_empty()).then_some(0);
-    if first.violation.is_none() {
-        first.headline.clone_from(&check.message);
+    let is_recovery = check.is(CheckName::Recovery);
+    if check.code().is_none() && !is_recovery && !check.predates_failures() {
+        return vec![DistinctFailure::of_check(check, "")];
     }
-    let later = check.get(fact::OTHER_FAILURES).or(check.get(fact::UNEXPLAINED));
-    let mut failures = vec![first];
-    failures.extend(later.iter().flatten().map(|text| of_text(check, text)));
-    failures
-}
-
-/// Returns the failure for the code of a reason, or for a symptom.
-fn of_text(check: &Check, text: &str) -> DistinctFailure {
-    if let Some(reason) = Reason::from_code(text) {
-        return DistinctFailure::of_reason(reason);
-    }
-    let (gravity, detail) = match check.known_name() {
-        Some(CheckName::Recovery) => return DistinctFailure::of_reason(Reason::NotServed),
-        Some(CheckName::Crashes | CheckName::States) => (Gravity::Crash, without_details(text)),
-        Some(CheckName::Protocol) => (Gravity::WrongAnswer, "a node broke its protocol".to_owned()),
-        Some(CheckName::Revisions) => {
-            (Gravity::WrongAnswer, "the revisions of two answers contradict each other".to_owned())
-        }
-        // Digits are a part of the name of an assertion or a program.
-        Some(CheckName::Assertions | CheckName::Programs) => {
-            (Gravity::WrongAnswer, text.to_owned())
-        }
-        _ => (Gravity::WrongAnswer, without_details(text)),
+    let of_code = |code: &str| match Reason::from_code(code) {
+        Some(reason) => DistinctFailure::of_reason(reason),
+        None if is_recovery => DistinctFailure::of_reason(Reason::NotServed),
+        None => check.released_failure(code),
     };
-    DistinctFailure::new(Signature::new(&check.name, &detail), gravity, detail)
+    let first = of_code(check.code().unwrap_or(check.symptom()));
+    let later = check.get(fact::OTHER_FAILURES).or(check.get(fact::UNEXPLAINED));
+    let mut failures = vec![first.proved_first_by(check)];
+    failures.extend(later.iter().flatten().map(|code| of_code(code)));
+    failures
 }

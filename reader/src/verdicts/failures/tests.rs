@@ -65,6 +65,36 @@ fn a_panic_without_a_backtrace_may_be_one_with_any() {
 #[test]
 fn ids_never_change() {
     assert_eq!(crash("panic: entry 7").id(), "crash-64fefd");
+    assert_eq!(DistinctFailure::of_answer_kind(FailureKind::StaleRead).id(), "stale-read-d50ebf");
+}
+
+#[test]
+fn rewording_a_message_changes_no_id() {
+    use CheckName::{Linearizable, Protocol, Recovery, Replicas, Restores, Revisions, Shards};
+    for name in [Linearizable, Protocol, Recovery, Replicas, Restores, Revisions, Shards] {
+        let [before, after] = ["two nodes disagree", "other words"].map(|message| {
+            let undecided = Check::of(name, Verdict::Unknown, message);
+            let invalid = failures_of(&[Check::of(name, Verdict::Invalid, message)]);
+            [invalid[0].id(), DistinctFailure::of_undecided(&undecided).id()]
+        });
+        assert_eq!(before, after);
+    }
+}
+
+#[test]
+fn a_failure_keeps_the_id_that_hashed_its_sentence() {
+    let of = |name, message| failures_of(&[Check::of(name, Verdict::Invalid, message)]).remove(0);
+    for (failure, kind, sentence) in [
+        (of(CheckName::Protocol, "n1: it is empty"), "protocol", "a node broke its protocol"),
+        (of(CheckName::Replicas, "term 3 has two leaders"), "replicas", "term … has two leaders"),
+        (crash(""), "crash", "no output"),
+    ] {
+        let stored = serde_json::json!({"kind": kind, "detail": sentence});
+        let signature = Signature::deserialize(stored).unwrap();
+        let stored = DistinctFailure::new(signature, failure.gravity, sentence);
+        assert_eq!((&*failure.signature.detail, &failure.former_ids), ("", &vec![stored.id()]));
+        assert!(stored.among(&[failure]).is_some());
+    }
 }
 
 #[test]
@@ -72,15 +102,15 @@ fn each_failure_is_listed_once_and_the_gravest_first() {
     let failed = |name| Check::of(name, Verdict::Invalid, "failed");
     let at = |time, log| DistinctFailure { time: Some(Nanos(time)), ..crash(log) };
     let mut crashes = failed(CheckName::Crashes);
-    crashes.add_failures([at(5, "gap 1"), at(3, "torn"), at(2, "gap 22")]);
+    crashes.set_failures([at(5, "gap 1"), at(3, "torn"), at(2, "gap 22")]);
     let mut states = failed(CheckName::States);
-    states.add_failure(at(1, "torn"));
+    states.set_failures([at(1, "torn")]);
     let mut answers = failed(CheckName::Linearizable);
     answers.add_reason(Reason::Broken(Rule::Diverged));
     answers.add_reason(Reason::Broken(Rule::LostWrite));
     // A limit of the harness has excused this check.
     let mut excused = Check::of(CheckName::Programs, Verdict::Unknown, "");
-    excused.add_failure(at(1, "no space"));
+    excused.set_failures([at(1, "no space")]);
     let checks = vec![failed(CheckName::Recovery), excused, crashes, states, answers];
     let document = VerdictDocument::of("run", checks);
 
@@ -105,7 +135,7 @@ fn each_failure_is_listed_once_and_the_gravest_first() {
 fn a_stall_after_an_excused_crash_is_listed_beside_other_failures() {
     for (of_crashes, expected) in [(Verdict::Invalid, "crashes"), (Verdict::Unknown, "recovery")] {
         let mut stall = Check::of(CheckName::Recovery, Verdict::Invalid, "");
-        stall.add_failures([]);
+        stall.set_failures([]);
         let answers = Check::of(CheckName::Linearizable, Verdict::Invalid, "");
         let listed = failures_of(&[answers, Check::of(CheckName::Crashes, of_crashes, ""), stall]);
         let checks = Vec::from_iter(listed.iter().map(|failure| failure.check.as_str()));

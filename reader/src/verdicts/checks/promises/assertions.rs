@@ -3,7 +3,7 @@
 
 use super::{Breach, invalid, source};
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::failures::{DistinctFailure, Gravity, Signature};
+use crate::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
 use crate::verdicts::{Check, CheckName, Verdict, fact};
 use records::values::text::{first_of, label};
 use records::{Assertion, AssertionKind, Stated, Statement};
@@ -92,7 +92,7 @@ fn breach<'a>((statement, assertion): (&'a Statement, &Assertion)) -> Breach<'a>
     let mut reasons = vec![format!("{source} reported this at {seconds:.2} s{place}.")];
     reasons
         .extend((!assertion.details.is_empty()).then(|| format!("Details: {}", assertion.details)));
-    let signature = Signature::new("assertion", &assertion.message);
+    let signature = Signature::new(FailureKind::Assertion, &assertion.message);
     let mut failure = DistinctFailure::new(signature, Gravity::WrongAnswer, what_broke(assertion));
     failure.time = Some(statement.time);
     Breach { statement, failure, headline: format!("{source}: {}", what_broke(assertion)), reasons }

@@ -63,7 +63,7 @@ fn invalid(
 ) -> Check {
     let node = breaches.first().and_then(|first| first.statement.node);
     let mut check = Check::of(name, Verdict::Invalid, message).at_nodes(node.as_slice());
-    check.add_failures(breaches.iter().enumerate().map(|(position, breach)| DistinctFailure {
+    check.set_failures(breaches.iter().enumerate().map(|(position, breach)| DistinctFailure {
         violation: (position < EXPLAINED).then_some(position),
         ..breach.failure.clone()
     }));

@@ -3,7 +3,7 @@
 
 use super::{Breach, invalid, source};
 use crate::verdicts::evidence::facts::{Facts, Injection};
-use crate::verdicts::failures::{DistinctFailure, Gravity, Signature};
+use crate::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
 use crate::verdicts::{Check, CheckName, Verdict};
 use faults::{Capability, registry};
 use records::values::text::{first_of, label};
@@ -82,7 +82,7 @@ fn breach<'a>(statement: &'a Statement, run: &ProgramRun) -> Breach<'a> {
     let reasons =
         vec![format!("It began at {began:.2} s, after all faults had ended, and {}", run.ending)];
     // The failure has no time, because the program runs long after what it finds.
-    let signature = Signature::new("program", &statement.source);
+    let signature = Signature::new(FailureKind::Program, &statement.source);
     let title = format!("the check {} failed", statement.source);
     let failure = DistinctFailure::new(signature, Gravity::WrongAnswer, title);
     Breach { statement, failure, headline: format!("the check {source} failed"), reasons }

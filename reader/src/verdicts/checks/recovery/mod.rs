@@ -57,9 +57,7 @@ pub(super) fn recovery_of(
         Some((check, _)) => check.clone(),
         None => last_period(facts, &machine, &required),
     };
-    for (_, failures) in late {
-        proof::add_failures(&mut check, failures);
-    }
+    proof::set_failures(&mut check, late.into_iter().map(|(_, failures)| failures).collect());
     for (_, delays) in periods {
         proof::add_reasons(&mut check, facts, delays);
     }

@@ -3,7 +3,7 @@
 use super::{rejoin, stalls};
 use crate::verdicts::causes::errors::ErrorCounts;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::failures::{DistinctFailure, FAILURES};
+use crate::verdicts::failures::DistinctFailure;
 use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation, fact};
 use history::NodeId;
 use records::recovery::{Access, CalmPeriod, Delay, Duty, Service, ShardDuty, Wait};
@@ -148,15 +148,14 @@ pub(super) fn failures(
     failures
 }
 
-/// Records the failures of a period. The first one that the check gets is the one that it describes.
-pub(super) fn add_failures(check: &mut Check, mut failures: Vec<DistinctFailure>) {
-    if !check.has(FAILURES)
-        && let Some(first) = failures.first_mut()
-    {
+/// Records the failures of the late periods. The check describes the first period, and its first failure.
+pub(super) fn set_failures(check: &mut Check, mut periods: Vec<Vec<DistinctFailure>>) {
+    let Some(described) = periods.first_mut() else { return };
+    if let Some(first) = described.first_mut() {
         first.headline.clone_from(&check.message);
         first.violation = (!check.violations.is_empty()).then_some(0);
     }
-    check.add_failures(failures);
+    check.set_failures(periods.into_iter().flatten());
 }
 
 /// Describes the times of a period, and the fault before it unless the period is the last.

@@ -130,6 +130,7 @@ impl<'a> Comparison<'a> {
         let missing = self.accesses.find(key_without_write, index)?;
         let value = shown(&self.keys[key_without_write.as_str()].value);
         Some(Objection {
+            code: "torn",
             key: Some(key_without_write.clone()),
             claim: format!(
                 "holds a transaction's write to key {key_with_write}, but key {key_without_write} from before it"
@@ -173,20 +174,26 @@ impl<'a> Comparison<'a> {
             let claim = format!(
                 "holds {value} for key {key} and {new} for key {other}, which did not stand together"
             );
-            return Objection { key: Some(key.to_owned()), claim, reasons: vec![gone, came] };
+            return Objection {
+                code: "mixed",
+                key: Some(key.to_owned()),
+                claim,
+                reasons: vec![gone, came],
+            };
         }
         let claim = format!(
             "holds {value} for key {key}, although the {closer_name} had been acknowledged"
         );
         let reasons =
             vec![gone, format!("That was earlier, but the restored cluster holds {value}.")];
-        Objection { key: Some(key.to_owned()), claim, reasons }
+        Objection { code: "too-old", key: Some(key.to_owned()), claim, reasons }
     }
 
     fn too_new(&self, key: &str, opener: Option<&Access<'_>>) -> Objection {
         let value = shown(&self.keys[key].value);
         let opener = opener.map(Access::describe).unwrap_or_default();
         Objection {
+            code: "too-new",
             key: Some(key.to_owned()),
             claim: format!("holds {value} for key {key}, which came only later"),
             reasons: vec![format!("Key {key} did not hold {value} before the {opener}.")],

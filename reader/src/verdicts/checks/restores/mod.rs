@@ -22,6 +22,7 @@ mod windows;
 
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::explanation::{EXPLAINED, fault_sentence, promise};
+use crate::verdicts::failures::DistinctFailure;
 use crate::verdicts::{Check, CheckName, Explanation, Overlap, Verdict, Violation};
 use accesses::Accesses;
 use comparison::Comparison;
@@ -37,6 +38,8 @@ const MAX_CHARACTERS: usize = 200;
 /// Why a restored state cannot be right.
 #[derive(Debug)]
 struct Objection {
+    /// Tells the failure from others. Its id hashes this code, so the code never changes.
+    code: &'static str,
     key: Option<String>,
     /// Continues a sentence that begins with the backup, as in "lacks …".
     claim: String,
@@ -87,7 +90,8 @@ pub(crate) fn restores(facts: &Facts<'_>, receipts: &[Receipt]) -> Option<Check>
             }
             Some(RestoreOutcome::Unusable { at, reason }) => {
                 let claim = format!("was reported complete, but cannot be restored: {reason}");
-                let objection = Objection { key: None, claim, reasons: Vec::new() };
+                let objection =
+                    Objection { code: "unusable", key: None, claim, reasons: Vec::new() };
                 let interval = Interval { from: at, until: at, revision: None };
                 summary.objections.push((interval, objection));
             }
@@ -166,6 +170,9 @@ impl RestoreSummary {
         for (interval, objection) in self.objections.iter().take(EXPLAINED) {
             let violation = violation(&check, *interval, objection, facts);
             check.add_violation_at(interval.until, violation);
+        }
+        if let Some((_, first)) = self.objections.first() {
+            check.set_failures([DistinctFailure::of_check(&check, first.code)]);
         }
         check
     }

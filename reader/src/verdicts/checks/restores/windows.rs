@@ -121,7 +121,12 @@ pub(super) fn of_list<'a>(
         if !agrees_with_read {
             let reasons = vec![format!("Neither list continues the other: {}.", access.describe())];
             let claim = format!("holds {} for key {key}, which contradicts a read", shown(&value));
-            return Err(Objection { key: Some(key.to_owned()), claim, reasons });
+            return Err(Objection {
+                code: "contradicts-read",
+                key: Some(key.to_owned()),
+                claim,
+                reasons,
+            });
         }
         let appends_missing_element =
             access.appended.iter().any(|element| !present.contains(element));
@@ -175,7 +180,7 @@ fn appends_of<'a>(
 
 fn duplicated(key: &str, element: &Value) -> Objection {
     let claim = format!("holds the element {} of key {key} twice", shown(element));
-    Objection { key: Some(key.to_owned()), claim, reasons: Vec::new() }
+    Objection { code: "duplicated", key: Some(key.to_owned()), claim, reasons: Vec::new() }
 }
 
 fn misordered(key: &str, before: &Access<'_>, after: &Access<'_>) -> Objection {
@@ -183,7 +188,7 @@ fn misordered(key: &str, before: &Access<'_>, after: &Access<'_>) -> Objection {
     let before = before.describe();
     let after = after.describe();
     let reasons = vec![format!("The {before} stands before the {after}.")];
-    Objection { key: Some(key.to_owned()), claim, reasons }
+    Objection { code: "misordered", key: Some(key.to_owned()), claim, reasons }
 }
 
 fn first_acknowledged<'a>(accesses: Vec<&'a Access<'a>>) -> Option<&'a Access<'a>> {
@@ -200,6 +205,7 @@ fn indexes(accesses: &[&Access<'_>]) -> HashSet<u64> {
 fn unwritten(key: &str, value: &Value) -> Objection {
     let value = shown(value);
     Objection {
+        code: "unwritten",
         key: Some(key.to_owned()),
         claim: format!("holds {value} for key {key}, which no operation left there"),
         reasons: vec![format!(

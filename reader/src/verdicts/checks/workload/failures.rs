@@ -3,8 +3,8 @@
 //! A loss makes many answers wrong. So beside a loss, only the failures are listed that it cannot explain.
 
 use crate::verdicts::evidence::facts::completed;
-use crate::verdicts::explanation::{AnswerKind, UNTOLD_KINDS, WrongAnswer};
-use crate::verdicts::failures::{DistinctFailure, Gravity, Signature};
+use crate::verdicts::explanation::{AnswerKind, WrongAnswer};
+use crate::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
 use crate::verdicts::{Check, OutcomeKind, Reason, Violation};
 use history::{History, Operation};
 use records::values::text::label;
@@ -20,7 +20,7 @@ pub(super) struct Occurrence {
 }
 
 impl Occurrence {
-    fn new(kind: &str, detail: &str, title: &str, may_follow_from_loss: bool) -> Self {
+    fn new(kind: FailureKind, detail: &str, title: &str, may_follow_from_loss: bool) -> Self {
         let failure =
             DistinctFailure::new(Signature::new(kind, detail), Gravity::WrongAnswer, title);
         Self { failure, may_follow_from_loss }
@@ -29,8 +29,8 @@ impl Occurrence {
     fn of_reason(reason: Option<Reason>) -> Self {
         match reason {
             None | Some(Reason::ContradictedChange | Reason::IllegalOrder) => {
-                let [_, kind] = UNTOLD_KINDS;
-                Self::new(kind, "", "a wrong answer whose kind cannot be told", true)
+                let failure = DistinctFailure::of_answer_kind(FailureKind::ILLEGAL_ORDER);
+                Self { failure, may_follow_from_loss: true }
             }
             Some(reason) => {
                 Self { failure: DistinctFailure::of_reason(reason), may_follow_from_loss: false }
@@ -39,28 +39,15 @@ impl Occurrence {
     }
 
     pub(super) fn of_kind(kind: AnswerKind) -> Self {
-        match kind {
-            AnswerKind::LostWrite(_) => {
-                let mut loss = Self::of_reason(Some(Reason::Broken(Rule::LostWrite)));
-                loss.failure.title = "an acknowledged write is lost".to_owned();
-                loss
-            }
-            AnswerKind::MissedWrite => {
-                let [kind, _] = UNTOLD_KINDS;
-                Self::new(kind, "", "a write was missed; whether it is lost cannot be told", true)
-            }
-            AnswerKind::StaleRead { is_proven } => {
-                Self::new("stale-read", "", "a read returned a stale value", !is_proven)
-            }
-            AnswerKind::AppliedTwice => Self::new(
-                "applied-twice",
-                "",
-                "changes took effect more often than they were accepted",
-                false,
-            ),
-            AnswerKind::RefusedChange => Self::of_reason(Some(Reason::RefusedChange)),
-            AnswerKind::NeverWritten => Self::of_reason(Some(Reason::UnwrittenState)),
-        }
+        let (kind, may_follow_from_loss) = match kind {
+            AnswerKind::LostWrite(_) => (FailureKind::LOST_WRITE, false),
+            AnswerKind::MissedWrite => (FailureKind::MissedWrite, true),
+            AnswerKind::StaleRead { is_proven } => (FailureKind::StaleRead, !is_proven),
+            AnswerKind::AppliedTwice => (FailureKind::AppliedTwice, false),
+            AnswerKind::RefusedChange => return Self::of_reason(Some(Reason::RefusedChange)),
+            AnswerKind::NeverWritten => return Self::of_reason(Some(Reason::UnwrittenState)),
+        };
+        Self { failure: DistinctFailure::of_answer_kind(kind), may_follow_from_loss }
     }
 
     /// Classifies a violation by the rule that it breaks, or else by its wrong answer.
@@ -85,13 +72,19 @@ impl Occurrence {
             || name == checker::transactions::AnomalyKind::LostUpdate.name();
         // Process order is a part of real time, and chance decides whether one client shows the anomaly.
         let name = &name.replace("-process", "-realtime");
-        Self::new("anomaly", name, &workloads::anomaly_in_words(name), may_follow_from_loss)
+        Self::new(
+            FailureKind::Anomaly,
+            name,
+            &workloads::anomaly_in_words(name),
+            may_follow_from_loss,
+        )
     }
 
     /// Each path is a failure of its own, so that a harmless difference hides no other.
     pub(super) fn of_difference(difference: &Difference) -> Self {
         let title = format!("states differ at {}", label(&difference.signature, 120));
-        Self::new(Rule::StateDiffers.code(), &difference.signature, &title, false)
+        let kind = FailureKind::Reason(Reason::Broken(Rule::StateDiffers));
+        Self::new(kind, &difference.signature, &title, false)
     }
 
     /// Describes a wrong answer that has no counterexample.
@@ -180,5 +173,5 @@ pub(super) fn record<T>(check: &mut Check, mut occurrences: Vec<Occurrence>, com
         found.failure.violation = Some(place);
     }
     occurrences.retain(|found| found.is_listed(has_loss));
-    check.add_failures(occurrences.into_iter().map(|found| found.failure));
+    check.set_failures(occurrences.into_iter().map(|found| found.failure));
 }

@@ -4,7 +4,7 @@
 //! any error text, so the check `clients` reports their mistakes instead.
 
 use crate::verdicts::evidence::facts::{Facts, completed};
-use crate::verdicts::failures::DistinctFailure;
+use crate::verdicts::failures::{DistinctFailure, FAILURES};
 use crate::verdicts::{Check, Reason, Verdict, fact};
 use history::{Operation, Outcome};
 use records::values::text::and_more;
@@ -38,11 +38,13 @@ pub(super) fn invalidate_on_wrong_answer(
         check.message = message;
     }
     check.add_reason(Reason::WrongAnswer);
-    check.add_failure(DistinctFailure {
+    let mut failures = check.get(FAILURES).unwrap_or_default();
+    failures.push(DistinctFailure {
         time,
         headline: first,
         ..DistinctFailure::of_reason(Reason::WrongAnswer)
     });
+    check.set_failures(failures);
     check.verdict = Verdict::Invalid;
     check.with(fact::WRONG_ANSWERS, listed)
 }

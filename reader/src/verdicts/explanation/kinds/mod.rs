@@ -15,9 +15,6 @@ use scan::Scan;
 use std::collections::BTreeMap;
 use workloads::{Culprit, Object};
 
-/// The codes of wrong answers of an unknown kind. Such an answer may be a loss.
-pub const UNTOLD_KINDS: [&str; 2] = ["missed-write", "illegal-order"];
-
 /// What is wrong with an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AnswerKind {

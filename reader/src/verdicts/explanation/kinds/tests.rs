@@ -98,7 +98,8 @@ fn kinds(history: &str) -> String {
     }
     let found = failures(&judge(&input, &options).unwrap().0);
     assert!(found.first().is_none_or(|gravest| gravest.violation == Some(0)), "{found:?}");
-    let kinds = BTreeSet::from_iter(found.into_iter().map(|failure| failure.signature.kind));
+    let kinds =
+        BTreeSet::from_iter(found.into_iter().map(|failure| failure.signature.kind.to_string()));
     Vec::from_iter(kinds).join(" ")
 }
 
