@@ -337,6 +337,12 @@ fn the_parts_of_the_program_depend_in_one_direction() {
 }
 
 #[test]
+fn only_released_code_knows_symptoms() {
+    let why = "a failure has a signature and former ids; symptoms only keep old ids working";
+    forbid("harness/src", &["Symptom"], &["harness/src/nights/released"], why);
+}
+
+#[test]
 fn neither_wing_depends_on_the_other() {
     for (name, absent) in [
         ("records", &["runner", "reader", "cluster", "tokio", "mechanisms"][..]),

@@ -17,6 +17,6 @@ pub(crate) use choice::choose_failure;
 pub(crate) use command::RunCommand;
 pub(crate) use jobs::Jobs;
 pub(crate) use pool::{RunEnd, RunPool};
-pub(crate) use rate::FailureRate;
+pub(crate) use rate::{FailureRate, undecided_note};
 pub(crate) use steering::Steering;
 pub(crate) use throttle::Throttle;

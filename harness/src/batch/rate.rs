@@ -41,6 +41,12 @@ impl RateFile {
     }
 }
 
+/// Says how many runs of a failure have only a missed write, which is counted under it. `None` if there is no such run.
+pub(crate) fn undecided_note(runs: u64) -> Option<String> {
+    let text = format!("{runs} of these runs only missed a write, which may be another failure");
+    (runs > 0).then_some(text)
+}
+
 impl FailureRate {
     /// Returns the chance that all failures fall among these runs and none among `passes` more, although nothing has
     /// changed (Fisher's exact test). This allows for a rate that is known from only a few runs.

@@ -5,6 +5,7 @@ use super::groups::FailureGroup;
 use super::journal::NightJournal;
 use super::plan::Combination;
 use super::record::RunRecord;
+use reader::verdicts::failures::{DistinctFailure, FailureKind};
 use serde::Serialize;
 
 /// The runs of one night that are like a run with the failure.
@@ -93,12 +94,16 @@ pub(super) fn count_runs<'a>(
 /// Returns whether a run tested for the failure, and did not have it.
 fn has_passed(run: &RunRecord, group: &FailureGroup<'_>) -> bool {
     let example = group.example();
-    let (Some(failure), Some(reach)) = (example.failure, &run.reach) else {
-        return run.has_passed(&example.symptom().check);
+    let failure = &group.failure;
+    let is_of_whole_check =
+        failure.signature.kind == FailureKind::Undecided || example.is_converted();
+    let Some(reach) = run.reach.as_ref().filter(|_| !is_of_whole_check) else {
+        return run.has_passed(&failure.check);
     };
     let mut needs = group.cause.iter().flat_map(|measured| &measured.cause.needs);
+    let is_same = |other: &DistinctFailure| other.has_id(&group.id) || failure.has_id(&other.id());
     reach.could_show(failure)
         && !reach.halts_before(failure, &example.run.distinct_failures())
         && needs.all(|class| reach.classes.contains(class))
-        && run.failures.iter().all(|own| own.failure.signature != failure.signature)
+        && run.failures.iter().all(|own| !is_same(&own.failure))
 }

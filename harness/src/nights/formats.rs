@@ -1,7 +1,7 @@
 //! The summary of a night for a terminal, for the page of a CI job (Markdown), and for test dashboards (JUnit XML).
 
-use super::groups::Occurrence;
 use super::journal::RUNS;
+use super::record::RecordedFailure;
 use super::rows::{FailureRow, FailureStatus};
 use super::summary::{CombinationRuns, NightSummary, TREND_COLUMNS};
 use reader::output::junit::{self, TestCase};
@@ -23,9 +23,13 @@ fn omitted(summary: &NightSummary<'_>) -> Option<String> {
 fn details(row: &FailureRow<'_>) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
     if matches!(row.status, FailureStatus::New | FailureStatus::Back | FailureStatus::Old) {
-        let Occurrence { headline, proof, .. } = row.group.example();
-        lines.push(("Example", headline.to_owned()));
+        let RecordedFailure { failure, proof, .. } = row.group.example().recorded;
+        lines.push(("Example", failure.headline.clone()));
         lines.extend(proof.iter().map(|line| ("", line.clone())));
+    }
+    // One check can leave runs undecided for several reasons.
+    if row.verdict != Verdict::Invalid {
+        lines.extend(row.also.iter().map(|&title| ("Also", title.to_owned())));
     }
     lines.extend(row.notes());
     if row.nights.len() > 1 {
@@ -113,9 +117,10 @@ fn case(
     for row in &summary.failures {
         let occurrences = row.group.latest().iter();
         let own = occurrences.filter(|seen| seen.run.id.combination == runs[0].id.combination);
-        let Some(Occurrence { headline, proof, .. }) = own.clone().next() else { continue };
+        let Some(example) = own.clone().next() else { continue };
+        let RecordedFailure { failure, proof, promise, .. } = example.recorded;
         let (badge, _) = row.badge();
-        let message = format!("{badge} {}: {headline}", row.id);
+        let message = format!("{badge} {}: {}", row.id, failure.headline);
         // The worst failure comes first, and decides unless it is known.
         if case.verdict == Verdict::Valid || case.is_known {
             case.verdict = row.verdict;
@@ -123,8 +128,8 @@ fn case(
             case.message = message;
         }
         case.lines.push(format!("{} · {}", row.id, row.title));
-        if !row.symptom.promise.is_empty() {
-            case.lines.push(format!("Broken promise: {}", row.symptom.promise));
+        if !promise.is_empty() {
+            case.lines.push(format!("Broken promise: {promise}"));
         }
         case.lines.extend_from_slice(proof);
         case.lines.extend(row.notes().iter().map(|(label, text)| format!("{label}: {text}")));

@@ -1,16 +1,14 @@
 //! Collects the runs of several nights that had the same failure.
 //!
 //! Two failures are the same if they have one signature and one subject, unless only one of them came after the faults
-//! that the failure was measured to need. A run without signatures, which is undecided or from an earlier release, is
-//! grouped by its symptoms.
+//! that the failure was measured to need. A missed write is counted under a neighbour, if its night has or lists one.
 
 use super::classes::TestedClasses;
 use super::journal::{Measurement, NightJournal};
-use super::plan::{NightPlan, subject};
-use super::record::RunRecord;
-use super::symptom::{Symptom, short_hash};
+use super::plan::{NightPlan, short_hash, subject};
+use super::record::{RecordedFailure, RunRecord};
 use reader::verdicts::Verdict;
-use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity};
+use reader::verdicts::failures::{DistinctFailure, FailureKind};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// One failure of one run, or the reason why the run is undecided.
@@ -18,95 +16,46 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct Occurrence<'a> {
     pub(super) night: &'a NightJournal,
     pub(super) run: &'a RunRecord,
-    pub(super) failure: Option<&'a DistinctFailure>,
-    /// Never empty.
-    pub(super) symptoms: &'a [Symptom],
-    pub(super) headline: &'a str,
-    pub(super) proof: &'a [String],
+    pub(super) recorded: &'a RecordedFailure,
+    pub(super) failure: &'a DistinctFailure,
+    /// The kind of the failure, or that of its neighbour.
+    pub(super) counted_as: &'a FailureKind,
 }
 
 impl<'a> Occurrence<'a> {
     /// Returns everything that went wrong in a night.
     pub(super) fn all_in(night: &'a NightJournal) -> Vec<Self> {
         let tested = TestedClasses::of(night);
-        let runs = night.runs.iter().filter(|run| !tested.completes(run));
-        runs.flat_map(|run| Self::of_run(night, run)).collect()
-    }
-
-    fn of_run(night: &'a NightJournal, run: &'a RunRecord) -> Vec<Self> {
-        let mut all = Vec::from_iter(run.failures.iter().map(|recorded| Self {
-            night,
-            run,
-            failure: Some(&recorded.failure),
-            symptoms: &recorded.symptoms,
-            headline: &recorded.failure.headline,
-            proof: &recorded.proof,
-        }));
-        if all.iter().any(|occurrence| occurrence.verdict() == run.verdict) {
-            return all;
-        }
-        // A run that is not invalid counts only under its first symptom.
-        let limit = if run.verdict == Verdict::Invalid { usize::MAX } else { 1 };
-        for (position, symptoms) in run.symptoms.chunks(1).enumerate().take(limit) {
-            let proof = run.proofs.get(position).and_then(|lines| lines.split_first());
-            let (headline, proof) = proof.unwrap_or((&run.headline, &[]));
-            all.push(Self { night, run, failure: None, symptoms, headline, proof });
+        let mut all = Vec::new();
+        for run in night.runs.iter().filter(|run| !tested.completes(run)) {
+            for recorded in run.findings() {
+                let failure = &recorded.failure;
+                all.push(Self {
+                    night,
+                    run,
+                    recorded,
+                    failure,
+                    counted_as: &failure.signature.kind,
+                });
+            }
         }
         all
     }
 
-    pub(super) fn verdict(&self) -> Verdict {
-        self.failure.map_or(self.run.verdict, |failure| failure.verdict)
-    }
-
-    pub(super) fn symptom(&self) -> &'a Symptom {
-        &self.symptoms[0]
-    }
-
-    pub(super) fn title(&self) -> &'a str {
-        self.failure.map_or(&self.symptom().kind, |failure| &failure.title)
-    }
-
-    fn subject(&self) -> String {
-        subject(self.night.command(self.run), &self.symptom().check)
-    }
-
-    /// Returns the first part of the id that earlier releases gave to one of the symptoms.
-    pub(super) fn old_hash(&self, symptom: &Symptom) -> String {
-        symptom.hash(self.run.verdict, &self.run.system, self.night.command(self.run))
-    }
-
-    /// Returns whether this is a loss of data. Earlier releases said so only in the headline.
-    pub(super) fn is_loss(&self) -> bool {
-        match self.failure {
-            Some(failure) => failure.gravity == Gravity::DataLoss,
-            None => self.headline.contains(" is lost"),
-        }
-    }
-
-    /// Returns whether this is a loss, or a missing write of which that cannot be told.
-    pub(super) fn may_be_loss(&self) -> bool {
-        self.is_loss() || self.has_kind(&FailureKind::MissedWrite)
-    }
-
-    pub(super) fn has_kind(&self, kind: &FailureKind) -> bool {
-        self.failure.is_some_and(|failure| failure.signature.kind == *kind)
-    }
-
-    /// Returns whether an earlier release would have recorded this occurrence as it recorded `old`.
-    fn continues(&self, old: &Self) -> bool {
-        let needs_headline = self.failure.is_some() && self.symptom().may_hide_loss();
-        self.symptoms.iter().any(|symptom| symptom.is_same(old.symptom()))
-            && (self.verdict(), self.subject()) == (old.verdict(), old.subject())
-            && (!needs_headline || self.is_loss() == old.is_loss())
+    pub(super) fn is_under_neighbour(&self) -> bool {
+        *self.counted_as != self.failure.signature.kind
     }
 }
 
 /// One distinct failure in all nights.
 #[derive(Debug)]
 pub(super) struct FailureGroup<'a> {
-    /// The id of the signature with the needed faults that its runs lacked, or else the hash of the symptom.
-    pub(super) name: String,
+    /// The failure of the example, with the signature, the title and the gravity under which that is counted.
+    pub(super) failure: DistinctFailure,
+    /// The id of the signature.
+    pub(super) id: String,
+    /// The needed faults that the runs lacked, such as `-without-partition`.
+    pub(super) lacked: String,
     pub(super) subject: String,
     pub(super) cause: Option<&'a Measurement>,
     /// The occurrences in each night, the oldest night first. In each night, the best example comes first.
@@ -116,25 +65,28 @@ pub(super) struct FailureGroup<'a> {
 impl<'a> FailureGroup<'a> {
     /// Creates the group to which `occurrence` belongs, without any occurrence.
     fn new(occurrence: &Occurrence<'a>, causes: &'a [Measurement], nights: usize) -> Self {
-        let nights = vec![Vec::new(); nights];
-        let subject = occurrence.subject();
-        let Some(failure) = occurrence.failure else {
-            let name = occurrence.old_hash(occurrence.symptom());
-            return Self { name, subject, cause: None, nights };
-        };
-        let id = failure.id();
-        let mut name = id.clone();
+        let mut failure = occurrence.failure.clone();
+        if occurrence.is_under_neighbour() {
+            let DistinctFailure { signature, title, gravity, .. } =
+                DistinctFailure::of_answer_kind(occurrence.counted_as.clone());
+            failure = DistinctFailure { signature, title, gravity, ..failure };
+        }
+        let subject = subject(occurrence.night.command(occurrence.run), &failure.check);
+        let mut lacked = String::new();
+        let mut cause = None;
         for measured in causes {
-            if measured.subject != subject || measured.cause.id != id {
+            if measured.subject != subject || !failure.has_id(&measured.cause.id) {
                 continue;
             }
             let needs = &measured.cause.needs;
             if needs.iter().all(|class| failure.faults_before.contains(class)) {
-                return Self { name, subject, cause: Some(measured), nights };
+                cause = Some(measured);
+                break;
             }
-            name += &format!("-without-{}", needs.join("+"));
+            lacked += &format!("-without-{}", needs.join("+"));
         }
-        Self { name, subject, cause: None, nights }
+        let id = if occurrence.is_converted() { occurrence.converted_name() } else { failure.id() };
+        Self { failure, id, lacked, subject, cause, nights: vec![Vec::new(); nights] }
     }
 
     /// Returns the occurrences in the latest night that had any.
@@ -166,33 +118,70 @@ impl<'a> FailureGroup<'a> {
 
     /// Returns the titles of the other failures in the runs of the latest night.
     pub(super) fn other_titles(&self) -> BTreeSet<&'a str> {
-        let all = self.latest().iter().flat_map(|own| Occurrence::of_run(own.night, own.run));
-        all.map(|other| other.title()).filter(|title| *title != self.example().title()).collect()
+        let all = self.latest().iter().flat_map(|own| own.run.findings());
+        all.map(|other| &*other.failure.title)
+            .filter(|title| *title != self.failure.title)
+            .collect()
+    }
+
+    /// Returns the id without the subject.
+    pub(super) fn name(&self) -> String {
+        format!("{}{}", self.id, self.lacked)
     }
 
     /// Returns the id with which `plan` can list the failure. It names the subject if the plan has any other.
     pub(super) fn id_in(&self, plan: &NightPlan) -> String {
-        let example = self.example();
-        if example.failure.is_none() {
-            return format!("{}-{}", self.name, example.run.last_suspect());
+        match self.example() {
+            example if example.is_converted() => example.converted_id(),
+            _ if self.is_only_subject_of(plan) => self.name(),
+            _ => self.full_id(&self.id),
         }
-        let check = &example.symptom().check;
-        let mut subjects = plan.combinations.iter().map(|planned| subject(&planned.command, check));
-        if subjects.all(|other| other == self.subject) { self.name.clone() } else { self.full_id() }
     }
 
-    /// Returns the id that is valid in every plan.
-    pub(super) fn full_id(&self) -> String {
-        format!("{}@{}", self.name, short_hash(&self.subject))
+    /// Returns the entry with which `plan` lists the failure, if its signature has or had this `id`.
+    pub(super) fn entry_in<'p>(&self, plan: &'p NightPlan, id: &str) -> Option<&'p str> {
+        let entry = |id: String| plan.known.get_key_value(&id).map(|(id, _)| id.as_str());
+        let short = entry(format!("{id}{}", self.lacked)).filter(|_| self.is_only_subject_of(plan));
+        short.or(entry(self.full_id(id)))
+    }
+
+    fn is_only_subject_of(&self, plan: &NightPlan) -> bool {
+        let mut combinations = plan.combinations.iter();
+        combinations.all(|planned| subject(&planned.command, &self.failure.check) == self.subject)
+    }
+
+    /// Returns the form of `id` that is valid in every plan.
+    fn full_id(&self, id: &str) -> String {
+        format!("{id}{}@{}", self.lacked, short_hash(&self.subject))
+    }
+
+    fn key(&self) -> GroupKey {
+        (self.failure.verdict, self.full_id(&self.id))
+    }
+
+    /// Returns whether an earlier release recorded this failure as `old`, whose own group would be `own`.
+    fn continues(&self, old: &Occurrence<'_>, own: &FailureGroup<'_>) -> bool {
+        if (self.failure.verdict, &self.subject) != (own.failure.verdict, &own.subject) {
+            return false;
+        }
+        if old.is_converted() {
+            return self.example().continues_converted(old);
+        }
+        let mut occurrences = self.nights.iter().flatten();
+        self.lacked == own.lacked
+            && occurrences.any(|seen| seen.failure.former_ids.contains(&own.id))
     }
 }
 
+type GroupKey = (Verdict, String);
+
 /// Returns whether most of these losses came only after a crash. `None` at a tie, or if the runs do not say.
 fn mostly_follow_crash(occurrences: &[Occurrence<'_>]) -> Option<bool> {
-    let answers = occurrences.iter().filter_map(|seen| seen.failure?.follows_crash);
-    [true, false].into_iter().find(|wanted| {
-        answers.clone().filter(|answer| answer == wanted).count() * 2 > occurrences.len()
-    })
+    let losses = Vec::from_iter(occurrences.iter().filter(|seen| !seen.is_under_neighbour()));
+    let answers = losses.iter().filter_map(|seen| seen.failure.follows_crash);
+    [true, false]
+        .into_iter()
+        .find(|wanted| answers.clone().filter(|answer| answer == wanted).count() * 2 > losses.len())
 }
 
 /// Groups the failures of all `journals`, which are sorted oldest first.
@@ -200,26 +189,26 @@ pub(super) fn group<'a>(
     journals: &[&'a NightJournal],
     causes: &'a [Measurement],
 ) -> Vec<FailureGroup<'a>> {
-    let mut groups: BTreeMap<_, FailureGroup<'a>> = BTreeMap::new();
-    // The newest night goes first, so that a symptom in an old journal can join the failure that continues it.
+    let mut groups = BTreeMap::new();
+    let group_of =
+        |occurrence: &Occurrence<'a>| FailureGroup::new(occurrence, causes, journals.len());
+    // The newest night goes first, so that a failure in an old journal can join the one that continues it.
     for (index, night) in journals.iter().enumerate().rev() {
         let mut occurrences = Occurrence::all_in(night);
-        // A short run with few classes of faults is the easiest to read.
+        // A missed write needs its neighbours in place. A short run with few classes of faults is the easiest to read.
         occurrences.sort_by(|a, b| {
-            let classes = |one: &Occurrence<'_>| one.failure.map(|its| its.faults_before.len());
+            let rank = |Occurrence { failure, .. }: &Occurrence<'_>| {
+                (!failure.neighbours().is_empty(), failure.faults_before.len())
+            };
             let by_length = a.run.seconds.total_cmp(&b.run.seconds);
-            classes(a).cmp(&classes(b)).then(by_length).then(a.run.id.cmp(&b.run.id))
+            rank(a).cmp(&rank(b)).then(by_length).then(a.run.id.cmp(&b.run.id))
         });
         for occurrence in occurrences {
-            let group = match successor(groups.values_mut(), &occurrence, index) {
-                Some(group) => group,
-                None => {
-                    let new = FailureGroup::new(&occurrence, causes, journals.len());
-                    groups.entry((occurrence.verdict(), new.full_id())).or_insert(new)
-                }
-            };
-            let runs = &mut group.nights[index];
-            if runs.last().is_none_or(|last| !std::ptr::eq(last.run, occurrence.run)) {
+            let occurrence = under_neighbour(occurrence, &groups, index, group_of);
+            let own = group_of(&occurrence);
+            let key = successor(&groups, &occurrence, &own, index).unwrap_or_else(|| own.key());
+            let runs = &mut groups.entry(key).or_insert(own).nights[index];
+            if runs.iter().all(|seen| !std::ptr::eq(seen.run, occurrence.run)) {
                 runs.push(occurrence);
             }
         }
@@ -227,16 +216,44 @@ pub(super) fn group<'a>(
     groups.into_values().collect()
 }
 
-/// Returns the most frequent failure after the night at `index` that continues an occurrence without a signature.
-fn successor<'g, 'a>(
-    groups: impl Iterator<Item = &'g mut FailureGroup<'a>>,
-    old: &Occurrence<'a>,
+/// Counts an occurrence under its first neighbour that the night at `index` has or lists. It stays as it is without such
+/// a neighbour, or if the plan lists its own failure.
+fn under_neighbour<'a>(
+    occurrence: Occurrence<'a>,
+    groups: &BTreeMap<GroupKey, FailureGroup<'a>>,
     index: usize,
-) -> Option<&'g mut FailureGroup<'a>> {
-    if old.failure.is_some() {
+    group_of: impl Fn(&Occurrence<'a>) -> FailureGroup<'a>,
+) -> Occurrence<'a> {
+    let plan = &occurrence.night.header.plan;
+    let is_listed = |group: &FailureGroup<'_>| group.entry_in(plan, &group.id).is_some();
+    let neighbours = occurrence.failure.neighbours();
+    if neighbours.is_empty() || is_listed(&group_of(&occurrence)) {
+        return occurrence;
+    }
+    for counted_as in neighbours {
+        let counted = Occurrence { counted_as, ..occurrence };
+        let neighbour = group_of(&counted);
+        let is_seen =
+            groups.get(&neighbour.key()).is_some_and(|seen| !seen.nights[index].is_empty());
+        if is_seen || is_listed(&neighbour) {
+            return counted;
+        }
+    }
+    occurrence
+}
+
+/// Returns the most frequent failure after the night at `index` that has taken the place of `old`, whose own group would
+/// be `own`.
+fn successor(
+    groups: &BTreeMap<GroupKey, FailureGroup<'_>>,
+    old: &Occurrence<'_>,
+    own: &FailureGroup<'_>,
+    index: usize,
+) -> Option<GroupKey> {
+    if !old.is_converted() && groups.contains_key(&own.key()) {
         return None;
     }
     let later = |group: &FailureGroup<'_>| group.nights[index + 1..].iter().flatten().count();
-    let candidates = groups.filter(|group| later(group) > 0 && group.example().continues(old));
-    candidates.max_by_key(|group| later(group))
+    let candidates = groups.values().filter(|group| later(group) > 0 && group.continues(old, own));
+    candidates.max_by_key(|group| later(group)).map(FailureGroup::key)
 }

@@ -1,8 +1,8 @@
 //! The page of a night. It needs no script, and links only to the run folders beside it.
 
 use super::counts::NightCounts;
-use super::groups::Occurrence;
 use super::journal::RUNS;
+use super::record::RecordedFailure;
 use super::record::RunRecord;
 use super::rows::FailureRow;
 use super::summary::{NightSummary, TREND_COLUMNS};
@@ -67,7 +67,7 @@ fn failures<'a>(
 
 fn failure(summary: &NightSummary<'_>, row: &FailureRow<'_>) -> Markup {
     let (word, colour) = row.badge();
-    let Occurrence { headline, proof, .. } = row.group.example();
+    let RecordedFailure { failure, proof, promise, .. } = row.group.example().recorded;
     html! {
         h3 {
             b class={ "badge " (colour.to_string()) } { (word) }
@@ -75,8 +75,8 @@ fn failure(summary: &NightSummary<'_>, row: &FailureRow<'_>) -> Markup {
         }
         dl {
             @if row.occurs() {
-                dt { "Example" } dd { (link(row.runs[0], headline)) (paragraphs("note", proof)) }
-                @if !row.symptom.promise.is_empty() { dt { "Promise" } dd { (printable(&row.symptom.promise)) } }
+                dt { "Example" } dd { (link(row.runs[0], &failure.headline)) (paragraphs("note", proof)) }
+                @if !promise.is_empty() { dt { "Promise" } dd { (printable(promise)) } }
                 @for kind in &row.also { dt { "Also" } dd { (printable(kind)) } }
             }
             @for (label, text) in row.notes() { dt { (label) } dd { (paragraphs("origin", [text])) } }

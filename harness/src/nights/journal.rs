@@ -129,7 +129,7 @@ impl NightJournal {
         for run in self.runs.iter().filter(|run| !run.failures.is_empty()) {
             for cause in causes::read(&self.run_folder(run)) {
                 let mut failures = run.failures.iter().map(|recorded| &recorded.failure);
-                if let Some(failure) = failures.find(|failure| failure.id() == cause.id) {
+                if let Some(failure) = failures.find(|failure| failure.has_id(&cause.id)) {
                     let subject = subject(self.command(run), &failure.check);
                     found.push(Measurement { subject, run: run.folder.clone(), cause });
                 }
@@ -196,7 +196,7 @@ impl NightJournal {
             run.id.combination >= combinations
                 || run.folder.contains('/')
                 || run.folder.starts_with('.')
-                || run.failures.iter().any(|failure| failure.symptoms.is_empty())
+                || run.findings().any(|finding| finding.released.is_empty())
         };
         match journal.runs.iter().find(is_foreign) {
             Some(run) => Err(format!("the run `{}` is not part of this night", run.folder)),
@@ -206,7 +206,7 @@ impl NightJournal {
 
     fn apply(&mut self, line: JournalLine) {
         match line {
-            JournalLine::Run(record) => self.runs.push(*record),
+            JournalLine::Run(record) => self.runs.push(record.upgraded()),
             JournalLine::Spent(spent) => self.spent = spent,
             JournalLine::Gap(why) => drop(self.gaps.insert(why)),
             JournalLine::End => self.has_ended = true,

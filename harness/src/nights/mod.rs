@@ -4,7 +4,7 @@
 //! and appends a `record` of each to a `journal`, from which a killed night resumes. `merge` joins the journals of
 //! several shards. `summary` is computed from journals alone: `groups` collects the runs of each failure, `counts` and
 //! `known` say how often it occurred and whether the plan lists it, `rows` gives it a status, and `classes` says which
-//! faults were tested. `html` and `formats` render the summary. `symptom` keeps the ids of earlier releases working.
+//! faults were tested. `html` and `formats` render the summary. `released` keeps the ids of earlier releases working.
 //! `hunt` is a night that looks for the seeded bugs.
 //!
 //! Nothing here talks to another machine: a CI service starts the shards and collects their folders.
@@ -23,9 +23,9 @@ pub(crate) mod merge;
 pub(crate) mod plan;
 pub(crate) mod plan_file;
 pub(crate) mod record;
+mod released;
 mod rows;
 mod summary;
-mod symptom;
 
 #[cfg(test)]
 mod tests;
@@ -78,9 +78,13 @@ pub(crate) fn overview(journal: &NightJournal) -> (Verdict, String, String) {
     let finding = match summary.split_failures() {
         _ if summary.verdict != Verdict::Invalid => summary.headline(),
         ([], _) => summary.headline(),
-        ([only], _) => only.group.example().headline.to_owned(),
+        ([only], _) => only.group.example().failure.headline.clone(),
         (all @ [first, ..], _) => {
-            format!("{} distinct failures, such as: {}", all.len(), first.group.example().headline)
+            format!(
+                "{} distinct failures, such as: {}",
+                all.len(),
+                first.group.example().failure.headline
+            )
         }
     };
     let missed = summary.missed_bugs.iter().map(|bug| format!(". Not found: {bug}"));

@@ -5,6 +5,7 @@ use crate::batch::RunCommand;
 use records::values::duration::as_text;
 use records::values::exit::Failure;
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -80,6 +81,12 @@ pub(super) fn subject(command: &RunCommand, check: &str) -> String {
         words if words.is_empty() || words == "kv" => system(command),
         words => format!("{}, {words}", system(command)),
     }
+}
+
+/// Returns the hash by which an id names a subject. It must never change.
+pub(super) fn short_hash(text: &str) -> String {
+    let digest = Sha256::digest(text);
+    format!("{:02x}{:02x}{:02x}", digest[0], digest[1], digest[2])
 }
 
 /// Identifies a run within a night. Runs start in this order, so every combination runs once before any runs twice.

@@ -8,8 +8,8 @@ use super::groups::{FailureGroup, group};
 use super::journal::{EARLIER_NIGHTS, Measurement, NightJournal};
 use super::known::Listing;
 use super::record::RunRecord;
-use super::symptom::Symptom;
-use crate::batch::FailureRate;
+use super::released::RowFields;
+use crate::batch::{FailureRate, undecided_note};
 use reader::output::terminal::status::count;
 use reader::verdicts::Verdict;
 use reader::verdicts::failures::Signature;
@@ -46,9 +46,9 @@ pub(super) struct FailureRow<'a> {
     pub(super) system: &'a str,
     /// A line such as `etcd: a node did not catch up`.
     pub(super) title: String,
-    signature: Option<&'a Signature>,
+    signature: Option<Signature>,
     #[serde(flatten)]
-    pub(super) symptom: &'a Symptom,
+    released: RowFields<'a>,
     pub(super) cause: Option<&'a Measurement>,
     /// The first class that the failure was measured to need.
     fault: Option<&'a String>,
@@ -56,6 +56,8 @@ pub(super) struct FailureRow<'a> {
     pub(super) also: BTreeSet<&'a str>,
     /// The runs, never empty. The first is the example.
     pub(super) runs: Vec<&'a RunRecord>,
+    /// How many of the runs have only a missed write, which is counted under this failure.
+    undecided_runs: usize,
     pub(super) status: FailureStatus,
     /// The reason with which the plan lists the failure.
     pub(super) known: Option<&'a String>,
@@ -154,7 +156,7 @@ impl<'a> FailureRow<'a> {
         let tonight = nights.len() - 1;
         let episode = Episode::latest(&group, &nights);
         let example = group.example();
-        let listing_in = |night: usize| match example.verdict() {
+        let listing_in = |night: usize| match example.failure.verdict {
             Verdict::Invalid => Listing::new(&group, &journals[night].header.plan, journals),
             _ => Listing::default(),
         };
@@ -166,21 +168,22 @@ impl<'a> FailureRow<'a> {
         let earlier = nights[oldest..tonight].iter().filter(|night| night.failed > 0);
         // A failure may come back through another bug.
         let cause = episode.gone_before.map_or(group.cause, |gone| group.cause_since(gone));
-        let id = match (example.failure, listing.reason) {
-            (None, Some(_)) => listing.ids[0].to_owned(),
+        let id = match listing.reason {
+            Some(_) if example.is_converted() => listing.ids[0].to_owned(),
             _ => group.id_in(&journals[tonight].header.plan),
         };
         Self {
             id,
-            verdict: example.verdict(),
+            verdict: example.failure.verdict,
             system: &example.run.system,
-            title: format!("{}: {}", group.subject, example.title()),
-            signature: example.failure.map(|failure| &failure.signature),
-            symptom: example.symptom(),
+            title: format!("{}: {}", group.subject, group.failure.title),
+            signature: (!example.is_converted()).then(|| group.failure.signature.clone()),
+            released: example.recorded.released.in_row(),
             cause,
             fault: cause.and_then(|measured| measured.cause.needs.first()),
             also: group.other_titles(),
             runs: group.latest().iter().map(|occurrence| occurrence.run).collect(),
+            undecided_runs: group.latest().iter().filter(|seen| seen.is_under_neighbour()).count(),
             status: episode.status(tonight, listing.reason.is_some() && !is_left_over),
             known: listing.reason,
             first_seen: earlier.clone().map(|night| night.started).min(),
@@ -230,6 +233,8 @@ impl<'a> FailureRow<'a> {
             return notes;
         }
         if self.occurs() {
+            notes
+                .extend(undecided_note(self.undecided_runs as u64).map(|text| ("Undecided", text)));
             let good = self.last_good.map_or("unknown".to_owned(), |night| night.label());
             notes
                 .push(("Since", format!("last good {good}, first bad {}", self.first_bad.label())));
@@ -258,8 +263,8 @@ impl<'a> FailureRow<'a> {
         if self.status == FailureStatus::Back {
             return Some("unknown; another bug than before may fail in the same way".to_owned());
         }
-        let id = self.signature?.id();
-        (id != self.group.name)
+        let id = &self.group.id;
+        (!self.group.lacked.is_empty())
             .then(|| format!("unknown; these runs lacked a fault that {id} was measured to need"))
     }
 
@@ -337,8 +342,8 @@ pub(super) fn rows<'a>(
     let rows = groups.into_iter().map(|group| FailureRow::new(group, &journals));
     let mut rows: Vec<_> = rows.filter(FailureRow::is_shown).collect();
     rows.sort_by_key(|row| {
-        let gravity = row.group.example().failure.map(|failure| failure.gravity);
-        (Reverse(row.verdict), row.status, Reverse(gravity), row.system, row.symptom)
+        let check = &row.group.example().failure.check;
+        (Reverse(row.verdict), row.status, Reverse(row.group.failure.gravity), row.system, check)
     });
     rows
 }

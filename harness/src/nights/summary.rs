@@ -190,17 +190,18 @@ impl<'a> NightSummary<'a> {
             return Vec::new();
         }
         let run = shell_path(&self.folder.join(RUNS).join(&example.folder).to_string_lossy());
-        let failure = row.group.example().failure;
-        if failure.is_none() && row.verdict != Verdict::Invalid {
+        let occurrence = row.group.example();
+        let failure = occurrence.failure;
+        if example.obstacle.as_ref() == Some(occurrence.recorded) {
             return vec![("Logs", format!("harness logs {run}"))];
         }
         // `--around`, and by default `shrink` and `retest`, follow the gravest failure of the run.
-        let (choice, around) = match failure {
-            Some(failure) if *failure != example.failures[0].failure => {
+        let (choice, around) =
+            if occurrence.is_converted() || *failure == example.failures[0].failure {
+                (String::new(), " --around violation")
+            } else {
                 (format!(" --failure {}", shell_word(&failure.id())), "")
-            }
-            _ => (String::new(), " --around violation"),
-        };
+            };
         let mut commands = Vec::new();
         if row.status != FailureStatus::Known {
             commands.push(("Logs", format!("harness logs {run}{around}")));

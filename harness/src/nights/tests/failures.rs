@@ -8,6 +8,7 @@ use serde_json::json;
 
 const STALE: &str = "stale-read";
 const LOSS: &str = "lost-write";
+const MISSED: &str = "missed-write";
 /// The id that earlier releases gave to both kinds, in the command `harness run --bug follower-read`.
 const OLD_ID: &str = "32a8d6-partition";
 
@@ -29,8 +30,9 @@ fn run(kinds: &[&str], class: &str) -> RunRecord {
     document.coverage.faults.entry(class.to_owned()).or_default().effective = 1;
     let command = RunCommand::default().with("bug", "follower-read");
     let id = RunId { repetition: 0, combination: 0 };
-    let record = RunRecord::new(id, &command, &document, Path::new("/nonexistent"));
-    RunRecord { suspects: vec![class.to_owned()], ..record }
+    let mut record = RunRecord::new(id, &command, &document, Path::new("/nonexistent"));
+    record.released.suspects = vec![class.to_owned()];
+    record
 }
 
 fn six_runs(kinds: &[&str]) -> Vec<RunRecord> {
@@ -73,14 +75,77 @@ fn each_kind_has_its_own_status_whether_the_id_is_new_or_old() {
 }
 
 #[test]
+fn a_missed_write_is_counted_under_a_neighbour_that_the_night_has_or_lists() {
+    let [stale, lost, missed] = [STALE, LOSS, MISSED].map(|kind| run(&[kind], "partition"));
+    let mut rested = missed.clone();
+    rested.failures[0].failure.has_all_resting_keys = true;
+    for (known, runs, expected, undecided) in [
+        ("none", vec![&rested], "invalid: missed-write 1 NEW", 0),
+        ("none", vec![&rested, &stale], "invalid: stale-read 2 NEW", 1),
+        (STALE, vec![&rested], "valid: stale-read 1 KNOWN", 1),
+        (STALE, vec![&missed, &stale], "invalid: missed-write 1 NEW; stale-read 1 KNOWN", 0),
+        (STALE, vec![&rested, &missed, &lost], "invalid: lost-write 3 NEW", 2),
+        (LOSS, vec![&missed], "valid: lost-write 1 KNOWN", 1),
+        (MISSED, vec![&rested], "valid: missed-write 1 KNOWN", 0),
+        (MISSED, vec![&rested, &lost], "invalid: lost-write 1 NEW; missed-write 1 KNOWN", 0),
+    ] {
+        let night = planned("", &id(known), runs.into_iter().cloned().collect());
+        let summary = NightSummary::new(&night, &[]);
+        let rows = summary.rows().map(|row| {
+            format!("{} {} {}", row.group.failure.signature.kind, row.runs.len(), row.badge().0)
+        });
+        assert_eq!(format!("{}: {}", summary.verdict, Vec::from_iter(rows).join("; ")), expected);
+        assert_eq!(json!(summary)["causes"][0]["undecided_runs"], undecided, "{expected}");
+        assert_eq!(text(&night, &[]).contains("only missed a write"), undecided > 0);
+    }
+}
+
+#[test]
+fn a_neighbour_has_the_same_workload_and_night() {
+    let mut runs = vec![run(&[MISSED], "kill"), run(&[LOSS], "kill")];
+    runs[1].id.combination = 1;
+    let night = planned("workload = ['kv', 'register']", "none", runs.clone());
+    assert_eq!(judged(&night, &[]), "invalid: lost-write, 1, new; missed-write, 1, new");
+    let earlier = [planned("", "none", vec![run(&[LOSS], "kill")])];
+    let night = planned("", "none", runs[..1].to_vec());
+    assert_eq!(judged(&night, &earlier), "invalid: missed-write, 1, new; lost-write, 1, absent");
+}
+
+#[test]
+fn a_former_id_accepts_only_its_own_runs_and_keeps_their_past() {
+    let unsafe_run = |message| recorded(vec![Check::new("replicas", Verdict::Invalid, message)]);
+    let leaders = unsafe_run("term 3 has two leaders");
+    let mut released = leaders.clone();
+    let failure = &mut released.failures[0].failure;
+    failure.signature.detail = "term … has two leaders".to_owned();
+    failure.former_ids.clear();
+    let former = failure.id();
+    let earlier = [planned("", &former, vec![released])];
+
+    let same = text(&planned("", &former, vec![leaders.clone()]), &earlier);
+    let parts = [&*format!("KNOWN {}", id("replicas")), "in 1 earlier night", "# VALID"];
+    assert!(parts.iter().all(|part| same.contains(part)) && !same.contains("ABSENT"), "{same}");
+    let both = text(&planned("", &former, vec![leaders, unsafe_run("a vote is gone")]), &earlier);
+    assert!(both.contains("# INVALID") && both.contains("does not cover all"), "{both}");
+}
+
+#[test]
+fn undecided_runs_of_one_check_share_a_row_that_shows_each_reason() {
+    let runs = ["too short", "too slow"]
+        .map(|message| recorded(vec![Check::new("power", Verdict::Unknown, message)]));
+    let text = text(&night(1, runs.to_vec()), &[]);
+    let parts = ["UNKNOWN undecided-", "too short", "Also: too slow", "Runs: 2 of 2"];
+    assert!(parts.iter().all(|part| text.contains(part)), "{text}");
+}
+
+#[test]
 fn an_old_id_covers_a_loss_only_if_it_stood_for_one() {
     let released = |headline: &str| {
-        let proofs = vec![vec![headline.to_owned()]];
         let run =
-            RunRecord { failures: Vec::new(), reach: None, proofs, ..run(&[STALE], "partition") };
+            as_released(&run(&[STALE], "partition"), |json| json["proofs"] = json!([[headline]]));
         vec![night(1, vec![run])]
     };
-    let narrower = format!("replace {OLD_ID} with the narrower id {}", id(LOSS));
+    let narrower = format!("replace {OLD_ID} with the id {}", id(LOSS));
     for (earlier, kinds, parts) in [
         (released("The write of 1 is lost"), &[LOSS][..], ["# VALID", "in 1 earlier night"]),
         (released("n2 returned 1"), &[STALE], ["# VALID", "in 1 earlier night"]),
@@ -95,7 +160,8 @@ fn an_old_id_covers_a_loss_only_if_it_stood_for_one() {
 
 #[test]
 fn an_old_id_covers_a_stale_read_before_its_fault() {
-    let early = RunRecord { suspects: Vec::new(), ..run(&[STALE], "partition") };
+    let mut early = run(&[STALE], "partition");
+    early.released.suspects.clear();
     assert_eq!(judged(&planned("", OLD_ID, vec![early]), &[]), "valid: stale-read, 1, known");
 }
 

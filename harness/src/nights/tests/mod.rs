@@ -37,17 +37,25 @@ fn record(verdict: Verdict, message: &str, suspects: &[&str]) -> RunRecord {
     checked(vec![Check::new("crashes", verdict, message)], suspects)
 }
 
-/// Returns a run as an earlier release recorded it. `failures` tests the runs that have signatures.
-fn checked(checks: Vec<Check>, suspects: &[&str]) -> RunRecord {
+fn recorded(checks: Vec<Check>) -> RunRecord {
     let document = VerdictDocument::of("run", checks);
     let id = RunId { repetition: 0, combination: 0 };
-    let record = RunRecord::new(id, &RunCommand::default(), &document, Path::new("/nonexistent"));
-    RunRecord {
-        suspects: suspects.iter().map(|class| (*class).to_owned()).collect(),
-        failures: Vec::new(),
-        reach: None,
-        ..record
-    }
+    RunRecord::new(id, &RunCommand::default(), &document, Path::new("/nonexistent"))
+}
+
+/// Returns a run as an earlier release recorded it. `failures` tests the runs that have signatures.
+fn checked(checks: Vec<Check>, suspects: &[&str]) -> RunRecord {
+    as_released(&recorded(checks), |json| json["suspects"] = suspects.into())
+}
+
+/// Reads a run as a release without signatures would have written it, after an edit.
+fn as_released(run: &RunRecord, edit: impl FnOnce(&mut serde_json::Value)) -> RunRecord {
+    let mut json = serde_json::json!(run);
+    json.as_object_mut()
+        .unwrap()
+        .retain(|key, _| !["failures", "obstacle", "reach"].contains(&&**key));
+    edit(&mut json);
+    serde_json::from_value::<RunRecord>(json).unwrap().upgraded()
 }
 
 fn failed(message: &str, suspects: &[&str]) -> RunRecord {
@@ -64,12 +72,7 @@ fn night(day: u8, runs: Vec<RunRecord>) -> NightJournal {
 
 fn rows(summary: &NightSummary<'_>) -> Vec<String> {
     let rows = summary.rows().map(|row| {
-        format!(
-            "{}, {}, {}",
-            row.group.example().title(),
-            row.runs.len(),
-            row.badge().0.to_lowercase()
-        )
+        format!("{}, {}, {}", row.group.failure.title, row.runs.len(), row.badge().0.to_lowercase())
     });
     rows.collect()
 }
@@ -173,8 +176,7 @@ fn a_known_failure_hides_no_other_result() {
 fn a_crash_in_another_file_is_another_failure() {
     let places = ["/x/a.go:1", "/y/a.go:2", "/x/b.go:1"];
     let runs = places.map(|place| failed(&format!("nil ({place})"), &[]));
-    let mut old = runs[0].clone();
-    old.symptoms[0].file = None;
+    let old = as_released(&runs[0], |json| json["symptoms"][0]["file"] = ().into());
     let found = rows(&NightSummary::new(&night(2, runs.to_vec()), &[night(1, vec![old])]));
     assert_eq!(found, ["nil, 1, new", "nil, 2, old"]);
 }

@@ -159,12 +159,13 @@ pub(super) fn json(answers: &Answers, folder: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use reader::verdicts::failures::{Gravity, Signature};
+    use reader::verdicts::failures::{FailureKind, Gravity, Signature};
 
     #[test]
     fn a_fix_needs_a_pass_of_the_whole_plan_and_no_failure() {
         let answer = |failures, passes| {
-            let failure = DistinctFailure::new(Signature::new("crash", ""), Gravity::Crash, "");
+            let failure =
+                DistinctFailure::new(Signature::new(FailureKind::Crash, ""), Gravity::Crash, "");
             let before = FailureRate { failures: 10, runs: 10 };
             let counts = RunCounts { before, failures, passes, ..RunCounts::default() };
             vec![Answer { failure, is_new: false, counts }]

@@ -1,9 +1,9 @@
 //! How earlier releases told failures apart. Their journals hold these symptoms, and their plans hold the hashes.
 //!
-//! Nothing here may change. Signatures have taken the place of symptoms, except for runs without a decision.
+//! Nothing here may change. Signatures have taken the place of symptoms.
 
-use super::plan::workload;
 use crate::batch::RunCommand;
+use crate::nights::plan::{short_hash, workload};
 use history::Nanos;
 use reader::verdicts::explanation::promise;
 use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
@@ -13,7 +13,6 @@ use records::values::text::{label, without_more};
 use records::{ExitCause, Observation, Observed, RunFolder};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 use workloads::Rule;
 
@@ -22,7 +21,7 @@ const SOURCE_EXTENSIONS: &str =
     "c cc cjs clj cpp cs cxx erl ex go h hpp java js kt mjs py rb rs scala swift ts zig";
 
 /// One way in which a check did not pass.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Symptom {
     /// The name of the check.
     pub(super) check: String,
@@ -54,7 +53,7 @@ impl Symptom {
     }
 
     /// Returns what tells this symptom from others of its check. Old ids hash it.
-    fn identity(&self) -> &str {
+    pub(super) fn identity(&self) -> &str {
         match self.reason.as_deref() {
             Some(code) if code == Rule::ReleasedTwice.code() => Rule::TokenRevived.code(),
             code => code.unwrap_or(&self.kind),
@@ -92,11 +91,6 @@ impl Symptom {
             && may_have_same_file
             && (has_same_reason || has_same_kind)
     }
-}
-
-pub(super) fn short_hash(text: &str) -> String {
-    let digest = Sha256::digest(text);
-    format!("{:02x}{:02x}{:02x}", digest[0], digest[1], digest[2])
 }
 
 /// Returns the symptoms of the checks that decided the verdict, each with a check that describes it.

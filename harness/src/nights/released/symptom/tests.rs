@@ -1,6 +1,6 @@
 //! Judges small histories and runs, and compares their symptoms.
 
-use super::{Symptom, all};
+use super::{Symptom, all, suspects};
 use history::{Header, History, Nanos, NodeId, Order};
 use reader::verdicts::judging::{CheckOptions, judge_file};
 use reader::verdicts::{self, Check, Facts, Injection, VerdictDocument};
@@ -165,4 +165,15 @@ fn only_the_details_of_a_message_are_ignored() {
         symptom(&observed(replicas, &[json!({"time": 5, "type": "unsafe", "text": text})])).kind
     };
     assert_eq!([two_leaders(0), two_leaders(1)], ["term … has two leaders, …"; 2]);
+}
+
+#[test]
+fn a_skipped_fault_is_no_suspect() {
+    let root = tempfile::tempdir().unwrap();
+    let folder = records::RunFolder::at(root.path());
+    let kill = serde_json::json!({"id": 1, "fault": "kill", "target": "one", "nodes": ["n1"],
+            "injected": 1, "evidence": null, "effective": false, "reason": ""});
+    let skipped = kill.to_string().replace("kill", "pause").replace("\"n1\"", "");
+    std::fs::write(folder.faults(), format!("{{\"faults\":1}}\n{kill}\n{skipped}\n")).unwrap();
+    assert_eq!(suspects(&folder, &VerdictDocument::of("run", Vec::new())), ["kill"]);
 }
