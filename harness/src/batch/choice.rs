@@ -3,7 +3,7 @@
 use reader::verdicts::failures::DistinctFailure;
 use records::values::exit::Failure;
 
-/// Finds a failure by the beginning of its id. Returns the gravest failure if nothing was typed.
+/// Finds a failure by the beginning of its id, or by a former id. Returns the gravest failure if nothing was typed.
 pub(crate) fn choose_failure<'a>(
     failures: &'a [DistinctFailure],
     typed: Option<&str>,
@@ -14,8 +14,9 @@ pub(crate) fn choose_failure<'a>(
         return Err(Failure::usage("it has no failure to repeat").hint(hint));
     };
     let Some(typed) = typed else { return Ok(gravest) };
-    let matching =
-        Vec::from_iter(failures.iter().filter(|failure| failure.id().starts_with(typed)));
+    let is_named =
+        |failure: &&DistinctFailure| failure.id().starts_with(typed) || failure.has_id(typed);
+    let matching = Vec::from_iter(failures.iter().filter(is_named));
     let amount = match matching[..] {
         [failure] => return Ok(failure),
         [] => "no",

@@ -5,7 +5,7 @@ use super::groups::FailureGroup;
 use super::journal::NightJournal;
 use super::plan::Combination;
 use super::record::RunRecord;
-use reader::verdicts::failures::{DistinctFailure, FailureKind};
+use reader::verdicts::failures::FailureKind;
 use serde::Serialize;
 
 /// The runs of one night that are like a run with the failure.
@@ -101,9 +101,8 @@ fn has_passed(run: &RunRecord, group: &FailureGroup<'_>) -> bool {
         return run.has_passed(&failure.check);
     };
     let mut needs = group.cause.iter().flat_map(|measured| &measured.cause.needs);
-    let is_same = |other: &DistinctFailure| other.has_id(&group.id) || failure.has_id(&other.id());
     reach.could_show(failure)
         && !reach.halts_before(failure, &example.run.distinct_failures())
         && needs.all(|class| reach.classes.contains(class))
-        && run.failures.iter().all(|own| !is_same(&own.failure))
+        && run.failures.iter().all(|own| !own.failure.shares_id(failure))
 }

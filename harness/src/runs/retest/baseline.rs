@@ -26,7 +26,8 @@ impl Baseline {
     }
 
     pub(super) fn of_shrunk(run: &RunFolder, wanted: &DistinctFailure) -> Option<Self> {
-        let cause = causes::find(run, &wanted.id())?;
+        let mut ids = std::iter::once(wanted.id()).chain(wanted.former_ids.clone());
+        let cause = ids.find_map(|id| causes::find(run, &id))?;
         let mut trials = list_runs(&run.shrink_trials()).ok()?.into_iter();
         let folder = trials.find(|trial| trial.name() == cause.example)?;
         // A run that was shrunk from elsewhere names the original files, which a replay would not move to this checkout.
@@ -99,7 +100,7 @@ fn rate_in_night(folder: &RunFolder, id: &str) -> Option<FailureRate> {
             run.failures.iter().map(|recorded| recorded.failure.clone()).collect()
         };
         rate.runs += 1;
-        rate.failures += usize::from(found.iter().any(|seen| seen.id() == id));
+        rate.failures += usize::from(found.iter().any(|seen| seen.has_id(id)));
     }
     Some(rate)
 }

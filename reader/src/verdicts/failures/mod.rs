@@ -133,6 +133,11 @@ impl DistinctFailure {
         self.id() == id || self.former_ids.iter().any(|former| former == id)
     }
 
+    /// Returns whether one of both failures has or had the id of the other.
+    pub fn shares_id(&self, other: &Self) -> bool {
+        self.has_id(&other.id()) || other.has_id(&self.id())
+    }
+
     /// Returns the check that found this failure.
     pub fn check_in<'a>(&self, document: &'a VerdictDocument) -> Option<&'a Check> {
         document.checks.iter().find(|check| check.name == self.check)

@@ -22,8 +22,8 @@ impl DistinctFailure {
 
     /// Returns this failure as another run has it, or else its neighbour in that run.
     pub fn among<'a>(&self, found: &'a [Self]) -> Option<&'a Self> {
-        let id = self.id();
-        let is_same = |seen: &&Self| self.signature.may_equal(&seen.signature) || seen.has_id(&id);
+        let is_same =
+            |seen: &&Self| self.signature.may_equal(&seen.signature) || self.shares_id(seen);
         let of_kind = |kind: &FailureKind| found.iter().find(|seen| seen.signature.kind == *kind);
         found.iter().find(is_same).or_else(|| self.neighbours().iter().find_map(of_kind))
     }

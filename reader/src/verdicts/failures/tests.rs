@@ -93,6 +93,7 @@ fn a_failure_keeps_the_id_that_hashed_its_sentence() {
         let signature = Signature::deserialize(stored).unwrap();
         let stored = DistinctFailure::new(signature, failure.gravity, sentence);
         assert_eq!((&*failure.signature.detail, &failure.former_ids), ("", &vec![stored.id()]));
+        assert!(failure.among(std::slice::from_ref(&stored)).is_some());
         assert!(stored.among(&[failure]).is_some());
     }
 }
