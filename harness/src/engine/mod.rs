@@ -9,7 +9,8 @@
 //!
 //! 1. The nodes start behind their proxies (`start`), and the run waits until they can take work (`opening`)
 //!    and have all joined (`formation`).
-//! 2. The clients work while the nemesis plays the schedule (`work`), if need be for longer (`extension`).
+//! 2. The clients work while the nemesis plays the schedule (`work`), if need be for longer (`extension`). After each
+//!    recovery, the cluster is asked for the keys that rest (`inquiry`).
 //! 3. All faults are healed, and the system has to recover within its limit (`load::settle`). If the
 //!    workload only promises that the nodes agree after a delay, the run then waits for that long.
 //! 4. Every key is read through every node (`load::final_reads`), and every node is asked for digests of
@@ -23,7 +24,7 @@
 //! connects the faults with the run, and `crash_states` starts second servers on what a power loss would have left.
 //!
 //! A signal ends a run early, and with `--fail-fast` so does the first violation (`monitors`). The run then heals,
-//! stops and judges what it has. A system that is proven to be stuck ends steps 3 and 4.
+//! stops and judges what it has; after a wrong answer, it first makes a last inquiry. A system that is proven to be stuck ends steps 3 and 4.
 //!
 //! Every wait has a limit. If something outside the system under test fails, the run
 //! returns a [`Failure`], which names the node if there is one, and the verdict document says `error`. The history
@@ -32,6 +33,7 @@
 
 mod context;
 mod crash_states;
+mod inquiry;
 mod load;
 mod monitors;
 mod nemesis;
@@ -146,8 +148,10 @@ enum EndReason {
     Complete,
     /// A signal arrived.
     Interrupted,
-    /// The history recorded so far contains a violation.
+    /// The run has found a violation.
     Violated,
+    /// The run has found a violation, and must ask the cluster what became of the changes that answers have missed.
+    WrongAnswer,
     /// The system has missed its recovery limit.
     Stuck,
 }
@@ -347,6 +351,9 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
     if ending != EndReason::Stuck {
         report_heal(run, played);
     }
+    if ending == EndReason::WrongAnswer {
+        return ask_before_stop(run).await;
+    }
     if ending != EndReason::Complete {
         return Ok(ending);
     }
@@ -363,6 +370,26 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
         }
         () = stuck => Ok(EndReason::Stuck),
         ended = conclude(run, &programs, drivers) => ended.map(|()| EndReason::Complete),
+    }
+}
+
+/// Makes the last inquiry of a run that `--fail-fast` ends, unless a signal arrives.
+async fn ask_before_stop(run: &RunContext<'_>) -> Result<EndReason, Failure> {
+    let interrupted = run.signals.reached(1);
+    let start = tokio::time::Instant::now();
+    let show = || {
+        let with = "the cluster what became of the changes".to_owned();
+        run.emit(Event::Busy { word: "Asking", with, elapsed: start.elapsed() });
+    };
+    tokio::select! {
+        biased;
+        () = interrupted => {
+            run.emit(Event::Stopping);
+            Ok(EndReason::Interrupted)
+        }
+        asked = context::showing(run.load.ask_before_stop(run), show) => {
+            asked.map(|()| EndReason::WrongAnswer)
+        }
     }
 }
 

@@ -16,6 +16,7 @@
 use crate::client::is_unsupported;
 use crate::generator::keys::ActiveKeys;
 use crate::generator::random::Random;
+use crate::generator::resting::{RestingChange, RestingKeys};
 use crate::{
     Caller, Completion, Emphasis, Generator, Invocation, MISMATCH, Settings, WeightFactors,
 };
@@ -75,8 +76,8 @@ struct SharedState {
     written: i64,
     /// The key of the last change that was acknowledged.
     last_changed: Option<String>,
-    /// How many writes were acknowledged, if some are to be preserved: the first, second, fourth, eighth and so on.
-    acknowledged: Option<u64>,
+    /// `None` unless some writes are to be preserved.
+    resting: Option<RestingKeys>,
 }
 
 impl KeyedGenerator {
@@ -88,7 +89,7 @@ impl KeyedGenerator {
             keys: ActiveKeys::new(settings),
             written: 0,
             last_changed: None,
-            acknowledged: None,
+            resting: None,
         };
         Self { seed: settings.seed, workers: BTreeMap::new(), shared }
     }
@@ -133,7 +134,8 @@ impl SharedState {
         const WRITE: usize = 1;
         const CAS: usize = 2;
         const DELETE: usize = 3;
-        let drawn = worker.draw.weighted(self.current_weights().into_iter());
+        let weights = self.current_weights();
+        let drawn = worker.draw.weighted(weights.into_iter());
         let key = self.keys.draw(&mut worker.draw);
         let is_active = |(key, _): &(String, i64)| self.keys.is_active(key);
         let known_value = worker.known_value.clone().filter(is_active);
@@ -145,6 +147,14 @@ impl SharedState {
         let expected = if expects_old_value { old_value.or(known_value) } else { known_value };
         match (drawn, expected) {
             (WRITE, _) => {
+                let resting = self.resting.as_mut();
+                let key = match resting.and_then(|resting| resting.divert_write(&mut self.keys)) {
+                    Some(RestingChange::Second(key)) if weights[DELETE] > 0 => {
+                        return delete_of(key);
+                    }
+                    Some(RestingChange::First(key) | RestingChange::Second(key)) => key,
+                    None => key,
+                };
                 let value = self.value(&mut worker.draw);
                 Invocation { f: "write", key: Some(key), value: json!(value) }
             }
@@ -152,7 +162,7 @@ impl SharedState {
                 let to = self.value(&mut worker.draw);
                 Invocation { f: "cas", key: Some(key), value: json!([from, to]) }
             }
-            (DELETE, _) => Invocation { f: "delete", key: Some(key), value: Value::Null },
+            (DELETE, _) => delete_of(key),
             _ => read_of(key),
         }
     }
@@ -181,6 +191,10 @@ impl SharedState {
 
 fn read_of(key: String) -> Invocation {
     Invocation { f: "read", key: Some(key), value: Value::Null }
+}
+
+fn delete_of(key: String) -> Invocation {
+    Invocation { f: "delete", key: Some(key), value: Value::Null }
 }
 
 /// Returns the value of the key after a successful `f`, or `None` if the key then holds nothing.
@@ -213,16 +227,15 @@ impl Generator for KeyedGenerator {
         if matches!(completion, Completion::Fail { error } if is_unsupported(error)) {
             self.exclude(invocation.f);
         }
+        if let Some(resting) = &mut self.shared.resting {
+            resting.complete(invocation, completion);
+        }
+        // What a worker knows about any other key would displace what it can use.
+        if !self.shared.keys.is_active(&key) {
+            return;
+        }
         if matches!(completion, Completion::Ok(_)) && invocation.f != "read" {
             self.shared.last_changed = Some(key.clone());
-            // Writes are counted only if the run is to preserve some: the 1st, 2nd, 4th and so on.
-            if let (Some(count), "write") = (&mut self.shared.acknowledged, invocation.f) {
-                *count += 1;
-                // Retiring the key keeps later operations from overwriting this write.
-                if count.is_power_of_two() {
-                    self.shared.keys.retire(&key);
-                }
-            }
         }
         let Some(worker) = self.workers.get_mut(&caller.worker) else { return };
         match completion {
@@ -247,7 +260,20 @@ impl Generator for KeyedGenerator {
     }
 
     fn preserve_writes(&mut self) {
-        self.shared.acknowledged = Some(0);
+        self.shared.resting = Some(RestingKeys::new(self.seed));
+    }
+
+    fn note_inquiry(&mut self) {
+        if let Some(resting) = &mut self.shared.resting {
+            resting.note_inquiry();
+        }
+    }
+
+    fn retire(&mut self, key: &str) {
+        self.shared.keys.retire(key);
+        if let Some(resting) = &mut self.shared.resting {
+            resting.retire(key);
+        }
     }
 
     fn scale_weights(&mut self, factors: WeightFactors) {
@@ -259,7 +285,8 @@ impl Generator for KeyedGenerator {
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        self.shared.keys.used().iter().map(|key| read_of(key.clone())).collect()
+        let resting = self.shared.resting.iter().flat_map(RestingKeys::final_keys);
+        self.shared.keys.used().iter().chain(resting).map(|key| read_of(key.clone())).collect()
     }
 }
 

@@ -28,6 +28,8 @@ pub(crate) struct ActiveKeys {
     active: Vec<ActiveKey>,
     place_of: HashMap<String, usize>,
     used: Vec<String>,
+    /// How many names were given out, also to keys that never become active.
+    names: u64,
     pub(crate) emphasis: Emphasis,
 }
 
@@ -47,6 +49,7 @@ impl ActiveKeys {
             active: Vec::new(),
             place_of: HashMap::new(),
             used: Vec::new(),
+            names: 0,
             emphasis: Emphasis::Usual,
         };
         for place in 0..settings.keys.max(1) {
@@ -95,7 +98,13 @@ impl ActiveKeys {
         }
     }
 
-    /// Returns every key ever used, in order of first use.
+    /// Returns the name of a key that no operation has used.
+    pub(crate) fn unused_key(&mut self) -> String {
+        self.names += 1;
+        format!("k{}", self.names)
+    }
+
+    /// Returns every key that was ever active, in order of first use.
     pub(crate) fn used(&self) -> &[String] {
         &self.used
     }
@@ -110,7 +119,7 @@ impl ActiveKeys {
     }
 
     fn new_key(&mut self, place: usize) -> ActiveKey {
-        let key = format!("k{}", self.used.len() + 1);
+        let key = self.unused_key();
         self.used.push(key.clone());
         self.place_of.insert(key.clone(), place);
         ActiveKey { key, operations: 0, unknown: 0 }

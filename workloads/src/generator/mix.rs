@@ -129,6 +129,10 @@ impl Generator for MixGenerator {
         self.stock.take_if(|stock| stock.remove == excluded);
     }
 
+    fn retire(&mut self, key: &str) {
+        self.keys.retire(key);
+    }
+
     /// Ignores the emphases that come with a higher rate on few or new keys. The former makes these objects too hard to
     /// check, and the latter has a broker create thousands of queues.
     fn emphasize(&mut self, emphasis: Emphasis) {

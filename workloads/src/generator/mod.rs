@@ -6,14 +6,15 @@
 //! keys and the counter that makes written values unique.
 //!
 //! `mix` draws operations from a table, and `keyed` generates those of registers. Both take their keys from `keys` and
-//! their numbers from `random`, as `settings` says. `opening` adds a script that provokes rare answers, and
-//! `stock` knows how to empty queues and sets.
+//! their numbers from `random`, as `settings` says. `resting` keeps some writes from being overwritten,
+//! `opening` adds a script that provokes rare answers, and `stock` knows how to empty queues and sets.
 
 pub(crate) mod keyed;
 pub(crate) mod keys;
 pub(crate) mod mix;
 pub(crate) mod opening;
 pub(crate) mod random;
+mod resting;
 pub(crate) mod settings;
 mod stock;
 
@@ -105,6 +106,21 @@ pub trait Generator: Send {
     /// may replace every value before it is read, and a loss of all data would not show.
     fn preserve_writes(&mut self) {}
 
+    /// Reports that the run has read the keys that were changed so far, so that more writes can be preserved.
+    #[doc(hidden)]
+    fn note_inquiry(&mut self) {}
+
+    /// Stops changing `key`, because it has shown a wrong answer that must not be overwritten.
+    #[doc(hidden)]
+    fn retire(&mut self, _key: &str) {}
+
+    /// Returns a few reads of the latest keys, and one of earlier keys that `draw` chooses. Only a generator whose
+    /// operations name no key needs this, because a run sees the other keys in its history.
+    #[doc(hidden)]
+    fn sample_reads(&self, _draw: u64) -> Vec<Invocation> {
+        Vec::new()
+    }
+
     /// Asks for other operations until the next call. A generator may ignore this.
     fn emphasize(&mut self, emphasis: Emphasis) {
         let _ = emphasis;
@@ -116,8 +132,8 @@ pub trait Generator: Send {
     fn scale_weights(&mut self, _factors: WeightFactors) {}
 
     /// Returns the operations that are invoked on each node at the end of the run. For workloads with keys, these
-    /// read every key that was ever used, in the order of first use. Workloads without reads repeat one of their
-    /// normal operations.
+    /// read every key that was ever active, in the order of first use, and a bounded number of preserved writes.
+    /// Workloads without reads repeat one of their normal operations.
     fn final_reads(&self) -> Vec<Invocation>;
 }
 

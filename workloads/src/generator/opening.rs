@@ -71,6 +71,10 @@ impl<G: Generator> Opening<G> {
     pub(crate) fn with_one_player(self) -> Self {
         Self { has_one_player: true, ..self }
     }
+
+    fn next_attempt(&self) -> OpeningState {
+        OpeningState::Waiting(2_u64.saturating_pow(self.attempts))
+    }
 }
 
 /// Returns the key of an attempt. It has the form of the usual keys, because some clients turn these into numbers.
@@ -130,7 +134,7 @@ impl<G: Generator> Generator for Opening<G> {
                     Completion::Fail { error } if error == MISMATCH => answers.push(Value::Null),
                     // `next` skips the step, because its function is now excluded.
                     _ if lacks_function => {}
-                    _ => self.state = OpeningState::Waiting(2_u64.saturating_pow(self.attempts)),
+                    _ => self.state = self.next_attempt(),
                 }
                 return;
             }
@@ -155,6 +159,18 @@ impl<G: Generator> Generator for Opening<G> {
 
     fn preserve_writes(&mut self) {
         self.usual.preserve_writes();
+    }
+
+    fn note_inquiry(&mut self) {
+        self.usual.note_inquiry();
+    }
+
+    fn retire(&mut self, failed: &str) {
+        if matches!(self.state, OpeningState::Playing { .. }) && failed == key(self.attempts) {
+            self.is_step_open = false;
+            self.state = self.next_attempt();
+        }
+        self.usual.retire(failed);
     }
 
     fn scale_weights(&mut self, factors: WeightFactors) {

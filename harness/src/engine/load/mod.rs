@@ -10,6 +10,7 @@ mod retries;
 pub(super) mod settle;
 
 use super::context::RunContext;
+use super::inquiry::Inquirer;
 use super::monitors::standstill;
 use super::promises::{self, Program};
 use super::replicas::Breaks;
@@ -17,7 +18,6 @@ use super::worker::{
     Inspector, Pace, Worker, WorkerContext, makes_single_attempts, roles, suspects,
 };
 use first_operations::first_operations;
-use reader::verdicts::coverage::needs_surviving_writes;
 use records::event::{Event, WorkProgress};
 use records::values::exit::Failure;
 use runner::plans::Plan;
@@ -31,6 +31,8 @@ use workloads::{Generator, Settings, api};
 const FINAL_READS_LIMIT: Duration = Duration::from_secs(30);
 /// The same if no node has served after the last heal. A cluster that only refuses writes may still show a loss.
 const SILENT_READS_LIMIT: Duration = Duration::from_secs(5);
+/// How long the nodes may take to serve again before `--fail-fast` ends a run, and how long its reads may then take.
+const LAST_INQUIRY_LIMIT: Duration = Duration::from_secs(10);
 /// How long a run of transactions waits before final reads that must all agree.
 pub(super) const CONVERGENCE_TIME: Duration = Duration::from_secs(10);
 /// The least time for the system to recover before a check, if no client can see that it has.
@@ -67,6 +69,11 @@ pub(super) trait Load {
 
     /// Reads every key through every node.
     fn final_reads<'a>(&'a self, _run: &'a RunContext<'_>) -> Step<'a> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Makes a short form of the recovery and the final reads, in a run that ends early.
+    fn ask_before_stop<'a>(&'a self, _run: &'a RunContext<'_>) -> Step<'a> {
         Box::pin(async { Ok(()) })
     }
 
@@ -147,6 +154,8 @@ impl Load for ClientLoad {
             run.nemesis_hooks.set_inspector(inspector);
             // The inspector brings its own readers.
             roles.retain(|role| !role.reads_only());
+        } else if let Some(inquirer) = Inquirer::new(run, generator) {
+            run.nemesis_hooks.set_inquirer(inquirer);
         }
         let workers = roles.into_iter().enumerate().map(|(number, role)| Worker {
             number,
@@ -250,8 +259,14 @@ impl Load for ClientLoad {
             // Without a claimed limit, a key that has a leader of its own still gets the time to elect one.
             let wait = patience.or(run.plan.pacing.failover.map(|failover| failover * 2));
             let limit = if self.is_silent.get() { SILENT_READS_LIMIT } else { FINAL_READS_LIMIT };
+            let from = context.recorder.now();
             let final_reads::ReadCounts { ok, asked } =
                 final_reads::final_reads(context, &live, reads, limit, wait).await?;
+            if let Some(inquirer) = run.nemesis_hooks.inquirer()
+                && !run.nemesis_hooks.has_unhealed()
+            {
+                inquirer.conclude(from, ok == asked).await?;
+            }
             run.emit(Event::FinalReads { ok, asked });
             if ok < asked && !self.has_late_nodes.get() {
                 run.warn(format!("{} of {asked} final reads got no answer", asked - ok));
@@ -271,6 +286,29 @@ impl Load for ClientLoad {
                 context.clients.close_idle();
             }
             Ok(())
+        })
+    }
+
+    fn ask_before_stop<'a>(&'a self, run: &'a RunContext<'_>) -> Step<'a> {
+        Box::pin(async move {
+            let hooks = &run.nemesis_hooks;
+            let inquirer = hooks.inquirer().filter(|_| !hooks.has_unhealed());
+            let Some((inquirer, generator)) = inquirer.zip(self.generator.get()) else {
+                return Ok(());
+            };
+            let context = &run.worker_context;
+            let live = run.deployment.serving(run.deployment.live());
+            let limit = settle_limit(run).min(LAST_INQUIRY_LIMIT);
+            let settled = settle::settle(context, run.workload, &live, limit).await?;
+            if settled.first_ok.is_none() {
+                return Ok(());
+            }
+            tokio::time::sleep(run.workload.quiet()).await;
+            let reads = generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads();
+            let from = context.recorder.now();
+            let final_reads::ReadCounts { ok, asked } =
+                final_reads::final_reads(context, &live, reads, LAST_INQUIRY_LIMIT, None).await?;
+            Ok(inquirer.conclude(from, ok == asked && settled.late.is_empty()).await?)
         })
     }
 
@@ -314,9 +352,7 @@ fn generator(run: &RunContext<'_>) -> Result<SharedGenerator, Failure> {
     if plan.tuning().follows_writes {
         generator.follow_writes();
     }
-    if needs_surviving_writes(plan) {
-        generator.preserve_writes();
-    }
+    generator.preserve_writes();
     Ok(Arc::new(Mutex::new(generator)))
 }
 

@@ -20,8 +20,6 @@ use workloads::{OnlineError, OnlineJudge, Workload};
 
 /// How often to check the history.
 const PAUSE: Duration = Duration::from_millis(250);
-/// How long the work goes on after a violation, because only later answers tell a lost write from a stale read.
-const AFTERMATH: Duration = Duration::from_millis(500);
 /// The limits for judging one key. The step limit amounts to about a second, so it barely delays the end of the run.
 const LIMITS: Limits = Limits { steps: 50_000_000, bytes: 256 << 20 };
 
@@ -51,10 +49,7 @@ pub(in crate::engine) async fn watch(
             (watch, checked)
         });
         match checked.await {
-            Ok((_, Ok(true))) => {
-                tokio::time::sleep(AFTERMATH).await;
-                return WatchResult::Violation;
-            }
+            Ok((_, Ok(true))) => return WatchResult::Violation,
             Ok((same, Ok(false))) => watch = same,
             Ok((_, Err(error))) => return WatchResult::Unavailable(error.to_string()),
             Err(error) => return WatchResult::Unavailable(error.to_string()),

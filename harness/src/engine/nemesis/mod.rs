@@ -5,6 +5,7 @@
 pub(super) mod moments;
 mod signs;
 
+use crate::engine::inquiry::Inquirer;
 use crate::engine::observer::groups::Groups;
 use crate::engine::observer::{ClusterView, KindView};
 use crate::engine::replicas::Breaks;
@@ -86,6 +87,7 @@ struct HookState {
     pace: Option<Arc<Pace>>,
     breaks: Option<Arc<Breaks>>,
     inspector: Option<Arc<Inspector>>,
+    inquirer: Option<Arc<Inquirer>>,
     /// The means to try keys that may be stuck, if the system claims that none stays so.
     prober: Option<WorkerContext>,
     /// Whether several nodes of the main kind claimed to lead before the first round.
@@ -208,6 +210,15 @@ impl NemesisHooks {
 
     pub(super) fn inspector(&self) -> Option<Arc<Inspector>> {
         self.state.lock().inspector.clone()
+    }
+
+    /// Makes each round wait until the cluster has been asked for the keys that rest.
+    pub(super) fn set_inquirer(&self, inquirer: Inquirer) {
+        self.state.lock().inquirer = Some(Arc::new(inquirer));
+    }
+
+    pub(super) fn inquirer(&self) -> Option<Arc<Inquirer>> {
+        self.state.lock().inquirer.clone()
     }
 
     /// Says that no client of the harness works. Only a probe can then show a failover, and nothing shows a recovery.
@@ -450,6 +461,9 @@ impl RunObserver for NemesisHooks {
                 state.rounds += 1;
                 state.breaks.clone().zip(state.pace.clone())
             };
+            if let Some(inquirer) = self.inquirer() {
+                inquirer.await_inquiry().await;
+            }
             if let Some((breaks, pace)) = breaks
                 && breaks.take(&pace).await
             {

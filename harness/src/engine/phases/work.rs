@@ -28,6 +28,8 @@ use tokio::time::Instant;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long healing may take if the run ends early.
 const EARLY_HEAL_LIMIT: Duration = Duration::from_secs(3);
+/// The same if the cluster is to be asked afterwards, for which its nodes must be back.
+const INQUIRY_HEAL_LIMIT: Duration = Duration::from_secs(15);
 /// How long healing may take at the planned end of the run, apart from slow restarts. The nemesis needs
 /// less, because each of its steps has a limit.
 const HEAL_LIMIT: Duration = Nemesis::LONGEST_STOP.saturating_add(Duration::from_secs(5));
@@ -72,7 +74,15 @@ pub(in crate::engine) async fn work(
     if ending == EndReason::Interrupted {
         run.emit(Event::Stopping);
     }
-    let limit = if ending == EndReason::Complete { heal_limit(run) } else { EARLY_HEAL_LIMIT };
+    let has_failed_key = run.nemesis_hooks.inquirer().is_some_and(|asker| asker.has_failed_key());
+    if ending == EndReason::Violated && has_failed_key {
+        ending = EndReason::WrongAnswer;
+    }
+    let limit = match ending {
+        EndReason::Complete => heal_limit(run),
+        EndReason::WrongAnswer => INQUIRY_HEAL_LIMIT,
+        _ => EARLY_HEAL_LIMIT,
+    };
     let interrupted = run.signals.reached(1);
     let played = tokio::select! {
         played = tokio::time::timeout(limit, &mut nemesis) => played,
@@ -82,7 +92,7 @@ pub(in crate::engine) async fn work(
             let _ = nemesis.await;
             return Ok((EndReason::Stuck, None));
         }
-        () = interrupted, if ending == EndReason::Complete => {
+        () = interrupted, if limit > EARLY_HEAL_LIMIT => {
             ending = EndReason::Interrupted;
             run.emit(Event::Stopping);
             tokio::time::timeout(EARLY_HEAL_LIMIT, &mut nemesis).await
@@ -141,6 +151,9 @@ fn spawn_workers(
         for node in run.deployment.serving(run.nodes.clone()) {
             workers.spawn(Arc::clone(&inspector).read_at(node, stopped.clone()));
         }
+    }
+    if let Some(inquirer) = run.nemesis_hooks.inquirer() {
+        workers.spawn(inquirer.run(stopped.clone()));
     }
     if plan.has_brief_rounds() && run.workload.is_key_value() && plan.tuning().follows_handovers {
         let context = WorkerContext { deadline: plan.attempt, ..run.worker_context.clone() };
@@ -222,6 +235,7 @@ async fn await_end(
     let mut watch_revisions = std::pin::pin!(fail_fast::watch_revisions(run.revisions.clone()));
     let fail_fast = run.options.fail_fast;
     let mut watches_history = fail_fast && run.load.has_history();
+    let can_ask = run.nemesis_hooks.inquirer().is_some();
     let broken_assertion = Arc::clone(&run.collector).violation();
     let leak = run.audits.leak();
     let not_a_client = run.notes.not_a_client();
@@ -242,6 +256,7 @@ async fn await_end(
             () = &mut watch_revisions, if fail_fast => return Ok(EndReason::Violated),
             () = &mut broken_assertion, if fail_fast => return Ok(EndReason::Violated),
             seen = &mut watch_history, if watches_history => match seen {
+                WatchResult::Violation if can_ask => return Ok(EndReason::WrongAnswer),
                 WatchResult::Violation => return Ok(EndReason::Violated),
                 WatchResult::Unavailable(why) => {
                     watches_history = false;

@@ -4,6 +4,7 @@ mod api;
 mod coverage;
 mod damage;
 mod explanations;
+mod inquiries;
 mod recovery;
 mod replicas;
 mod runs;

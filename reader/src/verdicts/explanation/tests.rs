@@ -248,64 +248,31 @@ fn times_replace_the_cases_of_a_proof() {
     );
 }
 
+/// Records that the operations from the third on were the last inquiry.
+fn asked(mut input: CheckInput) -> CheckInput {
+    let what = Observed::Asked { from: Nanos(20_000_000), is_final: true };
+    input.observations.push(Observation { time: Nanos(40_000_000), what });
+    input
+}
+
 #[test]
-fn a_write_is_lost_only_if_it_never_shows_again_and_no_node_has_it() {
-    let lost = "The acknowledged write of 2 is lost: n2 returned 1 for k7";
-    let stale = "n2 returned 1 for k7 after 2 had been acknowledged";
-    for (later, headline) in [
-        ("; n1:read null 1", lost),
-        ("; n1:read null 1; write 3; read null 3", lost),
-        ("", stale),
-        ("; read null 1; write 3; n1:read null 3", stale),
-        ("; n1:read null 1; read null 2", stale),
-        ("; write 1; n1:read null 1", stale),
-        ("; n1:read null 1; cas [1,5] mismatch [1,5]", stale),
-        ("; n1:read null 1; write 3; cas [1,5] mismatch [1,5]", lost),
-    ] {
-        let document = judged("kv", &format!("write 1; write 2; read null 1{later}"), &[]);
-        assert_eq!(super::headline(&document), headline, "{later}");
-        assert_eq!(document.checks[0].advice().is_none(), headline == lost, "{later}: the advice");
-        assert_eq!(document.checks[0].hints, [""; 0]);
-    }
-    let polls = [(0, "n1", "leader", 1), (17, "n2", "leader", 2)];
-    assert_eq!(
-        explain("kv", "write 1; write 2; n2:write@other 3; read null 1", &polls).headline,
-        lost
-    );
-    let untested = explain("kv", "write 1; write 2; read null 1", &polls);
-    assert!(untested.headline == stale && untested.reasons.concat().contains("may be lost"));
-    let at_follower = explain("kv", "write 1; write 2; n3:read null 1", &polls);
-    assert!(!at_follower.reasons.concat().contains("lost"));
+fn a_write_is_called_lost_only_if_the_cluster_was_asked() {
+    let unasked = || input("kv", "write 1; write 2; read null 1; n1:read null 1", &[]);
+    let lost = judge(&asked(unasked()), &CheckOptions::default()).unwrap().0;
+    assert_eq!(super::headline(&lost), "The acknowledged write of 2 is lost: n2 returned 1 for k7");
+    assert!(lost.checks[0].advice().is_none());
+    let missed = judge(&unasked(), &CheckOptions::default()).unwrap().0;
+    assert_eq!(super::headline(&missed), "n2 returned 1 for k7 after 2 had been acknowledged");
 }
 
 #[test]
 fn a_node_that_stays_down_may_hold_a_missed_write() {
     for (crash_ms, expected) in [(17, "missed-write"), (50, "lost-write")] {
-        let mut input = input("kv", "write 1; write 2; read null 1; n1:read null 1", &[]);
+        let mut input = asked(input("kv", "write 1; write 2; read null 1; n1:read null 1", &[]));
         let exit = json!({"time": crash_ms * 1_000_000, "type": "exit", "node": "n3", "status": "exit code 1", "cause": "unexplained"});
         input.observations.push(serde_json::from_value(exit).unwrap());
         let document = judge(&input, &CheckOptions::default()).unwrap().0;
         assert_eq!(document.checks[0].failures()[0].signature.kind.to_string(), expected);
-    }
-}
-
-#[test]
-fn stale_reads_excuse_only_the_reads_of_their_own_node() {
-    let stale = "write@x 1; read@x null; read@x null 1";
-    let stale_at_work = "write@x 1; n2:write@y 9; read@x null; read@x null 1";
-    let both = &["stale-read", "missed-write"][..];
-    for (start, rest, expected) in [
-        (stale, "n2:write@y 4; read null 2", &["stale-read"][..]),
-        (stale, "read null 2; n1:read null 2", &["stale-read", "lost-write"]),
-        (stale, "n2:cas [2,5]", both),
-        (stale, "write@x 4; read@x null 4; read null 2; read null 2", &["stale-read"]),
-        (stale_at_work, "write@y 4; n1:read null 2", both),
-    ] {
-        let document = judged("kv", &format!("{start}; write 2; write 3; {rest}"), &[]);
-        let mut found = document.checks[0].failures();
-        found.sort_by_key(|failure| failure.time);
-        let kinds = Vec::from_iter(found.iter().map(|failure| failure.signature.kind.to_string()));
-        assert_eq!(kinds, expected, "{rest}");
     }
 }
 

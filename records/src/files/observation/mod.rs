@@ -300,6 +300,13 @@ pub enum Observed {
         /// The repeats of the whole work.
         counts: RepeatCounts,
     },
+    /// The healed cluster was asked for resting keys, through every node that serves. No fault came in between.
+    Asked {
+        /// When the first read began. The last one has ended by the time of the observation.
+        from: Nanos,
+        /// Whether the clients had stopped, and every key of the final reads got an answer.
+        is_final: bool,
+    },
     /// A remark for the reader of the report, such as a warning. No code decides by its text.
     Note {
         /// The text of the note.

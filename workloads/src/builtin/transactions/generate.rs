@@ -20,7 +20,9 @@ const MOST_WRITES_LOG2: u64 = 6;
 /// With [`Generator::follow_writes`], one in so many transactions of a reader is an ordinary one.
 const ORDINARY_READ_ODDS: u64 = 4;
 /// How many keys a final read covers.
-const KEYS_PER_FINAL_READ: usize = 16;
+const KEYS_PER_FINAL_READ: u64 = 16;
+/// How many such reads of the latest keys are made after a recovery.
+const LATEST_READS: u64 = 2;
 /// How many keys of `long-fork` are read together.
 const GROUP_SIZE: u64 = 4;
 
@@ -39,8 +41,23 @@ fn read(key: u64) -> Value {
 
 /// Returns reads of all keys of the work phase below `end`.
 fn read_all(end: u64) -> Vec<Invocation> {
-    let reads: Vec<Value> = (FIRST_KEY..end).map(read).collect();
-    reads.chunks(KEYS_PER_FINAL_READ).map(|steps| transaction(steps.to_vec())).collect()
+    (0..read_count(end)).map(|number| numbered_read(number, end)).collect()
+}
+
+/// Returns the last reads of [`read_all`], and an earlier one that `draw` chooses.
+fn read_sample(end: u64, draw: u64) -> Vec<Invocation> {
+    let earlier = read_count(end).saturating_sub(LATEST_READS);
+    let numbers = (earlier..read_count(end)).rev().chain(draw.checked_rem(earlier));
+    numbers.map(|number| numbered_read(number, end)).collect()
+}
+
+fn read_count(end: u64) -> u64 {
+    (end - FIRST_KEY).div_ceil(KEYS_PER_FINAL_READ)
+}
+
+fn numbered_read(number: u64, end: u64) -> Invocation {
+    let first = FIRST_KEY + number * KEYS_PER_FINAL_READ;
+    transaction((first..end.min(first + KEYS_PER_FINAL_READ)).map(read).collect())
 }
 
 /// Returns two transactions on the node's own key: one that writes it with the micro-operation
@@ -178,6 +195,10 @@ impl Generator for MixedTransactions {
         self.last_written.get_or_insert_default();
     }
 
+    fn sample_reads(&self, draw: u64) -> Vec<Invocation> {
+        read_sample(self.next_key, draw)
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
         read_all(self.next_key)
     }
@@ -212,6 +233,10 @@ impl Generator for LongForkTransactions {
         transaction(
             (0..GROUP_SIZE).map(|step| read(first + (offset + step) % GROUP_SIZE)).collect(),
         )
+    }
+
+    fn sample_reads(&self, draw: u64) -> Vec<Invocation> {
+        read_sample(FIRST_KEY + self.written, draw)
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -11,7 +11,7 @@ use records::values::text::label;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use workloads::api::Difference;
-use workloads::{AnomalySummary, JudgeOptions, Rule, Workload};
+use workloads::{AnomalySummary, JudgeOptions, Object, Rule, Workload};
 
 /// One occurrence of a failure.
 pub(super) struct Occurrence {
@@ -40,7 +40,7 @@ impl Occurrence {
 
     pub(super) fn of_kind(kind: AnswerKind) -> Self {
         let (kind, may_follow_from_loss) = match kind {
-            AnswerKind::LostWrite(_) => (FailureKind::LOST_WRITE, false),
+            AnswerKind::LostWrite => (FailureKind::LOST_WRITE, false),
             AnswerKind::MissedWrite => (FailureKind::MissedWrite, true),
             AnswerKind::StaleRead { is_proven } => (FailureKind::StaleRead, !is_proven),
             AnswerKind::AppliedTwice => (FailureKind::AppliedTwice, false),
@@ -105,13 +105,22 @@ impl Occurrence {
     }
 }
 
-/// Notes in each occurrence of a loss whether all signs of a loss in the `answers` came after a crash.
-pub(super) fn note_crashes(occurrences: &mut [Occurrence], answers: &[WrongAnswer<'_>]) {
+/// Adds what holds for all `answers` of a kind: that a loss came after a crash, or that no resting key is lost.
+pub(super) fn note_evidence(
+    occurrences: &mut [Occurrence],
+    answers: &[WrongAnswer<'_>],
+    object: Object,
+) {
     let follows_crash =
         answers.iter().filter_map(|answer| answer.follows_crash).reduce(|a, b| a && b);
+    let mut missed = answers.iter().filter(|answer| answer.kind == AnswerKind::MissedWrite);
+    let has_all_resting_keys = missed.all(|answer| answer.has_all_resting_keys);
     for Occurrence { failure, .. } in occurrences {
-        if failure.gravity == Gravity::DataLoss {
+        // A sum does not show which add is lost.
+        if failure.gravity == Gravity::DataLoss && object != Object::Counter {
             failure.follows_crash = follows_crash;
+        } else if failure.signature.kind == FailureKind::MissedWrite {
+            failure.has_all_resting_keys = has_all_resting_keys;
         }
     }
 }

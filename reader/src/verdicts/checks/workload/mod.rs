@@ -105,10 +105,7 @@ fn classify(
         }
     }
     occurrences.append(&mut unproven);
-    // A sum does not show which add is lost.
-    if object != workloads::Object::Counter {
-        failures::note_crashes(&mut occurrences, &answers);
-    }
+    failures::note_evidence(&mut occurrences, &answers, object);
     failures::record(check, occurrences, &mut advice);
     explain(check, &Recording { advice: &advice, answers: &answers, ..recording });
     answers.iter().any(|answer| answer.is_loss() || answer.kind == AnswerKind::MissedWrite)

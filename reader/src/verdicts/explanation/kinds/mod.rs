@@ -18,11 +18,11 @@ use workloads::{Culprit, Object};
 /// What is wrong with an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AnswerKind {
-    /// The answer lacks a change that stayed away. The clause gives the evidence.
-    LostWrite(&'static str),
-    /// The answer lacks a change that may be lost.
+    /// The answer lacks a change that stayed away when the healed cluster was asked.
+    LostWrite,
+    /// The answer lacks a change that the cluster could not be asked for.
     MissedWrite,
-    /// The answer lacks a change. It is proven not to be lost if it showed again; otherwise nothing points to a loss.
+    /// The answer lacks a change that showed again. If that is not proven, the cluster has at least lost no resting key.
     StaleRead {
         is_proven: bool,
     },
@@ -39,7 +39,9 @@ pub(crate) struct WrongAnswer<'a> {
     pub(crate) missed: Option<&'a Operation>,
     /// Whether the healed cluster gave this answer when it was asked, and so showed that the change is lost.
     pub(crate) shows_loss: bool,
-    /// Whether a fault had ended processes since that change was made. `None` if nothing points to its loss.
+    /// For a missed write, whether the healed cluster had all resting keys at the end.
+    pub(crate) has_all_resting_keys: bool,
+    /// Whether a fault had ended processes since that change was made. `None` unless it is lost.
     pub(crate) follows_crash: Option<bool>,
 }
 
@@ -88,7 +90,7 @@ pub(crate) fn wrong_answers<'a>(
 
 impl WrongAnswer<'_> {
     pub(crate) fn is_loss(&self) -> bool {
-        matches!(self.kind, AnswerKind::LostWrite(_))
+        self.kind == AnswerKind::LostWrite
     }
 
     /// Finds the first wrong answer of a counterexample in the result of [`wrong_answers`].
@@ -103,11 +105,14 @@ impl WrongAnswer<'_> {
     /// Says what is known about a loss.
     pub(super) fn remark(&self) -> Option<String> {
         match self.kind {
-            AnswerKind::LostWrite(evidence) => {
-                Some(format!("{evidence}, and the change never showed again."))
+            AnswerKind::LostWrite => {
+                Some("The change stayed away when the healed cluster was asked.".to_owned())
+            }
+            AnswerKind::StaleRead { is_proven: true } => {
+                Some("The change showed again later, so it is not lost.".to_owned())
             }
             AnswerKind::MissedWrite => {
-                Some("The change never showed again, so it may be lost.".to_owned())
+                Some("No later answer tells whether the change is lost.".to_owned())
             }
             _ => None,
         }

@@ -6,18 +6,21 @@
 
 use super::super::proof::{answer, has_failed, observed, written};
 use super::{AnswerKind, WrongAnswer};
-use history::{Operation, Outcome};
+use crate::verdicts::evidence::facts::completed;
+use history::{NodeId, Operation, Outcome};
 use serde_json::Value;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::rc::Rc;
 
 /// The maximum number of a set's elements times its reads. Further elements are not examined.
 const SET_LIMIT: usize = 2_000_000;
 
 /// Values that become known over time, folded so that any prefix can be looked up.
-pub(super) struct Timeline<T>(Vec<(u64, T)>);
+struct Timeline<T>(Vec<(u64, T)>);
 
 impl<T: Copy> Timeline<T> {
-    pub(super) fn new(values: impl IntoIterator<Item = (u64, T)>, fold: fn(T, T) -> T) -> Self {
+    fn new(values: impl IntoIterator<Item = (u64, T)>, fold: fn(T, T) -> T) -> Self {
         let mut values = Vec::from_iter(values);
         values.sort_by_key(|(time, _)| *time);
         for place in 1..values.len() {
@@ -26,7 +29,7 @@ impl<T: Copy> Timeline<T> {
         Self(values)
     }
 
-    pub(super) fn before(&self, time: u64) -> Option<T> {
+    fn before(&self, time: u64) -> Option<T> {
         let known = &self.0[..self.0.partition_point(|(at, _)| *at < time)];
         known.last().map(|(_, value)| *value)
     }
@@ -38,9 +41,9 @@ impl<T: Copy> Timeline<T> {
 
 /// An operation that wrote or found a value, with the period in which that value was written.
 #[derive(Clone, Copy)]
-pub(super) struct Sighting<'a> {
-    pub(super) operation: &'a Operation,
-    pub(super) earliest: u64,
+struct Sighting<'a> {
+    operation: &'a Operation,
+    earliest: u64,
     latest: u64,
 }
 
@@ -53,18 +56,39 @@ impl Sighting<'_> {
 
 /// A change, with the answers that lack it.
 pub(super) struct MissedChange<'a> {
-    /// The operation that last made or showed the change before it was missed.
-    pub(super) last_seen: &'a Operation,
     /// The earliest time at which the change can have been made.
     pub(super) made: u64,
-    pub(super) misses: Vec<&'a Operation>,
-    /// Whether the change showed again after these misses.
-    pub(super) has_returned: bool,
+    /// The misses, sorted by their starts.
+    pub(super) misses: Vec<Miss<'a>>,
+    /// All answered reads of the register, the element or the counter, sorted by their starts.
+    pub(super) reads: Rc<[&'a Operation]>,
+    pub(super) last_showings: Showings,
     /// Whether real time does not show which value is the older one. The earlier answer may be the wrong one then.
     pub(super) is_ambiguous: bool,
+    /// Whether the write of the older value was in flight until after the change, and so may have been applied again.
+    pub(super) may_be_undone_by_repeat: bool,
     /// Whether a failed write explains the first miss, if it took effect.
     follows_refusal: bool,
 }
+
+impl MissedChange<'_> {
+    /// Returns whether the node of `miss` showed the change afterwards.
+    pub(super) fn shows_again_at_node(&self, miss: &Operation) -> bool {
+        self.last_showings.get(&miss.node).is_some_and(|start| *start > end(miss))
+    }
+}
+
+/// An answer that lacks a change.
+pub(super) struct Miss<'a> {
+    pub(super) operation: &'a Operation,
+    /// The operation that last made or showed the change before.
+    pub(super) last_seen: &'a Operation,
+    /// Whether the change showed again afterwards.
+    pub(super) has_returned: bool,
+}
+
+/// For each node, when the last operation began that showed a change, or a value that descends from it.
+pub(super) type Showings = BTreeMap<Option<NodeId>, u64>;
 
 /// What the keys that were scanned have shown.
 #[derive(Default)]
@@ -72,8 +96,6 @@ pub(super) struct Scan<'a> {
     pub(super) missed: Vec<MissedChange<'a>>,
     /// The wrong answers whose kind needs no further evidence.
     pub(super) classified: Vec<WrongAnswer<'a>>,
-    /// The answers that missed nothing.
-    pub(super) fresh: Vec<Sighting<'a>>,
 }
 
 /// An operation, with the value that it writes or has found.
@@ -157,8 +179,9 @@ impl<'a> Scan<'a> {
             reads.iter().map(|read| (u64::MAX - read.start, surplus(read))),
             i128::max,
         );
+        let reads: Rc<[_]> = reads.into();
         let mut missed = BTreeMap::new();
-        for read in reads {
+        for &read in reads.iter() {
             let owed = surpluses.before(read.start).unwrap_or(0).max(0);
             let least = acknowledged.before(read.start).unwrap_or(0) + owed;
             if shown(read) > possible.by_end_of(read).unwrap_or(0) {
@@ -168,19 +191,20 @@ impl<'a> Scan<'a> {
             {
                 let has_returned = later_surpluses.before(u64::MAX - end(read)) >= Some(owed);
                 let change = MissedChange {
-                    last_seen,
                     made: last_seen.start,
                     misses: Vec::new(),
-                    has_returned,
+                    reads: Rc::clone(&reads),
+                    last_showings: Showings::new(),
                     is_ambiguous: false,
+                    may_be_undone_by_repeat: false,
                     follows_refusal: false,
                 };
                 // A loss makes all later sums wrong, whereas each stale read stands alone.
-                missed
-                    .entry(has_returned.then_some(read.index))
-                    .or_insert(change)
-                    .misses
-                    .push(read);
+                let change = missed.entry(has_returned.then_some(read.index)).or_insert(change);
+                change.misses.push(Miss { operation: read, last_seen, has_returned });
+                if has_returned {
+                    change.last_showings.insert(read.node, u64::MAX);
+                }
             }
         }
         self.missed.extend(missed.into_values());
@@ -192,10 +216,11 @@ impl<'a> Scan<'a> {
         if self.classified.iter().all(|answer| answer.kind != AnswerKind::RefusedChange) {
             return;
         }
-        let explained =
-            self.missed.extract_if(.., |change| change.follows_refusal && !change.has_returned);
+        let explained = self.missed.extract_if(.., |change| {
+            change.follows_refusal && !change.misses.iter().any(|miss| miss.has_returned)
+        });
         for miss in Vec::from_iter(explained.flat_map(|change| change.misses)) {
-            self.classify(miss, AnswerKind::RefusedChange);
+            self.classify(miss.operation, AnswerKind::RefusedChange);
         }
     }
 
@@ -205,6 +230,7 @@ impl<'a> Scan<'a> {
             kind,
             missed: None,
             shows_loss: false,
+            has_all_resting_keys: false,
             follows_crash: None,
         });
     }
@@ -244,7 +270,7 @@ impl<'a> Scan<'a> {
         sources: &Sources<'_>,
         known_miss: Option<&Operation>,
     ) {
-        let newest = newest_values(writes, found);
+        let newest = newest_values(writes, found, sources);
         let missed_by = |read: &Sighting<'_>| {
             let is_known = known_miss.is_some_and(|miss| miss.index == read.operation.index);
             newest
@@ -252,9 +278,11 @@ impl<'a> Scan<'a> {
                 .filter(|change| is_known || read.is_older_than(change))
         };
         let fresh = Vec::from_iter(found.iter().copied().filter(|read| missed_by(read).is_none()));
-        let returns = Returns::new(found, &fresh);
         let values: HashMap<u64, &Value> =
             reads.iter().map(|(read, value)| (read.index, *value)).collect();
+        let returns = Returns::new(found, &fresh, &values, sources);
+        let plain_reads = found.iter().map(|read| read.operation).filter(|read| read.f == "read");
+        let plain_reads: Rc<[_]> = plain_reads.collect();
         let mut missed = BTreeMap::new();
         for sighting in found {
             let Some(change) = missed_by(sighting) else { continue };
@@ -271,30 +299,46 @@ impl<'a> Scan<'a> {
             }
             let is_back = returns.shows_again(change, read)
                 || old.is_some_and(|old| is_refuted(old, read, writes));
-            let change = MissedChange {
-                last_seen: change.operation,
+            let repeated = old.and_then(|old| sources.only_writes.get(old));
+            let given_up = repeated.and_then(|write| completed(write));
+            let new_change = || MissedChange {
                 made: change.earliest,
                 misses: Vec::new(),
-                has_returned: is_back && !is_ambiguous,
+                reads: Rc::clone(&plain_reads),
+                last_showings: returns
+                    .last_showings
+                    .get(&change.latest)
+                    .cloned()
+                    .unwrap_or_default(),
                 is_ambiguous,
+                may_be_undone_by_repeat: given_up.is_some_and(|time| time.0 > change.latest),
                 follows_refusal: old.and_then(|old| sources.last_refusal(read, old))
                     >= Some(change.earliest),
             };
-            let group = (change.last_seen.index, change.has_returned, is_ambiguous);
-            missed.entry(group).or_insert(change).misses.push(read);
+            let has_returned = is_back && !is_ambiguous;
+            let miss = Miss { operation: read, last_seen: change.operation, has_returned };
+            missed
+                .entry((change.earliest, is_ambiguous))
+                .or_insert_with(new_change)
+                .misses
+                .push(miss);
         }
         self.missed.extend(missed.into_values());
-        self.fresh.extend(fresh.into_iter().filter(|read| read.earliest > 0));
     }
 }
 
 /// Returns, for any time, the last sighting of the newest value that was known by then.
-fn newest_values<'a>(writes: &[Access<'a>], found: &[Sighting<'a>]) -> Timeline<Sighting<'a>> {
+fn newest_values<'a>(
+    writes: &[Access<'a>],
+    found: &[Sighting<'a>],
+    sources: &Sources<'_>,
+) -> Timeline<Sighting<'a>> {
     let acknowledged = writes.iter().filter(|(write, _)| answer(write).is_some());
-    let made = acknowledged.map(|&(operation, _)| Sighting {
-        operation,
-        earliest: operation.start,
-        latest: end(operation),
+    let made = acknowledged.map(|&(operation, value)| {
+        let own = Sighting { operation, earliest: operation.start, latest: end(operation) };
+        // The reads of a value must have the same period as its only write.
+        let is_only = sources.only_writes.contains_key(value);
+        sources.sighting(operation, value).filter(|_| is_only).unwrap_or(own)
     });
     let all = made.chain(found.iter().copied()).map(|sighting| (end(sighting.operation), sighting));
     Timeline::new(all, |a, b| {
@@ -306,6 +350,8 @@ fn newest_values<'a>(writes: &[Access<'a>], found: &[Sighting<'a>]) -> Timeline<
 struct Sources<'a> {
     /// For each value, the period of the writes that had begun by a time.
     periods: HashMap<&'a Value, Timeline<(u64, u64)>>,
+    /// The write of each value that only one write can have stored.
+    only_writes: HashMap<&'a Value, &'a Operation>,
     /// For each value, the last end of the failed writes that had begun by a time.
     refusals: HashMap<&'a Value, Timeline<u64>>,
 }
@@ -327,8 +373,13 @@ impl<'a> Sources<'a> {
                 *latest = end(read).max(*earliest).min(*latest);
             }
         }
+        let is_only =
+            |(write, value): &&Access<'a>| !has_failed(write) && periods[value].len() == 1;
+        let only_writes = writes.iter().filter(is_only).map(|&(write, value)| (value, write));
+        let only_writes = only_writes.collect();
         let widen = |a: (u64, u64), b: (u64, u64)| (a.0.min(b.0), a.1.max(b.1));
         Self {
+            only_writes,
             periods: periods
                 .into_iter()
                 .map(|(value, all)| (value, Timeline::new(all, widen)))
@@ -346,6 +397,13 @@ impl<'a> Sources<'a> {
         Some(Sighting { operation: read, earliest, latest })
     }
 
+    /// Returns the value that was replaced by `value`, with the end of its period, if only a compare-and-set can have done that.
+    fn predecessor(&self, value: &Value) -> Option<(&'a Value, u64)> {
+        let swap = *self.only_writes.get(value).filter(|write| write.f == "cas")?;
+        let expected = swap.input.get(0)?;
+        Some((expected, self.sighting(swap, expected)?.latest))
+    }
+
     fn last_refusal(&self, read: &Operation, value: &Value) -> Option<u64> {
         self.refusals.get(value)?.by_end_of(read)
     }
@@ -353,30 +411,42 @@ impl<'a> Sources<'a> {
 
 /// Knows what the reads of a register found after a miss.
 struct Returns {
-    /// The start of the last read of each value, by the period in which the value was written.
-    last_reads: HashMap<(u64, u64), u64>,
+    /// The showings of each value, by the end of the period in which it was written.
+    last_showings: HashMap<u64, Showings>,
     /// By when the oldest value of the fresh reads had been written. The time runs backwards.
     oldest_fresh: Timeline<u64>,
 }
 
 impl Returns {
-    /// The `reads` are sorted by their starts.
-    fn new(reads: &[Sighting<'_>], fresh: &[Sighting<'_>]) -> Self {
-        let backwards = fresh.iter().map(|read| (u64::MAX - read.operation.start, read.latest));
-        Self {
-            last_reads: reads
-                .iter()
-                .map(|read| ((read.earliest, read.latest), read.operation.start))
-                .collect(),
-            oldest_fresh: Timeline::new(backwards, u64::min),
+    /// The `reads` are sorted by their starts. `values` has what each has found, by its index.
+    fn new(
+        reads: &[Sighting<'_>],
+        fresh: &[Sighting<'_>],
+        values: &HashMap<u64, &Value>,
+        sources: &Sources<'_>,
+    ) -> Self {
+        let mut last_showings: HashMap<u64, Showings> = HashMap::new();
+        for read in reads.iter().rev() {
+            let Operation { index, node, start, .. } = *read.operation;
+            let mut shown = values.get(&index).map(|value| (*value, read.latest));
+            // A value also shows the values from which a chain of compare-and-sets has led to it.
+            while let Some((value, written)) = shown {
+                let Entry::Vacant(last) = last_showings.entry(written).or_default().entry(node)
+                else {
+                    break;
+                };
+                last.insert(start);
+                shown = sources.predecessor(value);
+            }
         }
+        let backwards = fresh.iter().map(|read| (u64::MAX - read.operation.start, read.latest));
+        Self { last_showings, oldest_fresh: Timeline::new(backwards, u64::min) }
     }
 
-    /// Returns whether a read after `miss` found the `change`, or another current value that is older than the miss.
+    /// Returns whether a read after `miss` showed the `change`, or another current value that is older than the miss.
     fn shows_again(&self, change: Sighting<'_>, miss: &Operation) -> bool {
-        self.last_reads
-            .get(&(change.earliest, change.latest))
-            .is_some_and(|start| *start > end(miss))
+        let showings = self.last_showings.get(&change.latest);
+        showings.is_some_and(|showings| showings.values().any(|start| *start > end(miss)))
             || self
                 .oldest_fresh
                 .before(u64::MAX - end(miss))

@@ -2,6 +2,8 @@
 
 use crate::verdicts::failures::failures;
 use crate::verdicts::judging::{CheckInput, CheckOptions, judge};
+use history::Nanos;
+use records::{Observation, Observed};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -13,7 +15,10 @@ const PARTITION: Range<u64> = 100..250;
 /// The step before which all nodes are killed.
 const OUTAGE: u64 = 400;
 const STEPS: u64 = 600;
-const KEYS: u64 = 8;
+/// So many keys are in use at a time. Every [`KEY_STEPS`] steps, one of them comes to rest.
+const ACTIVE_KEYS: u64 = 4;
+const KEY_STEPS: u64 = 10;
+const KEYS: u64 = STEPS / KEY_STEPS + ACTIVE_KEYS;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Bug {
@@ -38,24 +43,30 @@ fn read(workload: &str, log: &[(u64, Value)], key: u64) -> Value {
     }
 }
 
-/// Returns a history in which all keys stay busy until the end, so that losses are soon overwritten.
+/// Returns a history that ends with reads of every key through every node.
 fn history(workload: &str, bugs: &[Bug], seed: u64) -> String {
     let mut random = faults::Random::new(seed, 0);
     let mut text = format!("{}\n", json!({"history": 1, "workload": workload, "initial": null}));
     let has = |bug| bugs.contains(&bug);
     let mut log = Vec::new();
     let mut copied = 0;
-    for step in 0..STEPS {
+    for step in 0..STEPS + 3 * KEYS {
         if step == OUTAGE && has(Bug::ForgetsInOutage) {
             log.truncate(log.len() - 30);
         }
         if !PARTITION.contains(&step) {
             copied = log.len();
         }
-        let node = 1 + random.below(3);
-        let key = random.below(KEYS);
+        let (node, key, draw) = match step.checked_sub(STEPS) {
+            Some(read) => (1 + read % 3, read / 3, 0),
+            None => (
+                1 + random.below(3),
+                step / KEY_STEPS + random.below(ACTIVE_KEYS),
+                random.below(10),
+            ),
+        };
         let is_cut_off = node == 3 && PARTITION.contains(&step);
-        let (f, input) = match (workload, random.below(10)) {
+        let (f, input) = match (workload, draw) {
             (_, 0..6) => ("read", Value::Null),
             ("counter", _) => ("add", json!(1)),
             ("set", _) => ("add", json!(step)),
@@ -83,7 +94,8 @@ fn history(workload: &str, bugs: &[Bug], seed: u64) -> String {
     text
 }
 
-fn kinds(history: &str) -> String {
+/// Returns the kinds of the failures. `asked` has the inquiries, each with its steps and whether it is final.
+fn kinds(history: &str, asked: &[(Range<u64>, bool)]) -> String {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, history).unwrap();
     let options = CheckOptions::default();
@@ -96,6 +108,10 @@ fn kinds(history: &str) -> String {
             "in_effect": start, "healed": steps.end * STEP_NANOS - 1, "evidence": {}, "effective": true, "reason": ""});
         input.receipts.push(serde_json::from_value(receipt).unwrap());
     }
+    for (steps, is_final) in asked {
+        let what = Observed::Asked { from: Nanos(steps.start * STEP_NANOS), is_final: *is_final };
+        input.observations.push(Observation { time: Nanos(steps.end * STEP_NANOS - 1), what });
+    }
     let found = failures(&judge(&input, &options).unwrap().0);
     assert!(found.first().is_none_or(|gravest| gravest.violation == Some(0)), "{found:?}");
     let kinds =
@@ -103,12 +119,13 @@ fn kinds(history: &str) -> String {
     Vec::from_iter(kinds).join(" ")
 }
 
-/// `KIND_SEEDS=30` makes more runs. A few of their losses leave too little evidence, and are only `missed-write`.
+/// `KIND_SEEDS=30` makes more runs.
 #[test]
 fn each_bug_gives_its_own_kind_and_no_other() {
     use Bug::*;
     let seeds = std::env::var("KIND_SEEDS").map_or(2, |seeds| seeds.parse().unwrap());
     let all = &["kv", "set", "counter"][..];
+    let asked = [(STEPS..STEPS + 3 * KEYS, true)];
     let mut wrong = Vec::new();
     for (workloads, bugs, expected) in [
         (all, &[ReadsWhileCutOff][..], "stale-read"),
@@ -121,7 +138,8 @@ fn each_bug_gives_its_own_kind_and_no_other() {
         (&["counter"], &[AppliesTwice], "applied-twice"),
     ] {
         for workload in workloads {
-            let found = (0..seeds).map(|seed| (seed, kinds(&history(workload, bugs, seed))));
+            let found =
+                (0..seeds).map(|seed| (seed, kinds(&history(workload, bugs, seed), &asked)));
             let unexpected = found.filter(|(_, found)| found != expected);
             wrong.extend(
                 unexpected
@@ -132,26 +150,64 @@ fn each_bug_gives_its_own_kind_and_no_other() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-#[test]
-fn a_stale_read_does_not_cover_a_node_that_goes_back() {
-    for (first_reader, expected) in [(1, "missed-write stale-read"), (3, "stale-read")] {
-        let operations = [
-            (3, "write", "stale", Some(1)),
-            (2, "read", "stale", None),
-            (2, "read", "stale", Some(1)),
-            (3, "write", "gone", Some(2)),
-            (first_reader, "read", "gone", Some(2)),
-            (1, "read", "gone", None),
-            (1, "read", "gone", None),
-        ];
-        let mut text = format!("{}\n", json!({"history": 1, "workload": "kv", "initial": null}));
-        for (step, (node, f, key, value)) in (0_u64..).zip(operations) {
-            for (index, kind) in (2 * step..).zip(["invoke", "ok"]) {
-                let event = json!({"index": index, "time": index * STEP_NANOS, "process": node, "type": kind, "f": f,
-                    "key": key, "value": value, "node": format!("n{node}")});
-                text += &format!("{event}\n");
-            }
+/// Judges operations that follow each other after 300 ms, and that are written as `node function[@key] value`. A `?`
+/// after the value makes the outcome unknown. Brackets surround an inquiry, and braces the final one.
+fn kinds_of_script(script: &str) -> String {
+    const GAP: u64 = 30;
+    let mut text = format!("{}\n", json!({"history": 1, "workload": "kv", "initial": null}));
+    let mut asked: Vec<(Range<u64>, bool)> = Vec::new();
+    for (number, operation) in (0_u64..).zip(script.split("; ")) {
+        let step = STEPS + number * GAP;
+        if operation.starts_with(['(', '{']) {
+            asked.push((step..step, operation.starts_with('{')));
         }
-        assert_eq!(kinds(&text), expected);
+        if operation.ends_with([')', '}']) {
+            asked.last_mut().unwrap().0.end = step + GAP;
+        }
+        let words = Vec::from_iter(operation.trim_matches(['(', ')', '{', '}']).split(' '));
+        let (f, key) = words[1].split_once('@').unwrap_or((words[1], "k"));
+        let value: Value = serde_json::from_str(words[2].trim_end_matches('?')).unwrap();
+        let outcome = if words[2].ends_with('?') { "info" } else { "ok" };
+        for (half, kind) in (0..).zip(["invoke", outcome]) {
+            let event = json!({"index": 2 * number + half, "time": (step + half) * STEP_NANOS, "process": number,
+                "type": kind, "f": f, "key": key, "value": value, "node": words[0]});
+            text += &format!("{event}\n");
+        }
+    }
+    kinds(&text, &asked)
+}
+
+#[test]
+fn a_missed_change_has_the_kind_that_later_answers_show() {
+    let stale = "n1 write@x 7; n2 read@x null; n2 read@x 7";
+    for (later, expected) in [
+        ("n1 read 1", "missed-write"),
+        ("n1 read 2", "stale-read"),
+        ("n1 cas [2,3]?; n1 cas [3,4]?; n1 read 4", "stale-read"),
+        ("n1 cas [1,3]?; n1 read 3", "missed-write"),
+        ("(n1 read 1; n2 read 1; n1 read 1)", "lost-write"),
+        ("(n1 read 1; n2 read 1); n1 write 3", "missed-write"),
+        ("(n1 read 1; n2 read 1; n1 read 1); n1 read 2", "stale-read"),
+        // Only the copies of n1 and n2 have lost it.
+        ("(n1 read 1; n2 read 1; n1 read 1); n3 read 2", "lost-write"),
+        ("{n1 read 1; n2 read 1}", "lost-write"),
+        ("{n1 read 2; n2 read 1; n2 read 1}", "stale-read"),
+        ("n1 write 3; {n1 read 3}", "missed-write"),
+        (&format!("n1 write 3; {stale}"), "missed-write stale-read"),
+        (&format!("n1 write 3; {stale}; {{n1 read 3}}"), "stale-read"),
+        (&format!("n1 cas [1,3]; {stale}; {{n1 read 3}}"), "missed-write stale-read"),
+        (&format!("{stale}; {{n1 read 1}}"), "lost-write stale-read"),
+    ] {
+        let script = format!("n1 write 1; n1 write 2; n2 read 1; {later}");
+        assert_eq!(kinds_of_script(&script), expected, "{later}");
+    }
+}
+
+#[test]
+fn a_deletion_is_lost_only_if_the_key_stays() {
+    for (later, expected) in [("", "lost-write"), ("; n2 read null", "stale-read")] {
+        let script =
+            format!("n1 write 1; n1 delete null; (n2 read 1; n2 read 1; n2 read 1){later}");
+        assert_eq!(kinds_of_script(&script), expected, "{later}");
     }
 }

@@ -39,11 +39,14 @@ pub(super) fn add(recorded: &mut CheckInput, options: &CheckOptions) {
     }
 }
 
-/// Returns when the final reads began, if every fault had been healed by then.
+/// Returns when the final reads began, if every fault had been healed by then. In a run that `--fail-fast` has ended,
+/// they are the last inquiry.
 fn settled_since(recorded: &CheckInput) -> Option<Nanos> {
-    let final_reads = Observed::Phase { phase: Phase::FinalReads };
-    let from =
-        recorded.observations.iter().find(|observation| observation.what == final_reads)?.time;
+    let from = recorded.observations.iter().find_map(|observation| match observation.what {
+        Observed::Phase { phase: Phase::FinalReads } => Some(observation.time),
+        Observed::Asked { from, is_final: true } => Some(from),
+        _ => None,
+    })?;
     let injections =
         verdicts::evidence::injection::injections(&recorded.receipts, &recorded.history.nemesis);
     injections.iter().all(|fault| fault.end.is_some_and(|end| end <= from)).then_some(from)

@@ -1,0 +1,318 @@
+//! Asks the healed cluster for the keys that rest, so that a verdict need not guess what became of a change.
+//!
+//! An *inquiry* reads keys through every node that serves (`panel`), as ordinary operations of the history. It follows
+//! each recovery, and covers the keys that have changed since the last one, and a sample of the others. A key with a
+//! wrong answer (`watch`) is never written again, and is read until it is right or has stayed wrong for a while. An
+//! inquiry that no fault has interrupted is recorded, and the verdict calls a change lost only if one has missed it.
+//!
+//! Transactions are only read, because no single answer of theirs is wrong. Objects that promise less than
+//! linearizability may lag for any time, so only their final reads tell anything.
+
+mod panel;
+mod watch;
+
+use super::context::RunContext;
+use super::load::SharedGenerator;
+use super::worker::WorkerContext;
+use faults::Random;
+use history::{Event, Nanos, Process};
+use panel::Panel;
+use parking_lot::Mutex;
+use records::Observed;
+use records::recovery::RecoveryState;
+use runner::deployment::Deployment;
+use runner::recording::recorder::{Journal, RecordError};
+use serde_json::Value;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::{Arc, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::watch::{Receiver, Sender};
+use tokio::time::{Instant, sleep, timeout};
+use watch::AnswerWatch;
+use workloads::{Generator, Invocation};
+
+/// The reads of an inquiry take one of so many parts of the time since the last one, so that they cost few faults.
+const TIME_PARTS: u32 = 20;
+const SHORTEST_TIME: Duration = Duration::from_millis(25);
+const LONGEST_TIME: Duration = Duration::from_millis(400);
+/// The most keys of each sort in one inquiry: those that have changed, those that have failed, and the others.
+const CHANGED_KEYS: usize = 64;
+const FAILED_KEYS: usize = 8;
+const SAMPLED_KEYS: usize = 8;
+/// How long a key is read again while its answers are wrong.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// The same at the end of the run, where no later inquiry can show that the key was only late.
+const LAST_PATIENCE: Duration = Duration::from_secs(2);
+/// The same if some key has been late for longer than [`PATIENCE`].
+const LONGEST_PATIENCE: Duration = Duration::from_secs(10);
+/// The time between two reads of such a key.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// What may call for an inquiry.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Occasions {
+    /// How many faults have begun or ended.
+    fault_events: u64,
+    failed_keys: usize,
+}
+
+/// The keys whose answers have stayed wrong.
+#[derive(Default)]
+struct Absences {
+    /// When an inquiry first found each of them wrong.
+    since: BTreeMap<String, Instant>,
+    /// Whether one of them was right again later.
+    has_long_lag: bool,
+}
+
+impl Absences {
+    fn add(&mut self, keys: BTreeSet<String>, since: Instant) {
+        for key in keys {
+            self.since.entry(key).or_insert(since);
+        }
+    }
+
+    /// Takes the keys that are wrong now, and returns those that have not been so for `time`.
+    fn newer_than(&mut self, time: Duration, mut wrong: BTreeSet<String>) -> BTreeSet<String> {
+        self.has_long_lag |= self.since.keys().any(|key| !wrong.contains(key));
+        self.since.retain(|key, _| wrong.contains(key));
+        wrong.retain(|key| self.since.get(key).is_none_or(|since| since.elapsed() < time));
+        wrong
+    }
+}
+
+pub(super) struct Inquirer {
+    context: WorkerContext,
+    generator: SharedGenerator,
+    deployment: Deployment,
+    journal: Arc<Journal>,
+    /// `None` for transactions. The recorder locks this, so it must not be used while this is locked.
+    watch: Option<Arc<Mutex<AnswerWatch>>>,
+    occasions: Receiver<Occasions>,
+    /// The occasions as they were when the last inquiry that has ended began.
+    answered: Sender<Occasions>,
+    absences: Mutex<Absences>,
+    random: Mutex<Random>,
+}
+
+impl Inquirer {
+    /// Creates an inquirer that follows the history from now on. Returns `None` if the promise allows no inquiries.
+    pub(super) fn new(run: &RunContext<'_>, generator: &SharedGenerator) -> Option<Self> {
+        let consistency = run.plan.consistency.as_deref();
+        let is_linearizable = run.workload.check() == "linearizable"
+            && consistency.is_none_or(|model| model == "linearizable");
+        let watch = AnswerWatch::new(run.workload.properties().object).filter(|_| is_linearizable);
+        let has_transactions = run.workload.functions() == ["txn"];
+        if watch.is_none() && (!has_transactions || consistency == Some("eventual")) {
+            return None;
+        }
+        let watch = watch.map(|watch| Arc::new(Mutex::new(watch)));
+        let occasions = Sender::default();
+        let inquirer = Self {
+            context: run.worker_context.clone(),
+            generator: Arc::clone(generator),
+            deployment: run.deployment.clone(),
+            journal: Arc::clone(&run.journal),
+            watch: watch.clone(),
+            occasions: occasions.subscribe(),
+            answered: Sender::default(),
+            absences: Mutex::default(),
+            random: Mutex::new(Random::new(run.plan.seed.derive("inquiries"), 0)),
+        };
+        let generator = Arc::clone(generator);
+        let listener = move |event: &Event| follow(event, watch.as_deref(), &generator, &occasions);
+        run.worker_context.recorder.set_listener(Box::new(listener));
+        Some(inquirer)
+    }
+
+    /// Returns whether any answer was seen to be wrong.
+    pub(super) fn has_failed_key(&self) -> bool {
+        self.occasions.borrow().failed_keys > 0
+    }
+
+    /// Makes an inquiry whenever the cluster is healthy after a fault or a wrong answer, until `end` becomes true.
+    pub(super) async fn run(self: Arc<Self>, mut end: Receiver<bool>) -> Result<(), RecordError> {
+        let mut panel = Panel::new(self.context.clone());
+        let mut last = Instant::now();
+        loop {
+            let occasions = tokio::select! {
+                biased;
+                _ = end.wait_for(|ended| *ended) => return Ok(()),
+                occasions = self.next_occasion() => occasions,
+            };
+            let time = (last.elapsed() / TIME_PARTS).clamp(SHORTEST_TIME, LONGEST_TIME);
+            let may_go_on =
+                || !*end.borrow() && self.occasions.borrow().fault_events == occasions.fault_events;
+            self.ask(&mut panel, time, &may_go_on).await?;
+            last = Instant::now();
+            self.answered.send_replace(occasions);
+        }
+    }
+
+    async fn next_occasion(&self) -> Occasions {
+        let recovery = self.context.recorder.recovery();
+        let answered = *self.answered.borrow();
+        // The recorder holds the sender.
+        let _ = self.occasions.clone().wait_for(|now| *now != answered).await.is_ok();
+        if self.occasions.borrow().fault_events == answered.fault_events {
+            // A system may give wrong answers all the time.
+            sleep(PAUSE).await;
+        }
+        loop {
+            recovery.healthy().await;
+            let occasions = *self.occasions.borrow();
+            if recovery.state() == RecoveryState::Healthy {
+                return occasions;
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Waits until the cluster has been asked since the last fault. A node that hangs delays the next fault only briefly.
+    pub(super) async fn await_inquiry(&self) {
+        let fault_events = self.occasions.borrow().fault_events;
+        let mut answered = self.answered.subscribe();
+        let is_asked = |answered: &Occasions| answered.fault_events >= fault_events;
+        let is_late = timeout(LONGEST_TIME + PAUSE, answered.wait_for(is_asked)).await.is_err();
+        if is_late && self.has_failed_key() {
+            drop(timeout(PATIENCE * 2, answered.wait_for(is_asked)).await);
+        }
+    }
+
+    /// Reads the keys that are due for `time`, and the wrong ones for longer.
+    async fn ask(
+        &self,
+        panel: &mut Panel,
+        time: Duration,
+        may_go_on: &(dyn Fn() -> bool + Sync),
+    ) -> Result<(), RecordError> {
+        let from = self.context.recorder.now();
+        let start = Instant::now();
+        panel.begin(&self.deployment.serving(self.deployment.live()));
+        let mut asked = Vec::new();
+        for read in self.due_reads() {
+            if !may_go_on() || start.elapsed() > time {
+                break;
+            }
+            panel.read(&read).await?;
+            asked.extend(read.key);
+        }
+        self.insist(panel, FAILED_KEYS, PATIENCE, may_go_on).await?;
+        if !may_go_on() {
+            return Ok(());
+        }
+        self.generator().note_inquiry();
+        if let Some(watch) = &self.watch {
+            watch.lock().changed.retain(|key, changed| *changed >= from || !asked.contains(key));
+            self.journal.record(Observed::Asked { from, is_final: false });
+        }
+        Ok(())
+    }
+
+    /// Returns the reads of an inquiry. The sorts of keys take turns, because the time may not suffice for all.
+    fn due_reads(&self) -> Vec<Invocation> {
+        let mut random = self.random.lock();
+        let Some(watch) = &self.watch else { return self.generator().sample_reads(random.draw()) };
+        let mut watch = watch.lock();
+        let mut changed = Vec::from_iter(std::mem::take(&mut watch.changed));
+        changed.sort_by_key(|(_, time)| Reverse(*time));
+        changed.truncate(CHANGED_KEYS);
+        watch.changed.extend(changed.iter().cloned());
+        let mut turns = Vec::from_iter(changed.iter().map(|(key, _)| key).enumerate());
+        let failed = watch.failed.iter().rev().take(FAILED_KEYS);
+        let sampled = (0..SAMPLED_KEYS)
+            .filter_map(|_| watch.keys.get(random.below(watch.keys.len() as u64) as usize));
+        // One of each of these sorts follows every third key that has changed.
+        turns.extend((0..).step_by(3).zip(failed));
+        turns.extend((2..).step_by(3).zip(sampled));
+        turns.sort_by_key(|(turn, _)| *turn);
+        let mut reads = Vec::new();
+        for read in turns.into_iter().map(|(_, key)| read_of(key)) {
+            if !reads.contains(&read) {
+                reads.push(read);
+            }
+        }
+        reads
+    }
+
+    /// Reads the keys whose last answer was wrong, until some node is right or `patience` has passed. Reads at most
+    /// `most` keys, and none that has already been wrong for that long.
+    async fn insist(
+        &self,
+        panel: &mut Panel,
+        most: usize,
+        patience: Duration,
+        may_go_on: &(dyn Fn() -> bool + Sync),
+    ) -> Result<(), RecordError> {
+        let Some(watch) = &self.watch else { return Ok(()) };
+        let start = Instant::now();
+        let suspects = watch.lock().suspects.clone();
+        let mut suspects = self.absences.lock().newer_than(patience, suspects);
+        let mut turns = VecDeque::from_iter(suspects.iter().take(most).cloned());
+        while let Some(key) = turns.pop_front() {
+            if !may_go_on() {
+                return Ok(());
+            }
+            let began = self.context.recorder.now();
+            let is_last_turn = start.elapsed() >= patience;
+            panel.read(&read_of(&key)).await?;
+            if watch.lock().clear_if_right(&key, began) {
+                suspects.remove(&key);
+            } else if is_last_turn {
+                self.absences.lock().add(suspects, start);
+                break;
+            } else {
+                turns.push_back(key);
+                sleep(PAUSE / turns.len() as u32).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends the last inquiry, whose first part were the final reads since `from`.
+    pub(super) async fn conclude(
+        &self,
+        from: Nanos,
+        has_every_key: bool,
+    ) -> Result<(), RecordError> {
+        let mut panel = Panel::new(self.context.clone());
+        panel.begin(&self.deployment.serving(self.deployment.live()));
+        self.insist(&mut panel, usize::MAX, LAST_PATIENCE, &|| true).await?;
+        let has_long_lag = self.absences.lock().has_long_lag;
+        if has_long_lag {
+            self.insist(&mut panel, usize::MAX, LONGEST_PATIENCE, &|| true).await?;
+        }
+        drop(panel);
+        self.context.clients.close_idle();
+        self.journal.record(Observed::Asked { from, is_final: has_every_key });
+        Ok(())
+    }
+
+    fn generator(&self) -> MutexGuard<'_, Box<dyn Generator>> {
+        self.generator.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Takes the next event of the history, and retires its key if it is a wrong answer.
+fn follow(
+    event: &Event,
+    watch: Option<&Mutex<AnswerWatch>>,
+    generator: &SharedGenerator,
+    occasions: &Sender<Occasions>,
+) {
+    if event.process == Process::Nemesis {
+        return occasions.send_modify(|occasions| occasions.fault_events += 1);
+    }
+    let Some(mut watch) = watch.map(Mutex::lock) else { return };
+    if watch.add(event)
+        && let Some(key) = &event.key
+    {
+        generator.lock().unwrap_or_else(PoisonError::into_inner).retire(key);
+        occasions.send_modify(|occasions| occasions.failed_keys = watch.failed.len());
+    }
+}
+
+fn read_of(key: &str) -> Invocation {
+    Invocation::on_key("read", key, Value::Null)
+}

@@ -1,0 +1,109 @@
+//! Simulated runs that ask the cluster for their resting keys.
+
+use super::simulation::{Bug, Cluster, Reply, SimulatedRun, Simulation};
+use history::NodeId;
+use reader::verdicts::failures::failures;
+use records::values::exit::Exit;
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+const FLAGS: &str = "--keys 2 --faults partition,kill --time 12s";
+
+fn kinds(run: &SimulatedRun) -> String {
+    let found = failures(run.verdict());
+    let kinds = BTreeSet::from_iter(found.iter().map(|failure| failure.signature.kind.to_string()));
+    Vec::from_iter(kinds).join(" ")
+}
+
+/// Returns the periods of the inquiries, in nanoseconds.
+fn inquiries(run: &SimulatedRun) -> Vec<std::ops::Range<u64>> {
+    let lines = run.lines("cluster.jsonl");
+    let period = |line: &Value| Some(line["exact"]["from"].as_u64()?..line["time"].as_u64()?);
+    lines.iter().filter_map(period).collect()
+}
+
+#[test]
+fn after_each_recovery_resting_keys_are_read_through_every_node() {
+    let run = Simulation::default().run(&format!("{FLAGS} --seed 1")).expect(Exit::Valid);
+    let inquiries = inquiries(&run);
+    assert!(inquiries.len() >= 5, "{inquiries:?}");
+    let history = run.lines("history.jsonl");
+    let mut changes = BTreeMap::<&str, usize>::new();
+    for event in history.iter().filter(|event| event["type"] == "invoke" && event["f"] != "read") {
+        *changes.entry(event["key"].as_str().unwrap()).or_default() += 1;
+    }
+    let mut asked_in_work = BTreeSet::new();
+    for period in &inquiries[..inquiries.len() - 1] {
+        let mut readers = BTreeMap::<&str, BTreeSet<&str>>::new();
+        for event in
+            history.iter().filter(|event| period.contains(&event["time"].as_u64().unwrap()))
+        {
+            assert_ne!(event["process"], "nemesis", "a fault came during an inquiry");
+            if event["type"] == "invoke" && event["f"] == "read" {
+                let key = event["key"].as_str().unwrap();
+                readers.entry(key).or_default().insert(event["node"].as_str().unwrap_or_default());
+            }
+        }
+        readers.retain(|key, nodes| nodes.len() >= 3 && changes.get(key) == Some(&1));
+        asked_in_work.extend(readers.into_keys());
+    }
+    assert!(asked_in_work.len() >= 5, "{asked_in_work:?}");
+}
+
+#[test]
+fn a_loss_is_told_from_the_stale_reads_around_it() {
+    for (seed, loses, is_brief, expected) in [
+        (1, false, false, "stale-read"),
+        (2, false, true, "stale-read"),
+        (3, true, false, "lost-write stale-read"),
+        (4, true, false, "lost-write stale-read"),
+    ] {
+        let mut system = Simulation::default().replying(|_| Reply::Stale);
+        if loses {
+            system =
+                system.at(Duration::from_secs(5), |nodes| nodes.plant(Bug::LosesDataWithLeader));
+        }
+        if is_brief {
+            system = system.fail_fast();
+        }
+        let run = system.run(&format!("{FLAGS} --seed {seed}")).expect(Exit::Invalid);
+        assert_eq!(kinds(&run), expected, "seed {seed}");
+    }
+}
+
+#[test]
+fn nodes_that_all_lag_for_a_while_have_lost_nothing() {
+    let set_lagging = |is_lagging| {
+        move |nodes: &Cluster| {
+            (1..=3).for_each(|node| nodes.set_lagging(NodeId(node), is_lagging));
+        }
+    };
+    // The first lag outlasts the patience of an inquiry, and the second one outlasts the work.
+    let system = [(2, true), (5, false), (11, true), (17, false)]
+        .into_iter()
+        .fold(Simulation::default().replying(|_| Reply::Stale), |system, (time, is_lagging)| {
+            system.at(Duration::from_secs(time), set_lagging(is_lagging))
+        });
+    let run = system.run("--keys 2 --faults none --time 12s --seed 1").expect(Exit::Invalid);
+    assert_eq!(kinds(&run), "stale-read");
+}
+
+#[test]
+fn a_key_is_not_written_after_a_wrong_answer() {
+    let system = Simulation::default()
+        .at(Duration::from_secs(3), |nodes| nodes.set_lagging(NodeId(2), true))
+        .replying(|_| Reply::Stale);
+    let run = system.run("--keys 1 --faults none --time 8s --seed 1").expect(Exit::Invalid);
+    let history = run.lines("history.jsonl");
+    let violations = &run.check("linearizable").violations;
+    assert!(violations.len() > 3);
+    for violation in violations {
+        let key = violation.key.as_deref().unwrap();
+        let seen = violation.operations.iter().filter_map(|row| row.completed).max().unwrap();
+        let mut later = history.iter().filter(|event| event["time"].as_u64() > Some(seen.0));
+        let change = later
+            .find(|event| event["key"] == key && event["type"] == "invoke" && event["f"] != "read");
+        assert_eq!(change, None);
+    }
+}

@@ -1,0 +1,157 @@
+//! Sends a share of the writes to keys that then rest, so that nothing overwrites the evidence of a loss.
+//!
+//! A resting key is written once. Half of them get one more change later, which shows a store that brings old values
+//! back. The run reads the new keys after each recovery, so their share shrinks the longer it has not done so.
+
+use crate::generator::keys::ActiveKeys;
+use crate::generator::random::Random;
+use crate::{Completion, Invocation};
+use std::collections::HashSet;
+
+/// At least this many writes go to the active keys between two changes of resting keys.
+const SHORTEST_GAP: u64 = 3;
+/// The gap grows with the square of the changes since the last inquiry, in these units.
+const GAP_UNIT: u64 = 8;
+/// One in so many changes is the second change of a key.
+const SECOND_CHANGE_ONE_IN: u64 = 3;
+/// The final reads cover this many of the latest keys, and at most as many of the earlier ones.
+const FINAL_KEYS: usize = 100;
+/// The id of the random stream. The workers' streams have their numbers.
+const STREAM: u64 = u64::MAX;
+
+/// What takes the place of a write to an active key.
+pub(super) enum RestingChange {
+    First(String),
+    Second(String),
+}
+
+pub(super) struct RestingKeys {
+    draw: Random,
+    /// How many more writes go to the active keys.
+    gap: u64,
+    changes_since_inquiry: u64,
+    /// The keys whose first write is in flight.
+    opened: HashSet<String>,
+    /// The keys whose first write was acknowledged, in that order.
+    written: Vec<String>,
+    /// Those of them that may get a second change.
+    changeable: Vec<String>,
+}
+
+impl RestingKeys {
+    pub(super) fn new(seed: u64) -> Self {
+        Self {
+            draw: Random::new(seed, STREAM),
+            gap: 0,
+            changes_since_inquiry: 0,
+            opened: HashSet::new(),
+            written: Vec::new(),
+            changeable: Vec::new(),
+        }
+    }
+
+    /// Counts a write. Returns the change that takes its place, if one is due.
+    pub(super) fn divert_write(&mut self, keys: &mut ActiveKeys) -> Option<RestingChange> {
+        if self.gap > 0 {
+            self.gap -= 1;
+            return None;
+        }
+        self.changes_since_inquiry += 1;
+        self.gap = SHORTEST_GAP + (self.changes_since_inquiry / GAP_UNIT).pow(2);
+        if !self.changeable.is_empty() && self.draw.below(SECOND_CHANGE_ONE_IN) == 0 {
+            let place = self.draw.below(self.changeable.len() as u64) as usize;
+            return Some(RestingChange::Second(self.changeable.swap_remove(place)));
+        }
+        let key = keys.unused_key();
+        self.opened.insert(key.clone());
+        Some(RestingChange::First(key))
+    }
+
+    pub(super) fn complete(&mut self, invocation: &Invocation, completion: &Completion) {
+        let Some(key) = self.opened.take(invocation.key_text()) else { return };
+        if matches!(completion, Completion::Ok(_)) {
+            self.written.push(key.clone());
+            self.changeable.push(key);
+        }
+    }
+
+    pub(super) fn note_inquiry(&mut self) {
+        self.changes_since_inquiry = 0;
+        self.gap = self.gap.min(SHORTEST_GAP);
+    }
+
+    /// Keeps `key` from getting a second change.
+    pub(super) fn retire(&mut self, key: &str) {
+        self.changeable.retain(|other| other != key);
+    }
+
+    /// Returns the keys for the final reads: an even sample of the earlier ones, and then the latest.
+    pub(super) fn final_keys(&self) -> impl Iterator<Item = &String> {
+        let (earlier, latest) =
+            self.written.split_at(self.written.len().saturating_sub(FINAL_KEYS));
+        let step = earlier.len().div_ceil(FINAL_KEYS).max(1);
+        earlier.iter().step_by(step).chain(latest)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Caller, Generator, Settings};
+    use std::collections::BTreeMap;
+
+    /// Returns the generator of `kv` after `count` acknowledged operations, and the changes of each key in order.
+    fn play(
+        count: usize,
+        mut after: impl FnMut(usize, &mut dyn Generator, &Invocation),
+    ) -> (Box<dyn Generator>, BTreeMap<String, Vec<&'static str>>) {
+        let settings =
+            Settings { seed: 1, keys: 1, retire_operations: u64::MAX, retire_unknown: 10 };
+        let mut generator = crate::by_name("kv").unwrap().generator(&settings).unwrap();
+        generator.preserve_writes();
+        let caller = Caller { worker: 0, reads_only: false };
+        let mut changes = BTreeMap::<_, Vec<_>>::new();
+        for step in 0..count {
+            let invocation = generator.next(&caller);
+            generator.complete(&caller, &invocation, &Completion::Ok(invocation.value.clone()));
+            if invocation.f != "read" {
+                changes.entry(invocation.key_text().to_owned()).or_default().push(invocation.f);
+            }
+            after(step, &mut *generator, &invocation);
+        }
+        changes.retain(|key, _| !["k1", "k900001"].contains(&key.as_str()));
+        (generator, changes)
+    }
+
+    #[test]
+    fn a_resting_key_is_written_once_and_may_be_deleted() {
+        let (generator, changes) = play(20_000, |step, generator, _| {
+            if step % 200 == 0 {
+                generator.note_inquiry();
+            }
+        });
+        let count = |wanted: &[&str]| changes.values().filter(|made| *made == wanted).count();
+        let (written, deleted) = (count(&["write"]), count(&["write", "delete"]));
+        assert_eq!(written + deleted, changes.len());
+        assert!(written > 300 && deleted > 300, "{written} and {deleted}");
+        let final_reads = generator.final_reads().len();
+        assert!((FINAL_KEYS + 50..=2 * FINAL_KEYS + 2).contains(&final_reads), "{final_reads}");
+    }
+
+    #[test]
+    fn few_keys_rest_while_nobody_asks_for_them() {
+        let (_, changes) = play(20_000, |_, _, _| {});
+        assert!((40..120).contains(&changes.len()), "{}", changes.len());
+    }
+
+    #[test]
+    fn a_retired_key_is_never_changed_again() {
+        let (_, changes) = play(2_000, |_, generator, invocation| {
+            if invocation.f != "read" {
+                generator.retire(invocation.key_text());
+            }
+        });
+        assert!(changes.len() > 500);
+        assert!(changes.values().all(|made| made.len() == 1), "{changes:?}");
+    }
+}
