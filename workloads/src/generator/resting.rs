@@ -34,7 +34,7 @@ pub(super) struct RestingKeys {
     opened: HashSet<String>,
     /// The keys whose first write was acknowledged, in that order.
     written: Vec<String>,
-    /// Those of them that may get a second change.
+    /// Every second one of them, until it gets its second change.
     changeable: Vec<String>,
 }
 
@@ -71,7 +71,9 @@ impl RestingKeys {
         let Some(key) = self.opened.take(invocation.key_text()) else { return };
         if matches!(completion, Completion::Ok(_)) {
             self.written.push(key.clone());
-            self.changeable.push(key);
+            if self.written.len().is_multiple_of(2) {
+                self.changeable.push(key);
+            }
         }
     }
 

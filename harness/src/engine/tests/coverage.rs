@@ -32,11 +32,14 @@ fn only_an_outage_after_writes_of_the_work_tests_durability() {
 fn a_run_goes_on_until_a_kill_has_put_a_write_at_risk() {
     for seed in 1..=4 {
         let flags = format!("--nodes 1 --keys 1 --faults kill --min-time 1s --seed {seed}");
-        // What the first kill could lose is overwritten before anybody reads it.
+        // No key rests before the first kill, and what that could lose is overwritten before anybody reads it.
         let system = Simulation::of_file("durable = true").replying(|call| {
             let is_write = matches!(call.operation, KvOperation::Write { .. });
             let is_blind = call.heals == 1 && call.since_heal.as_secs() < 2;
-            if is_blind && !is_write { Reply::Refuse("rejected") } else { Reply::Serve }
+            let key = call.operation.key();
+            let is_resting = key != "k1" && key.len() < "k100".len() && call.heals == 0;
+            let is_refused = if is_write { is_resting } else { is_blind };
+            if is_refused { Reply::Refuse("rejected") } else { Reply::Serve }
         });
         let run = system.run(&flags).expect(Exit::Valid);
         assert!(run.lines("faults.jsonl").len() > 1, "seed {seed}");

@@ -1,6 +1,6 @@
 //! Simulated runs that ask the cluster for their resting keys.
 
-use super::simulation::{Bug, Cluster, Reply, SimulatedRun, Simulation};
+use super::simulation::{Cluster, Reply, SimulatedRun, Simulation};
 use history::NodeId;
 use reader::verdicts::failures::failures;
 use records::values::exit::Exit;
@@ -61,8 +61,7 @@ fn a_loss_is_told_from_the_stale_reads_around_it() {
     ] {
         let mut system = Simulation::default().replying(|_| Reply::Stale);
         if loses {
-            system =
-                system.at(Duration::from_secs(5), |nodes| nodes.plant(Bug::LosesDataWithLeader));
+            system = system.at(Duration::from_secs(5), Cluster::lose_data);
         }
         if is_brief {
             system = system.fail_fast();

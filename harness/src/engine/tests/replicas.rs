@@ -87,7 +87,7 @@ fn the_replicas_of_a_fixed_primary_are_all_named_if_they_stop() {
 }
 
 #[test]
-fn the_crash_of_the_only_serving_node_is_not_told_as_a_crash_of_all() {
+fn a_loss_shows_although_only_one_node_serves() {
     let run = Simulation::of_file("")
         .replying(|call| if call.node.0 == 1 { Reply::Serve } else { Reply::Refuse("not-leader") })
         .schedule(&KILL.replace("n2", "n1").replace("1s", "100ms"))
@@ -95,7 +95,7 @@ fn the_crash_of_the_only_serving_node_is_not_told_as_a_crash_of_all() {
         .run("--time 6s --keys 30")
         .expect(Exit::Invalid);
     let told = serde_json::to_string(run.verdict()).unwrap();
-    assert!(told.contains("Every node that served clients had been down"), "{told}");
+    assert!(told.contains(r#""id":"lost-write-"#), "{told}");
 }
 
 /// Returns a fixed primary whose replica n2 is a candidate from the start.

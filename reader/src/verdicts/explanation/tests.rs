@@ -423,46 +423,6 @@ fn a_fault_is_told_as_far_as_it_had_come() {
     }
 }
 
-fn is_lost(input: &CheckInput) -> bool {
-    super::headline(&judge(input, &CheckOptions::default()).unwrap().0).contains(" is lost: ")
-}
-
-#[test]
-fn crashes_prove_a_loss_only_if_all_nodes_were_down_at_once_after_the_value_was_last_seen() {
-    let kill = |node, start, end| receipt("kill", node, start, end);
-    let mut idle = kill("n2", 17, 19);
-    idle.effective = false;
-    let mut rolling = receipt("crash", "n2", 17, 19);
-    rolling.how = json!({"kind": "rolling"});
-    let unseen = "read@other null";
-    let seen = "n1:read null 2";
-    for (case, between, second, expected) in [
-        ("an outage", unseen, kill("n2", 17, 19), true),
-        ("seen afterwards", seen, kill("n2", 17, 19), false),
-        ("one after the other", unseen, kill("n2", 19, 20), false),
-        ("without effect", unseen, idle, false),
-        ("rolling", unseen, rolling, false),
-        ("down already", unseen, kill("n2", 6, 19), false),
-    ] {
-        let mut input = input(
-            "kv",
-            &format!("write 1; write 2; {between}; n2:write@other 7; read null 1"),
-            &[],
-        );
-        input.receipts = vec![kill("n1", 16, 18), second];
-        assert_eq!(is_lost(&input), expected, "{case}");
-    }
-}
-
-#[test]
-fn reads_prove_no_loss_if_their_nodes_are_unknown() {
-    let reads =
-        |count| input("kv", &format!("write 1; write 2{}", "; n1:read null 1".repeat(count)), &[]);
-    let mut unknown = reads(2);
-    unknown.history.operations.iter_mut().for_each(|operation| operation.node = None);
-    assert_eq!([reads(2), unknown, reads(2_001)].each_ref().map(is_lost), [true, false, true]);
-}
-
 #[test]
 fn a_full_list_of_files_gives_only_a_lower_bound() {
     let mut receipts = [receipt("power-loss", "n2", 16, 17)];

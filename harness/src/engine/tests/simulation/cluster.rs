@@ -169,6 +169,10 @@ impl Cluster {
         self.lock().trace.bug = Some(bug);
     }
 
+    pub(crate) fn lose_data(&self) {
+        Arc::make_mut(&mut self.lock().data).values.clear();
+    }
+
     /// Stops or resumes the updates of a node's own copy. The node goes on serving through the leader.
     pub(crate) fn set_lagging(&self, node: NodeId, is_lagging: bool) {
         self.lock().node(node).is_lagging = is_lagging;
