@@ -3,7 +3,7 @@
 //! Positions are nanoseconds since the first invocation, or event indexes if the history has no clock. The axis is
 //! linear, except for long gaps in which no operation is in flight.
 
-use crate::verdicts::explanation::{fault_bars, needed_rows};
+use crate::verdicts::explanation::{fault_bars, needed_rows, suspects};
 use crate::verdicts::{Check, CheckName, Explanation, OperationRow, OutcomeKind};
 use history::{History, Operation, Outcome};
 use records::values::text::{duration, label};
@@ -62,6 +62,10 @@ pub(crate) struct Bar {
     pub(crate) is_deposed: bool,
     pub(crate) text: String,
     pub(crate) outcome: OutcomeKind,
+    /// Whether the answer is wrong, or is one of several that cannot all be right.
+    pub(crate) is_marked: bool,
+    /// The state after the operation, which only the report shows. Empty if unknown.
+    pub(crate) state: String,
     pub(crate) start: u64,
     /// `None` if the outcome is unknown.
     pub(crate) end: Option<u64>,
@@ -81,7 +85,9 @@ impl Drawing {
         let rows = drawn_rows(check, number, explanation);
         let origin =
             rows.iter().map(|row| span(row)).map(|(start, _)| start).min().unwrap_or_default();
-        let bars: Vec<Bar> = rows.iter().map(|row| bar(row, origin, explanation)).collect();
+        let marked = suspects(check, number, explanation);
+        let bars: Vec<Bar> =
+            rows.iter().map(|row| bar(row, origin, explanation, &marked)).collect();
         let mut spans: Vec<(u64, u64)> =
             bars.iter().map(|bar| (bar.start, bar.end.unwrap_or(bar.start))).collect();
         spans.sort_unstable();
@@ -118,15 +124,15 @@ impl Drawing {
     }
 }
 
-/// Returns the operations to draw: the first ones of the violation, always including the one with the wrong answer.
+/// Returns the operations to draw: the first ones of the violation, always including the marked ones.
 pub(crate) fn drawn_rows<'a>(
     check: &'a Check,
     number: usize,
     explanation: &Explanation,
 ) -> Vec<&'a OperationRow> {
+    let marked = suspects(check, number, explanation);
     let rows = needed_rows(check, number).into_iter().enumerate();
-    let rows =
-        rows.filter(|(at, row)| *at < BARS_LIMIT || Some(row.operation) == explanation.culprit);
+    let rows = rows.filter(|(at, row)| *at < BARS_LIMIT || marked.contains(&row.operation));
     rows.map(|(_, row)| row).collect()
 }
 
@@ -158,7 +164,7 @@ fn bands(check: &Check, number: usize, origin: u64, length: u64) -> Vec<Band> {
     bands
 }
 
-fn bar(row: &OperationRow, origin: u64, explanation: &Explanation) -> Bar {
+fn bar(row: &OperationRow, origin: u64, explanation: &Explanation, marked: &[u64]) -> Bar {
     let (start, end) = span(row);
     let role = explanation.roles.iter().find(|role| role.operation == row.operation);
     let node = row.node.map_or(String::new(), |node| format!(" → {node}"));
@@ -171,6 +177,8 @@ fn bar(row: &OperationRow, origin: u64, explanation: &Explanation) -> Bar {
         is_deposed: role.is_some_and(|role| role.is_deposed),
         text: label(&row.text, TEXT_LIMIT),
         outcome: row.outcome,
+        is_marked: marked.contains(&row.operation),
+        state: String::new(),
         start: start - origin,
         end: end.map(|end| end - origin),
     }

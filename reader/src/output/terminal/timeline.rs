@@ -54,11 +54,11 @@ impl Axis<'_> {
         padded(&first, self.width.saturating_sub(last.len())) + &last
     }
 
-    /// Returns a row that is filled between two positions, with a mark in every gap.
+    /// Returns a row that is filled between two positions, with a mark in every gap from there on.
     fn row(&self, start: u64, end: u64, fill: char) -> Vec<char> {
         let mut row = vec![' '; self.width];
         row[self.column(start)..=self.column(end.max(start))].fill(fill);
-        for (from, _) in &self.drawing.gaps {
+        for (from, _) in self.drawing.gaps.iter().filter(|(_, to)| start < *to) {
             row[self.column(*from) + GAP_WIDTH / 2] = '≈';
         }
         row
@@ -125,7 +125,7 @@ pub(crate) fn draw(drawing: &Drawing, explanation: &Explanation, style: &Style) 
         let text = description(bar);
         let row = DrawingRow { caller: &bar.caller, caller_width, text: &text, picture: &picture };
         out.extend(row.render(left_width, style));
-        if explanation.culprit == Some(bar.index) {
+        if bar.is_marked {
             let objection = style.bad(&format!("✗ {}", explanation.objection));
             out.push(style.hanging(&" ".repeat(caller_width + 2), &objection));
         }

@@ -12,7 +12,8 @@ pub(super) fn diagnose(proof: &Proof<'_>, object: Object) -> Option<Diagnosis> {
             refused(proof, seen).or_else(|| repeated(proof, seen)).or_else(|| skipped(proof, seen))
         }
         (Object::Set | Object::GrowingSet, "read") | (_, "drain") => {
-            missing(proof, seen.as_array()?)
+            let items = seen.as_array()?;
+            missing(proof, items).or_else(|| returned(proof, items))
         }
         _ => None,
     }
@@ -97,6 +98,26 @@ fn missing(proof: &Proof<'_>, items: &[Value]) -> Option<Diagnosis> {
         ),
     };
     Some(absence(proof, lost, headline))
+}
+
+/// Recognises a read of a set that has an element although all its adds preceded an acknowledged remove.
+fn returned(proof: &Proof<'_>, items: &[Value]) -> Option<Diagnosis> {
+    let is_final = |remove: &&Operation| {
+        let mut adds =
+            proof.others.iter().filter(|add| add.f == "add" && add.input == remove.input);
+        adds.all(|add| precedes(add, remove))
+    };
+    let removes = proof.before().filter(|other| other.f == "remove");
+    let remove = removes.filter(is_final).find(|remove| items.contains(&remove.input))?;
+    let item = shown(&remove.input);
+    let did = format!("{} returned the set{} with {item}", proof.node(), proof.key(" "));
+    let stays_away = format!("Nothing added {item} again in between, so it must not be there.");
+    Some(Diagnosis {
+        contradicted: Some(remove.index),
+        objection: Some(format!("{item} had been removed")),
+        reasons: vec![proof.precedence(remove), stays_away],
+        ..Diagnosis::new(format!("{did} after removing it had been acknowledged"))
+    })
 }
 
 /// Returns whether `item` must still be present: no operation of the counterexample can have removed it before the

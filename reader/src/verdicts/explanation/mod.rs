@@ -1,7 +1,8 @@
 //! Explains violations to a reader who does not know the checker.
 //!
 //! The terminal, the report and the exports all show the same [`Explanation`]. `register`, `collections` and
-//! `other_key` recognise common violations by their operations, `kinds` tells a lost write from a stale read, and
+//! `other_key` recognise common violations by their operations, `last_state` finds where the proof of a register
+//! starts, and `rivals` finds answers of which either may be wrong. `kinds` tells a lost write from a stale read, and
 //! `transactions` asks the workload. Any other violation is explained by the checker's own sentences.
 //! `effects` knows what each fault did. `circumstances` adds the roles of the nodes and the faults, and
 //! `shards` the leaders of groups and their handovers. `scene` says when and where a run failed, and `divergence`
@@ -16,6 +17,7 @@ mod divergence;
 mod effects;
 mod fault_bars;
 mod kinds;
+mod last_state;
 mod levels;
 mod origin;
 mod other_key;
@@ -24,10 +26,13 @@ mod prelude;
 mod promise;
 mod proof;
 mod register;
+mod rivals;
 mod scene;
 mod shards;
 mod transactions;
 
+#[cfg(test)]
+mod proof_tests;
 #[cfg(test)]
 mod tests;
 
@@ -38,10 +43,13 @@ pub(crate) use effects::effects;
 pub(super) use fault_bars::add_fault_bars;
 pub(crate) use fault_bars::fault_bars;
 pub(crate) use kinds::{AnswerKind, WrongAnswer, wrong_answers};
+pub(crate) use last_state::last_state_operations;
 pub(crate) use levels::LevelTable;
 pub(crate) use origin::{ORIGIN, Origin};
 pub(super) use promise::SANITIZER;
 pub use promise::promise;
+pub(crate) use proof::only_reads;
+pub(crate) use register::describe_value_after;
 pub(super) use scene::first_observed;
 pub use scene::{Scene, scene};
 pub(super) use shards::add_shards;
@@ -56,6 +64,7 @@ use history::Operation;
 use proof::{Diagnosis, Proof};
 use records::Observation;
 use records::values::text::{capitalized, label, printable};
+use std::collections::BTreeSet;
 use workloads::{AnomalySummary, Culprit, Object, Properties, Workload};
 
 /// How many violations of a check are explained and drawn.
@@ -71,6 +80,9 @@ const OBJECTION_LIMIT: usize = 200;
 const SHORTER_PROOFS: FactKey<Vec<usize>> = FactKey::new("shorter_proofs");
 /// The fact of a check that lists the operations which an explanation does without, each after its violation's number.
 const UNNEEDED: FactKey<Vec<(usize, u64)>> = FactKey::new("unneeded_operations");
+/// The fact of a check that lists the answers which may be wrong in place of a culprit's, each after its violation's
+/// number.
+const RIVALS: FactKey<Vec<(usize, u64)>> = FactKey::new("rival_answers");
 
 /// The recorded data that explanations use. Any part may be empty.
 #[derive(Clone, Copy, Default)]
@@ -100,6 +112,9 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) {
         for index in &diagnosis.unneeded {
             check.push(UNNEEDED, (number, *index));
         }
+        for index in &diagnosis.rivals {
+            check.push(RIVALS, (number, *index));
+        }
     }
     let shorter = violations_with_shorter_proofs(recording);
     if is_new && !shorter.is_empty() {
@@ -110,6 +125,13 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) {
         let first = &check.violations[0];
         let keys = keys_of_first(first, recording);
         let mut origin = Origin::new(first, keys, recording.observations);
+        let suspects =
+            Vec::from_iter(first.explanation.iter().flat_map(|told| suspects(check, 0, told)));
+        let rows = first.operations.iter().filter(|row| suspects.contains(&row.operation));
+        let nodes = BTreeSet::from_iter(rows.filter_map(|row| row.node));
+        if suspects.len() > 1 && !nodes.is_empty() {
+            origin.node = format!("The marked answers came from {}.", effects::listed(nodes));
+        }
         let answer = WrongAnswer::of(first, recording.answers);
         origin.is_loss = check.has(fact::LOST_WRITES)
             || answer
@@ -151,6 +173,13 @@ pub(crate) fn needed_rows(check: &Check, number: usize) -> Vec<&OperationRow> {
     rows.filter(|row| !unneeded.contains(&(number, row.operation))).collect()
 }
 
+/// Returns the operations of a violation of which at least one has a wrong answer: the culprit and its rivals.
+pub(crate) fn suspects(check: &Check, number: usize, explanation: &Explanation) -> Vec<u64> {
+    let rivals = check.get(RIVALS).unwrap_or_default().into_iter();
+    let rivals = rivals.filter(|(violation, _)| *violation == number).map(|(_, index)| index);
+    rivals.chain(explanation.culprit).collect()
+}
+
 /// Returns the check of the gravest failure with the explanation of its first violation, if it has one.
 pub(crate) fn first(document: &VerdictDocument) -> Option<(&Check, Explanation)> {
     let check = document.gravest_check().filter(|check| !check.violations.is_empty())?;
@@ -175,13 +204,18 @@ fn diagnose_object(
     check: &Check,
     number: usize,
     proof: &Proof<'_>,
-    object: Object,
+    properties: &Properties,
     recording: &Recording<'_>,
 ) -> Option<Diagnosis> {
+    let object = properties.object;
     match object {
         Object::Register => other_key::diagnose(proof, recording.operations)
             .or_else(|| register::diagnose(proof, recording)),
-        Object::Set | Object::GrowingSet | Object::Queue | Object::UnorderedQueue => {
+        Object::Counter => rivals::diagnose(proof, properties.reads),
+        Object::Set => other_key::diagnose(proof, recording.operations)
+            .or_else(|| rivals::diagnose(proof, properties.reads))
+            .or_else(|| collections::diagnose(proof, object)),
+        Object::GrowingSet | Object::Queue | Object::UnorderedQueue => {
             other_key::diagnose(proof, recording.operations)
                 .or_else(|| collections::diagnose(proof, object))
         }
@@ -209,20 +243,16 @@ fn explanation(
         None => culprit(violation, properties.culprit, recording),
     };
     let proof = culprit.and_then(|index| Proof::new(violation, index, recording.operations));
-    let is_register = properties.object == Object::Register;
     let diagnosis = transactions::diagnose(violation, summary)
-        .or_else(|| diagnose_object(check, number, proof.as_ref()?, properties.object, recording))
+        .or_else(|| diagnose_object(check, number, proof.as_ref()?, &properties, recording))
         .unwrap_or_else(|| general(check, number, proof.as_ref()));
     // A violation among transactions has no opening sentences of advice.
     let advice_sentences = if summary.is_some() { Some(&0) } else { recording.advice.get(number) };
     let mut reasons = reasons(violation, &diagnosis, advice_sentences);
-    reasons.extend(WrongAnswer::of(violation, recording.answers).and_then(WrongAnswer::remark));
-    if is_register
-        && summary.is_none()
-        && let Some(proof) = &proof
-    {
-        reasons.extend(register::latest_value(proof, recording.operations));
-    }
+    let answer = WrongAnswer::of(violation, recording.answers);
+    // A remark takes one answer for the wrong one. Beside rivals, only the evidence of a loss justifies that.
+    let answer = answer.filter(|answer| diagnosis.rivals.is_empty() || answer.is_loss());
+    reasons.extend(answer.and_then(WrongAnswer::remark));
     let (roles, circumstances) =
         circumstances::describe(violation, recording.injections, recording.observations);
     let objection = diagnosis.objection.clone().unwrap_or_else(|| objection(violation, culprit));

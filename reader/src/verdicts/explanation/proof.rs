@@ -22,6 +22,8 @@ pub(super) struct Diagnosis {
     pub(super) reasons: Vec<String>,
     /// The operations of the counterexample that `reasons` do without.
     pub(super) unneeded: Vec<u64>,
+    /// The answers that may be wrong in place of the culprit's. The objection applies to them too.
+    pub(super) rivals: Vec<u64>,
 }
 
 impl Diagnosis {
@@ -73,8 +75,22 @@ impl<'a> Proof<'a> {
 
     /// Names an operation with its client: `c5's write 3`.
     pub(super) fn name(&self, operation: &Operation) -> String {
+        format!("{}'s {}", operation.process, label(self.text(operation), 60))
+    }
+
+    /// Returns an operation with its answer: `read → 3`.
+    pub(super) fn text(&self, operation: &Operation) -> &str {
         let row = self.violation.operations.iter().find(|row| row.operation == operation.index);
-        format!("{}'s {}", operation.process, label(row.map_or("", |row| &row.text), 60))
+        row.map_or("", |row| &row.text)
+    }
+
+    pub(super) fn has(&self, operation: &Operation) -> bool {
+        self.others.iter().any(|other| other.index == operation.index)
+    }
+
+    /// Returns the indexes of the other operations that are not needed.
+    pub(super) fn all_except(&self, is_needed: impl Fn(&Operation) -> bool) -> Vec<u64> {
+        self.others.iter().filter(|other| !is_needed(other)).map(|other| other.index).collect()
     }
 
     /// Says that `earlier` had ended before the culprit began.
@@ -131,6 +147,14 @@ pub(super) fn answer(operation: &Operation) -> Option<&Value> {
 
 pub(super) fn has_failed(operation: &Operation) -> bool {
     matches!(operation.outcome, Outcome::Fail { .. })
+}
+
+/// Returns whether an operation only observes the state. `reads` are the functions that change nothing.
+pub(crate) fn only_reads(operation: &Operation, reads: &[&str]) -> bool {
+    match &operation.outcome {
+        Outcome::Fail { error, .. } => error.as_deref() == Some(workloads::MISMATCH),
+        _ => reads.contains(&operation.f.as_str()),
+    }
 }
 
 /// Formats a value for a sentence.

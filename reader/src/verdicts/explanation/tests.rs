@@ -131,15 +131,6 @@ fn headlines_use_the_words_of_the_workload() {
 }
 
 #[test]
-fn the_latest_value_is_named_even_if_the_proof_does_not_need_it() {
-    let explanation =
-        explain("kv", "write 290; write 298; cas [298,350]; cas [350,398]; read null 290", &[]);
-    let reasons = explanation.reasons.join(" ");
-    assert!(reasons.contains("the last acknowledged change, the write of 398"), "{reasons}");
-    assert!(!reasons.contains("finds"), "{reasons}");
-}
-
-#[test]
 fn a_leader_is_deposed_only_after_another_was_seen() {
     let role = |elected_ms| {
         let polls = [(0, "n2", "leader", 1), (elected_ms, "n1", "leader", 2)];

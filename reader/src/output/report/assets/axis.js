@@ -8,8 +8,10 @@ class Axis {
    * @param {[number, number]} times
    * @param {[number, number]} pixels
    * @param {Gap[]} gaps Only those that lie wholly within the times are compressed.
+   * @param {number} gapWidth
    */
-  constructor([start, end], [left, right], gaps) {
+  constructor([start, end], [left, right], gaps, gapWidth = GAP_WIDTH) {
+    this.gapWidth = gapWidth;
     this.start = start;
     this.end = end;
     this.left = left;
@@ -18,13 +20,13 @@ class Axis {
     let linear = this.gaps.reduce((rest, [from, to]) => rest - (to - from), end - start);
     if (linear <= 0) [this.gaps, linear] = [[], end - start];
     /** Pixels per unit of time, outside the gaps. */
-    this.scale = Math.max(1, right - left - this.gaps.length * GAP_WIDTH) / linear;
+    this.scale = Math.max(1, right - left - this.gaps.length * gapWidth) / linear;
   }
 
   /** @param {number} time */
   x(time) {
     let x = this.left + (time - this.start) * this.scale;
-    for (const [from, to] of this.gaps) x += (clamp(time, from, to) - from) * (GAP_WIDTH / (to - from) - this.scale);
+    for (const [from, to] of this.gaps) x += (clamp(time, from, to) - from) * (this.gapWidth / (to - from) - this.scale);
     return x;
   }
 

@@ -30,7 +30,7 @@ function drawProof(surface) {
   firstProof.forEach((operation, row) => {
     const { start, end, process, node, outcome, index } = operation;
     const top = row * PROOF_ROW_HEIGHT;
-    const isWrong = operation === culprit;
+    const isWrong = marked.has(index);
     surface.name(`c${process}${node === null ? "" : " → n" + node}`, top + PROOF_ROW_HEIGHT / 2);
     surface.rule(top);
     const box = surface.box([start, end ?? page.end], top + 17, 8, isWrong ? "invalid" : outcome);

@@ -29,13 +29,14 @@
  * @typedef {object} Violation
  * @property {{ headline: string, culprit: number | null, contradicted: number | null, objection: string }} explanation
  * @property {{ unit: string, origin: number, length: number, gaps: Gap[], bars: Bar[], bands: Band[] }} drawing
+ * @property {string | null} key
  * @property {{ from: number, to: number, why: string }[]} cycle
  * @property {number} start
  * @property {number} end
  *
  * @typedef {{ text: string, start: number, end: number }} Band
  * @typedef {{ index: number, process: string, node: string | null, role: string, is_deposed: boolean, text: string, outcome: string,
- *   start: number, end: number | null }} Bar
+ *   is_marked: boolean, state: string, start: number, end: number | null }} Bar
  */
 
 /** @type {Page} */
@@ -57,6 +58,8 @@ const proofs = new Set(page.violations.flatMap((violation) => violation.drawing.
 const firstViolation = page.violations.at(0);
 /** The operations that prove the first violation. */
 const firstProof = firstViolation?.drawing.bars.flatMap((bar) => byIndex.get(bar.index) ?? []) ?? [];
+/** The indexes of the answers of which at least one is wrong. */
+const marked = new Set(firstViolation?.drawing.bars.filter((bar) => bar.is_marked).map((bar) => bar.index));
 const culprit = byIndex.get(firstViolation?.explanation.culprit ?? null);
 /** When the failure showed, if that is known. */
 const failureTime = culprit?.end ?? page.scene?.end;

@@ -90,7 +90,7 @@ class MessageDiagram {
     }
     const violation = page.violations[0];
     for (const { index, process, node, start, end, text, outcome } of firstProof) {
-      const isWrong = index === violation.explanation.culprit, who = node === null ? "the system" : "n" + node;
+      const isWrong = marked.has(index), who = node === null ? "the system" : "n" + node;
       add(start, "proof-step", `c${process} calls: ${text.replace(/^(read\b.*?) → .*/, "$1")}`, node);
       const ending = outcome === "ok" ? `${who} answers c${process}: ${text}` : `c${process}: ${text}, ${OUTCOME_WORDS[outcome]}`;
       add(end ?? Infinity, isWrong ? "wrong" : "proof-step", isWrong ? `✗ ${ending} (${violation.explanation.objection || "wrong"})` : ending, node);

@@ -1,6 +1,8 @@
-// Draws a counterexample as SVG: one row per operation, and the faults below. The SVG needs no style sheet.
+// Draws a counterexample as SVG: one row per operation with the state after it, and the faults below. The SVG needs no style sheet.
 
-const LINE_HEIGHT = 17, AXIS_HEIGHT = 24, BAR_HEIGHT = 10;
+const LINE_HEIGHT = 17, AXIS_HEIGHT = 24, BAR_HEIGHT = 10, STATE_WIDTH = 130;
+/** How much of the axis the gaps get if faults lie in them. */
+const FAULTY_GAPS_SHARE = 0.6;
 const ruler = /** @type {CanvasRenderingContext2D} */ (document.createElement("canvas").getContext("2d"));
 
 /** @param {string} name @param {Record<string, string | number>} attributes @param {string} content Markup. */
@@ -39,9 +41,13 @@ class ProofDrawing {
     this.width = width;
     /** On a narrow screen, the caller stands above an operation instead of beside it. */
     this.isNarrow = width < 560;
-    const { length, gaps } = violation.drawing, right = width - (violation.cycle.length ? 76 : 8);
-    this.axis = new Axis([this.time(0), this.time(length)], [this.isNarrow ? 8 : 196, right],
-      gaps.map(([from, to]) => [this.time(from), this.time(to)]));
+    const { length, gaps, bars, bands } = violation.drawing;
+    this.hasStateColumn = !this.isNarrow && bars.some((bar) => bar.state);
+    const left = this.isNarrow ? 8 : 196, right = width - (violation.cycle.length ? 76 : 8) - (this.hasStateColumn ? STATE_WIDTH : 0);
+    const edges = bands.flatMap(({ start, end }) => [start, end]);
+    const hasFaultInGap = gaps.some(([from, to]) => edges.some((edge) => from < edge && edge < to));
+    this.axis = new Axis([this.time(0), this.time(length)], [left, right], gaps.map(([from, to]) => [this.time(from), this.time(to)]),
+      hasFaultInGap ? (FAULTY_GAPS_SHARE * (right - left)) / gaps.length : GAP_WIDTH);
     this.y = AXIS_HEIGHT;
     /** The middle of each bar. @type {number[]} */
     this.middles = [];
@@ -58,6 +64,11 @@ class ProofDrawing {
     return this.axis.x(this.time(position));
   }
 
+  /** Returns the time of a position, or nothing if the history has no clock. @param {number} position */
+  when(position) {
+    return this.violation.drawing.unit === "time" ? timeText(this.time(position), 1e3, "time") : "";
+  }
+
   /** Adds a text that starts at `x`, or further left if it needs the room. @param {string} text @param {number} x */
   text(text, x, { ink = "text", size = 14, weight = 400, left = this.axis.left, right = this.axis.right } = {}) {
     if (!text) return "";
@@ -67,16 +78,28 @@ class ProofDrawing {
     return withMarks(lines).map((line) => tag("text", { ...style, y: (this.y += LINE_HEIGHT) - 4 }, line)).join("");
   }
 
-  /** Adds a row with names in the left column. @param {(column: object) => string} names @param {() => string} content */
-  row(names, content, isWrong = false) {
-    const top = this.y, padding = this.violation.drawing.bars.length > 5 ? 3 : 10;
+  /**
+   * Adds a row with names in the left column, and a state in the right one.
+   * @param {(column: object) => string} names
+   * @param {() => string} content
+   */
+  row(names, content, isWrong = false, state = "") {
+    const { bars, bands } = this.violation.drawing, top = this.y, padding = bars.length + bands.length > 5 ? 3 : 10;
     this.y += padding;
     const left = names(this.isNarrow ? {} : { left: 8, right: this.axis.left - 8 }), namesEnd = this.y;
     if (!this.isNarrow) this.y = top + padding;
-    const right = content();
-    this.y = Math.max(this.y, namesEnd) + padding;
+    const middle = content(), contentEnd = this.y, style = { ink: isWrong ? "invalid" : "text", weight: 600 };
+    if (this.hasStateColumn) this.y = top + padding;
+    const right = this.hasStateColumn ? this.text(state, 0, { ...style, left: this.width - STATE_WIDTH + 8, right: this.width })
+      : this.text(state && `${this.stateTitle()}: ${state}`, 0, { ink: "dim", size: 12 });
+    this.y = Math.max(this.y, namesEnd, contentEnd) + padding;
     return tag("rect", { y: top, width: this.width, height: this.y - top, fill: colour("invalid"), opacity: isWrong ? 0.07 : 0 }) +
-      tag("path", { d: `M0 ${top}h${this.width}`, stroke: colour("line") }) + left + right;
+      tag("path", { d: `M0 ${top}h${this.width}`, stroke: colour("line") }) + left + middle + right;
+  }
+
+  stateTitle() {
+    const { key } = this.violation;
+    return `${key && key.length <= 8 ? key : "state"} after it`;
   }
 
   /** Adds a bar. @param {number} start @param {number} end @param {Record<string, string | number>} style */
@@ -89,14 +112,14 @@ class ProofDrawing {
 
   /** @param {Bar} bar @param {number} row */
   operation(bar, row) {
-    const { explanation, cycle, drawing } = this.violation, isWrong = bar.index === explanation.culprit;
+    const { explanation, cycle, drawing } = this.violation, isWrong = bar.is_marked;
     // A transaction outside the cycle only shows in which order the writes took effect.
     const isMinor = !isWrong && cycle.length > 0 && !cycle.some((arrow) => arrow.from === row);
     const ink = colour(isWrong ? "invalid" : isMinor ? "follower" : bar.outcome), x = this.x(bar.start);
     const text = bar.text + (bar.outcome === "ok" ? "" : ` (${OUTCOME_WORDS[bar.outcome]})`);
     const caller = `client ${bar.process}` + (bar.node ? ` → node ${bar.node}` : "");
     const names = (/** @type {object} */ column) => this.text(caller, 0, { ...column, size: 13 }) +
-      this.text(bar.role, 0, { ...column, size: 12, ...(bar.is_deposed ? { ink: "invalid", weight: 600 } : { ink: "dim" }) });
+      this.text([this.when(bar.start), bar.role].filter(Boolean).join(" · "), 0, { ...column, size: 12, ...(bar.is_deposed ? { ink: "invalid", weight: 600 } : { ink: "dim" }) });
     const content = () => {
       const label = this.text(text, x, isMinor ? { ink: "dim", size: 12 } : { weight: 600 });
       this.middles.push(this.y + 2 + BAR_HEIGHT / 2);
@@ -104,12 +127,12 @@ class ProofDrawing {
       return label + this.bar(bar.start, bar.end ?? drawing.length, style) +
         (isWrong ? this.text("✗ " + explanation.objection, x, { ink: "invalid", weight: 600 }) : "");
     };
-    return tag("a", { href: "#op-" + bar.index }, this.row(names, content, isWrong));
+    return tag("a", { href: "#op-" + bar.index }, this.row(names, content, isWrong, bar.state));
   }
 
   /** @param {Band} band */
   fault({ text, start, end }) {
-    return this.row((column) => this.text("fault", 0, { ...column, size: 13, ink: "partition", weight: 600 }),
+    return this.row((column) => this.text(start > 0 ? "fault at " + this.when(start) : "fault", 0, { ...column, size: 13, ink: "partition", weight: 600 }),
       () => this.text(text, this.x(start), { size: 13 }) + this.bar(start, end, { fill: colour("partition"), opacity: 0.55 }));
   }
 
@@ -119,11 +142,11 @@ class ProofDrawing {
     if (unit === "none") return "";
     const ticks = this.axis.ticks(unit).map(({ x, text }) =>
       tag("path", { d: `M${x} ${AXIS_HEIGHT - 6}V${bottom}`, stroke: colour("line"), opacity: 0.7 }) +
-      tag("text", { x, y: 13, "font-size": 12, fill: colour("dim"), "text-anchor": x < 36 ? "start" : x > this.width - 36 ? "end" : "middle" }, text));
+      tag("text", { x, y: 13, "font-size": 12, fill: colour("dim"), "text-anchor": x < 36 ? "start" : x > this.axis.right - 28 ? "end" : "middle" }, text));
     const gaps = this.axis.gaps.map(([from, to]) => {
-      const x = this.axis.x(from), d = `M${x + GAP_WIDTH / 2} ${AXIS_HEIGHT}V${bottom}`;
-      return tag("path", { d, stroke: colour("dim"), opacity: 0.2, "stroke-width": GAP_WIDTH - 4, "stroke-dasharray": "1 4" }) +
-        this.text(`${lengthText(to - from, unit)} compressed`, x - 44, { ink: "dim", size: 12 });
+      const { gapWidth } = this.axis, x = this.axis.x(from) + gapWidth / 2, d = `M${x} ${AXIS_HEIGHT}V${bottom}`;
+      return tag("path", { d, stroke: colour("dim"), opacity: 0.2, "stroke-width": gapWidth - 4, "stroke-dasharray": "1 4" }) +
+        this.text(`${lengthText(to - from, unit)} compressed`, x - 62, { ink: "dim", size: 12 });
     });
     return ticks.join("") + gaps.join("");
   }
@@ -153,7 +176,8 @@ class ProofDrawing {
   svg() {
     const { drawing, explanation } = this.violation;
     const rows = [...drawing.bars.map((bar, row) => this.operation(bar, row)), ...drawing.bands.map((band) => this.fault(band))];
-    const content = this.grid() + this.precedence() + rows.join("") + this.arrows(), size = { width: this.width, height: this.y + 2 };
+    const title = tag("text", { x: this.width - STATE_WIDTH + 8, y: 13, "font-size": 12, fill: colour("dim") }, escapeText(this.stateTitle()));
+    const content = (this.hasStateColumn ? title : "") + this.grid() + this.precedence() + rows.join("") + this.arrows(), size = { width: this.width, height: this.y + 2 };
     return tag("svg", { ...size, viewBox: `0 0 ${size.width} ${size.height}`, role: "group", "aria-label": explanation.headline, "font-family": FONT_FAMILY },
       tag("rect", { ...size, fill: colour("paper") }) + content);
   }

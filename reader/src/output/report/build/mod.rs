@@ -34,7 +34,7 @@ pub(crate) fn page(inputs: &Inputs) -> Page {
     let verdict = inputs.verdict.as_ref().unwrap_or(&missing);
     let headline = explanation::headline(verdict);
     let broken = verdict.gravest_check().filter(|check| check.verdict == Verdict::Invalid);
-    let violations = violation::panels(verdict, all, clock);
+    let violations = violation::panels(verdict, history, clock);
     let proofs = proof_indexes(&violations);
     let is_judged_run = verdict.checks.iter().any(|check| check.is(CheckName::Coverage));
     let mut page = Page {

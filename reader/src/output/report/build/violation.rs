@@ -3,27 +3,34 @@
 use crate::output::drawing::{Drawing, drawn_rows};
 use crate::output::report::clock::{Clock, micros};
 use crate::output::report::page::{Arrow, FaultBand, ProofOperation, ViolationPanel};
-use crate::verdicts::explanation::has_shorter_proof;
+use crate::verdicts::explanation::{describe_value_after, has_shorter_proof};
 use crate::verdicts::{Check, OperationRow, OutcomeKind, VerdictDocument, Violation};
-use history::Operation;
+use history::{History, Operation};
 use records::values::text::label;
+use workloads::Object;
 
 /// How much of the run is shown on each side of a violation that has no operations.
 const MOMENT_MARGIN_MICROS: u64 = 250_000;
 
 /// Returns the violations that have an explanation. The first one proves the gravest failure, so there are none if that
-/// has only exhibits. `all` holds the operations of the history.
+/// has only exhibits.
 pub(super) fn panels(
     verdict: &VerdictDocument,
-    all: &[Operation],
+    history: Option<&History>,
     clock: Clock,
 ) -> Vec<ViolationPanel> {
-    let span = |row: &OperationRow| match all
-        .binary_search_by_key(&row.operation, |operation| operation.index)
-    {
-        Ok(place) => clock.span(&all[place]),
-        Err(_) => (micros(row.invoked), row.completed.map(micros)),
+    let all = history.map_or(&[][..], |history| &history.operations);
+    let find = |index: u64| -> Option<&Operation> {
+        Some(&all[all.binary_search_by_key(&index, |operation| operation.index).ok()?])
     };
+    let span = |row: &OperationRow| match find(row.operation) {
+        Some(operation) => clock.span(operation),
+        None => (micros(row.invoked), row.completed.map(micros)),
+    };
+    let workload = history.and_then(|history| workloads::by_name(&history.header.workload));
+    let is_register =
+        workload.is_some_and(|workload| workload.properties().object == Object::Register);
+    let value_after = |index| find(index).filter(|_| is_register).map(describe_value_after);
     let Some(gravest) = verdict.gravest_check().filter(|check| !check.violations.is_empty()) else {
         return Vec::new();
     };
@@ -31,15 +38,16 @@ pub(super) fn panels(
     let numbered = std::iter::once(gravest)
         .chain(others)
         .flat_map(|check| (0..check.violations.len()).map(move |number| (check, number)));
-    numbered.filter_map(|(check, number)| panel(check, number, span)).collect()
+    numbered.filter_map(|(check, number)| panel(check, number, span, value_after)).collect()
 }
 
 /// Prepares the violation at index `number` of a check. Returns `None` if it has no explanation. `span` gives the
-/// start and the end of an operation on the page's axis.
+/// start and the end of an operation on the page's axis, and `value_after` the value of a register after it.
 fn panel(
     check: &Check,
     number: usize,
     span: impl Fn(&OperationRow) -> (u64, Option<u64>),
+    value_after: impl Fn(u64) -> Option<String>,
 ) -> Option<ViolationPanel> {
     let violation = &check.violations[number];
     let moment = check.moment(number).map(micros);
@@ -55,6 +63,13 @@ fn panel(
     // Add a margin, so that no bar touches the edge.
     let margin =
         if moment.is_some() { MOMENT_MARGIN_MICROS } else { last.saturating_sub(first) / 5 + 1 };
+    let mut drawing = Drawing::new(check, number, &explanation);
+    for (bar, operation) in drawing.bars.iter_mut().zip(&operations) {
+        // Any other object has a state only in an order, which need not be that of the rows.
+        let step = operation.place.zip(operation.states.as_ref());
+        let step = step.map(|(place, (_, after))| format!("step {place}: {after}"));
+        bar.state = value_after(bar.index).or(step).unwrap_or_default();
+    }
     Some(ViolationPanel {
         key: violation.key.clone(),
         exact: violation.exact,
@@ -66,7 +81,7 @@ fn panel(
         faults: faults(violation),
         start: first.saturating_sub(margin),
         end: last.saturating_add(margin),
-        drawing: Drawing::new(check, number, &explanation),
+        drawing,
         explanation,
     })
 }

@@ -1,7 +1,7 @@
 //! The first screen of the page: the headline, and below it the counterexample or the reason for the verdict. Also
 //! the table of checks and the other violations.
 
-use crate::output::drawing::Unit;
+use crate::output::drawing::{Bar, Unit};
 use crate::output::exchanges;
 use crate::output::exhibits::{self, Exhibit};
 use crate::output::report::load::Inputs;
@@ -25,11 +25,13 @@ pub(super) fn first_screen(page: &Page, inputs: &Inputs) -> Markup {
         None => ("verdict", paragraphs("summary", &page.paragraph)),
     };
     let exhibits = exhibits::stored(&page.checks);
+    let has_drawing = page.violations.first().is_some_and(|first| !first.operations.is_empty());
     html! {
         section id=(id) class={ "top " (page.verdict.to_string()) } tabindex="-1" {
             p class="run" { (badge(page.verdict)) " " (printable(&run_line(page))) }
             // Backticks in the headline of a violation may belong to a key or a value.
             h1 { @if page.violations.is_empty() { (prose(&page.headline)) } @else { (printable(&page.headline)) } }
+            @if has_drawing { (content) }
             @if let Some(promise) = &page.promise {
                 p class="promise" { b { "Broken promise:" } " " (prose(promise)) }
             }
@@ -37,11 +39,11 @@ pub(super) fn first_screen(page: &Page, inputs: &Inputs) -> Markup {
                 p class="origin" { b { (name) ":" } " " (prose(&text)) }
             }
             @if !exhibits.is_empty() { div class="exhibits" { @for shown in &exhibits { (exhibit(shown)) } } }
-            (content)
+            @if !has_drawing { (content) }
             @if !commands.is_empty() {
                 dl class="commands" { @for (name, command) in commands { dt { (name) } dd { code { (command) } } } }
             }
-            (actions(page))
+            (actions(page, has_drawing))
             (paragraphs("note", page.notes.iter().map(|note| format!("Note: {note}"))))
         }
     }
@@ -181,7 +183,8 @@ fn proof(number: usize, violation: &ViolationPanel, unit: Unit) -> Markup {
     let (arrows, rest) = reasons.split_at(violation.cycle.len().min(reasons.len()));
     let heading =
         |title: &str| html! { @if number == 0 { h2 { (title) } } @else { h3 { (title) } } };
-    let heads = ["client", "operation", "from", "to", "state, counting only these operations"];
+    let heads = ["client", "operation", "from", "to", "state after it"];
+    let rows = violation.operations.iter().zip(&violation.drawing.bars);
     html! {
         div class="proof" {
             @if !violation.operations.is_empty() {
@@ -201,7 +204,7 @@ fn proof(number: usize, violation: &ViolationPanel, unit: Unit) -> Markup {
         @if !violation.operations.is_empty() {
             details {
                 summary { "The operations as a table" }
-                (table(&heads, html! { @for operation in &violation.operations { (row(operation, unit)) } }))
+                (table(&heads, html! { @for (operation, bar) in rows { (row(operation, bar, &violation.explanation, unit)) } }))
             }
         }
     }
@@ -215,12 +218,14 @@ fn caption(violation: &ViolationPanel) -> String {
     let legend = drawing.mark_legend();
     let has_bars_outside_cycle =
         !violation.cycle.is_empty() && violation.cycle.len() < drawing.bars.len();
+    let has_states = drawing.bars.iter().any(|bar| !bar.state.is_empty());
     let parts = [
         (true, size.as_str()),
         (drawing.omitted > 0, "Only the first ones are drawn."),
         (!violation.exact, "A smaller proof may exist."),
         (violation.begins_later, "It starts from the state that earlier operations had left."),
         (drawing.unit != Unit::None, "A bar lasts from a client's request to the answer."),
+        (has_states, "The states count only these operations."),
         (drawing.unit == Unit::Events, "The axis counts events; no clock was used."),
         (legend.is_some(), legend.unwrap_or_default()),
         (!violation.cycle.is_empty(), "An arrow means “must be ordered before”."),
@@ -232,13 +237,10 @@ fn caption(violation: &ViolationPanel) -> String {
     parts.join(" ")
 }
 
-fn row(operation: &ProofOperation, unit: Unit) -> Markup {
+fn row(operation: &ProofOperation, bar: &Bar, explanation: &Explanation, unit: Unit) -> Markup {
     let node = operation.node.map_or_else(String::new, |node| format!(" → {node}"));
-    let state = match (&operation.blocked, operation.place, &operation.states) {
-        (Some(why), _, _) => format!("cannot come next: {why}"),
-        (None, Some(place), Some((before, after))) => format!("step {place}: {before} ⇒ {after}"),
-        _ => "–".to_owned(),
-    };
+    let state =
+        if bar.is_marked { format!("✗ {}", explanation.objection) } else { bar.state.clone() };
     html! {
         tr {
             td { (printable(&operation.process)) (node) }
@@ -250,9 +252,7 @@ fn row(operation: &ProofOperation, unit: Unit) -> Markup {
     }
 }
 
-fn actions(page: &Page) -> Markup {
-    let has_drawing =
-        page.violations.first().is_some_and(|violation| !violation.operations.is_empty());
+fn actions(page: &Page, has_drawing: bool) -> Markup {
     let buttons = [
         (!page.violations.is_empty(), "in-run", "Show in the whole run"),
         (true, "copy-markdown", "Copy as Markdown"),

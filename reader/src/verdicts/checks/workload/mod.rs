@@ -107,7 +107,9 @@ fn classify(
     occurrences.append(&mut unproven);
     failures::note_evidence(&mut occurrences, &answers, object);
     failures::record(check, occurrences, &mut advice);
-    explain(check, &Recording { advice: &advice, answers: &answers, ..recording });
+    let recording = Recording { answers: &answers, ..recording };
+    proofs::improve(&mut check.violations, &mut advice, workload, facts, options, &recording);
+    explain(check, &Recording { advice: &advice, ..recording });
     answers.iter().any(|answer| answer.is_loss() || answer.kind == AnswerKind::MissedWrite)
 }
 

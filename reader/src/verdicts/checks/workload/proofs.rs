@@ -1,15 +1,17 @@
-//! Seeks counterexamples for wrong answers.
+//! Seeks counterexamples for wrong answers, and replaces the smallest proofs by those that explain the most.
 
 use super::failures::Occurrence;
-use super::{Judged, judge_with_notation, prove};
+use super::{Judged, judge_with_notation, prove, row};
 use crate::verdicts::Violation;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::explanation::WrongAnswer;
+use crate::verdicts::explanation::{
+    EXPLAINED, Recording, WrongAnswer, last_state_operations, only_reads,
+};
 use crate::verdicts::failures::Signature;
 use history::{History, Operation};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use workloads::{JudgeOptions, Workload};
+use workloads::{JudgeOptions, Object, Workload};
 
 /// On how many keys a counterexample is sought for a kind that has none.
 const PROOF_ATTEMPTS: usize = 3;
@@ -37,23 +39,71 @@ pub(super) fn unproven_kinds<'a, 'h>(
     kinds.into_values().collect()
 }
 
-/// Returns the history of an answer's key without the other reads, whose errors the checker would prove instead.
-/// Leaving out reads makes no legal history illegal.
-fn without_other_reads(
-    answer: &WrongAnswer<'_>,
-    history: &History,
+/// Improves the proofs that will be explained. `advice` has an entry for each violation.
+///
+/// A loss is proved by the answer that shows it. An answer is proved wrong without other reads where that is possible,
+/// so that they are not suspected. The proof of a register starts from its last confirmed state.
+pub(super) fn improve(
+    violations: &mut [Violation],
+    advice: &mut [usize],
     workload: &dyn Workload,
-) -> Option<History> {
-    let needed = [answer.operation.index, answer.missed.unwrap_or(answer.operation).index];
-    let reads = workload.properties().reads;
-    let only_reads = |operation: &Operation| match &operation.outcome {
-        history::Outcome::Fail { error, .. } => error.as_deref() == Some(workloads::MISMATCH),
-        _ => reads.contains(&operation.f.as_str()),
-    };
+    facts: &Facts<'_>,
+    options: &JudgeOptions<'_>,
+    recording: &Recording<'_>,
+) {
+    for (violation, advice) in violations.iter_mut().zip(advice).take(EXPLAINED) {
+        let better = better_answer(violation, workload, recording);
+        if let Some(proof) =
+            better.and_then(|answer| prove_answer(answer, workload, facts, options))
+        {
+            (*violation, *advice) = proof;
+        }
+        if workload.properties().object != Object::Register {
+            continue;
+        }
+        let added = last_state_operations(violation, facts.history, recording).unwrap_or_default();
+        let rows = &mut violation.operations;
+        rows.extend(
+            added.into_iter().map(|operation| row(workload, operation, facts.history.order)),
+        );
+        rows.sort_by_key(|row| row.operation);
+        rows.dedup_by_key(|row| row.operation);
+    }
+}
+
+/// Returns the answer to prove anew in place of a violation, if there is a reason to.
+fn better_answer<'a>(
+    violation: &Violation,
+    workload: &dyn Workload,
+    recording: &Recording<'a>,
+) -> Option<&'a WrongAnswer<'a>> {
+    violation.order_reason()?;
+    let answer = WrongAnswer::of(violation, recording.answers)?;
     let on_key =
-        history.operations.iter().filter(|operation| operation.key == answer.operation.key);
-    let kept =
-        on_key.filter(|operation| needed.contains(&operation.index) || !only_reads(operation));
+        recording.answers.iter().filter(|other| other.operation.key == answer.operation.key);
+    let signs_of_loss = on_key.filter(|other| answer.is_loss() && other.shows_loss);
+    let all = recording.operations;
+    let is_other_read = |index: u64| {
+        let place = all.binary_search_by_key(&index, |operation| operation.index);
+        index != answer.operation.index
+            && place.is_ok_and(|place| only_reads(&all[place], workload.properties().reads))
+    };
+    let has_other_read = violation.operations.iter().any(|row| is_other_read(row.operation));
+    signs_of_loss.min_by_key(|sign| sign.operation.end).or(has_other_read.then_some(answer))
+}
+
+/// Returns the history of an answer's key without the other reads, whose errors the checker would prove instead.
+/// Only the `witness` stays. Leaving out reads makes no legal history illegal.
+fn without_other_reads(
+    answer: &Operation,
+    witness: &Operation,
+    history: &History,
+    reads: &[&str],
+) -> Option<History> {
+    let needed = [answer.index, witness.index];
+    let on_key = history.operations.iter().filter(|operation| operation.key == answer.key);
+    let kept = on_key
+        .filter(|operation| needed.contains(&operation.index) || !only_reads(operation, reads));
     let mut part = History::from_events(history.header.clone(), Vec::new(), history.order).ok()?;
     part.operations = kept.cloned().collect();
     part.has_equal_times = history.has_equal_times;
@@ -61,19 +111,27 @@ fn without_other_reads(
     Some(part)
 }
 
-/// Seeks a counterexample for a wrong answer that is not the first of its key. Returns it with its [`Recording::advice`].
+/// Seeks a counterexample for a wrong answer: without other reads, or else with the one that had shown the missed
+/// change. Returns it with its [`Recording::advice`].
 pub(super) fn prove_answer(
     answer: &WrongAnswer<'_>,
     workload: &dyn Workload,
     facts: &Facts<'_>,
     options: &JudgeOptions<'_>,
 ) -> Option<(Violation, usize)> {
-    let history = &without_other_reads(answer, facts.history, workload)?;
-    let judge = || judge_with_notation(workload, &Facts { history, ..*facts }, options);
-    let Ok(Ok(Judged::Decided(judgement, advice))) = catch_unwind(AssertUnwindSafe(judge)) else {
-        return None;
+    let reads = workload.properties().reads;
+    let prove_with = |witness| {
+        let history = &without_other_reads(answer.operation, witness, facts.history, reads)?;
+        let judge = || judge_with_notation(workload, &Facts { history, ..*facts }, options);
+        let Ok(Ok(Judged::Decided(judgement, advice))) = catch_unwind(AssertUnwindSafe(judge))
+        else {
+            return None;
+        };
+        let violation = judgement.violations.into_iter().next()?;
+        let has_answer = violation.operations.contains(&answer.operation.index);
+        has_answer
+            .then(|| (prove(workload, facts, violation), advice.first().copied().unwrap_or(0)))
     };
-    let violation = judgement.violations.into_iter().next()?;
-    let has_answer = violation.operations.contains(&answer.operation.index);
-    has_answer.then(|| (prove(workload, facts, violation), advice.first().copied().unwrap_or(0)))
+    prove_with(answer.operation)
+        .or_else(|| prove_with(answer.missed.filter(|missed| only_reads(missed, reads))?))
 }
