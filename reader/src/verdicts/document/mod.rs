@@ -279,7 +279,7 @@ pub struct UnknownKey {
 pub struct Violation {
     /// The key; `None` if the history has no keys.
     pub key: Option<String>,
-    /// Whether the counterexample is known to be minimal.
+    /// Whether the counterexample is known to be minimal, apart from the operations of the last confirmed state.
     pub exact: bool,
     /// The operations of the counterexample, in the order of their invocations.
     pub operations: Vec<OperationRow>,

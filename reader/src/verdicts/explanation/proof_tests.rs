@@ -39,7 +39,7 @@ fn history(workload: &str, calls: &[Call]) -> Vec<u8> {
         for (time, kind, value) in
             [(call.start, "invoke", argument), (call.end, outcome, &call.value)]
         {
-            events.push(json!({"time": time, "process": process, "type": kind, "f": call.f, "key": "k", "value": value}));
+            events.push(json!({"time": time, "process": process, "type": kind, "f": call.f, "key": "k", "value": value, "node": "n1"}));
         }
     }
     events.sort_by_key(|event| event["time"].as_u64());
@@ -195,7 +195,7 @@ fn the_wrong_answer_is_always_marked_and_the_other_reads_are_explained() {
         let bars = drawn(&document).0.bars;
         let context = format!("seed {seed}, c{stale}: {}", rows(&document));
         let marked = Vec::from_iter(bars.iter().filter(|bar| bar.is_marked));
-        assert!(marked.iter().any(|bar| bar.caller == format!("c{stale}")), "{context}");
+        assert!(marked.iter().any(|bar| bar.caller == format!("c{stale} → n1")), "{context}");
         proofs_by_marks[usize::from(marked.len() > 1)] += 1;
         for bar in bars.iter().filter(|bar| marked.len() > 1 || !bar.is_marked) {
             let Some(value) = bar.text.strip_prefix("read → ") else { continue };

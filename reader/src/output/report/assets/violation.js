@@ -145,7 +145,7 @@ class ProofDrawing {
       tag("text", { x, y: 13, "font-size": 12, fill: colour("dim"), "text-anchor": x < 36 ? "start" : x > this.axis.right - 28 ? "end" : "middle" }, text));
     const gaps = this.axis.gaps.map(([from, to]) => {
       const { gapWidth } = this.axis, x = this.axis.x(from) + gapWidth / 2, d = `M${x} ${AXIS_HEIGHT}V${bottom}`;
-      return tag("path", { d, stroke: colour("dim"), opacity: 0.2, "stroke-width": gapWidth - 4, "stroke-dasharray": "1 4" }) +
+      return tag("path", { d, stroke: colour("dim"), opacity: gapWidth > GAP_WIDTH ? 0.09 : 0.2, "stroke-width": gapWidth - 4, "stroke-dasharray": "1 4" }) +
         this.text(`${lengthText(to - from, unit)} compressed`, x - 62, { ink: "dim", size: 12 });
     });
     return ticks.join("") + gaps.join("");

@@ -135,3 +135,46 @@ pub(super) fn prove_answer(
     prove_with(answer.operation)
         .or_else(|| prove_with(answer.missed.filter(|missed| only_reads(missed, reads))?))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::verdicts::explanation::{AnswerKind, wrong_answers};
+    use history::{Event, Header, Kind, Nanos, Order, Process};
+    use serde_json::json;
+
+    #[test]
+    fn a_loss_is_proved_by_the_earliest_answer_that_shows_it() {
+        let operations = [("write", 1), ("write", 2), ("read", 1), ("read", 1), ("read", 1)];
+        let events = operations.iter().flat_map(|step| [(step, Kind::Invoke), (step, Kind::Ok)]);
+        let events = events.zip(0..).map(|(((f, value), kind), index)| Event {
+            index,
+            time: Nanos(index),
+            process: Process::Client(0),
+            kind,
+            f: (*f).to_owned(),
+            key: Some("k".to_owned()),
+            value: json!((*f == "write" || kind == Kind::Ok).then_some(value)),
+            node: None,
+            error: None,
+        });
+        let history =
+            History::from_events(Header::new("kv"), events.collect(), Order::Time).unwrap();
+        let facts = Facts::of(&history);
+        let kv = workloads::by_name("kv").unwrap();
+        let limits = checker::Limits::default();
+        let options = JudgeOptions { limits, stop: &|| false, threads: 1, certify: false };
+        let smallest = workloads::judge(kv, &history, &options).unwrap().violations.remove(0);
+        let mut violations = [prove(kv, &facts, smallest)];
+        let recording = super::super::recording(kv, &facts);
+        let mut answers = wrong_answers(&violations, Object::Register, &history, &recording);
+        for answer in &mut answers {
+            answer.kind = AnswerKind::LostWrite("");
+            answer.shows_loss = answer.operation.index > 4;
+        }
+        let recording = Recording { answers: &answers, ..recording };
+        improve(&mut violations, &mut [0], kv, &facts, &options, &recording);
+        let rows = violations[0].operations.iter();
+        assert_eq!(Vec::from_iter(rows.map(|row| row.operation)), [0, 2, 6]);
+    }
+}
