@@ -32,8 +32,6 @@ mod shards;
 mod transactions;
 
 #[cfg(test)]
-mod proof_tests;
-#[cfg(test)]
 mod tests;
 
 pub(crate) use checks::ShownChecks;

@@ -1,5 +1,7 @@
 //! Judges small histories and compares their explanations.
 
+mod proofs;
+
 use super::{Origin, Scene, scene};
 use crate::output::terminal::{style::Style, summary};
 use crate::verdicts::evidence::facts::{Facts, Injection};

@@ -2,7 +2,7 @@
 
 use crate::output::drawing::Drawing;
 use crate::verdicts::judging::{CheckInput, CheckOptions, judge, write_counterexample};
-use crate::verdicts::{Explanation, Verdict, VerdictDocument};
+use crate::verdicts::{Explanation, Verdict, VerdictDocument, explanation};
 use serde_json::{Value, json};
 
 /// An operation on the key `k`. `value` is the answer of a read, and otherwise the argument.
@@ -61,7 +61,7 @@ fn judged(history: &[u8]) -> (CheckInput, VerdictDocument) {
 }
 
 fn drawn(document: &VerdictDocument) -> (Drawing, Explanation) {
-    let (check, explanation) = super::first(document).unwrap();
+    let (check, explanation) = explanation::first(document).unwrap();
     (Drawing::new(check, 0, &explanation), explanation)
 }
 
@@ -114,7 +114,7 @@ fn a_proof_starts_from_the_last_confirmed_state_also_when_checked_alone() {
 #[test]
 fn a_key_that_stays_after_its_deletion_is_said_to_have_returned() {
     let operations = "1-2 write 1; 3-4 write 2; 5-6 delete null; 7-8 read 1; 9-10 read 1";
-    let headline = super::headline(&judged(&history("kv", &calls(operations))).1);
+    let headline = explanation::headline(&judged(&history("kv", &calls(operations))).1);
     assert!(headline.starts_with("A deleted key has returned: "), "{headline}");
 }
 
@@ -137,7 +137,8 @@ fn two_answers_are_marked_only_if_either_may_be_the_wrong_one() {
     ] {
         let document = judged(&history(workload, &calls(operations))).1;
         assert_eq!(rows(&document), expected);
-        let is_neutral = super::headline(&document).starts_with("Two answers for k cannot both be");
+        let is_neutral =
+            explanation::headline(&document).starts_with("Two answers for k cannot both be");
         assert_eq!(is_neutral, expected.matches('✗').count() == 2, "{operations}");
     }
 }
