@@ -169,7 +169,7 @@ mod tests {
         let recording = super::super::recording(kv, &facts);
         let mut answers = wrong_answers(&violations, Object::Register, &history, &recording);
         for answer in &mut answers {
-            answer.kind = AnswerKind::LostWrite("");
+            answer.kind = AnswerKind::LostWrite;
             answer.shows_loss = answer.operation.index > 4;
         }
         let recording = Recording { answers: &answers, ..recording };
