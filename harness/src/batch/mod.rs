@@ -3,7 +3,7 @@
 //! `command` is the command line of one run, and `pool` executes such commands in child processes.
 //! `jobs` says how many run at a time, for which `throttle` finds out how many the machine bears.
 //! `rate` says how many passes show that a failure has stopped. For `shrink` and `retest`, `choice` finds the failure.
-//! For series and nights, `steering` chooses the classes of faults that a run leaves out.
+//! For series and nights, `steering` chooses the faults, spellings and settings that a run leaves out.
 
 mod choice;
 mod command;

@@ -222,7 +222,7 @@ fn execute(
         while pool.running() < jobs.limit()
             && let Some(run) = waiting.next()
         {
-            let faults = steering.entry(run.combination).or_default().next_faults();
+            let faults = steering.entry(run.combination).or_default().next_run().faults;
             let mut command = command_of(plan, run, faults.as_deref(), args);
             // Runs share the moments that they learn, except with a seeded bug: those measure how fast one run finds it.
             if command.value("moments").is_none() && command.value("bug").is_none() {

@@ -11,6 +11,7 @@ use crate::args::RunArgs;
 use crate::batch::{FailureRate, Jobs, RunCommand, RunEnd, RunPool, Steering};
 use crate::engine::{RunResult, Signals};
 use crate::exact;
+use history::shell_word;
 use reader::output::terminal::style::Style;
 use reader::output::terminal::{self, Terminal, status, summary};
 use reader::verdicts::failures::{DistinctFailure, Gravity, failures};
@@ -64,7 +65,7 @@ pub(crate) fn run_series(args: &RunArgs, first: &Plan, signals: &Signals) -> Res
     Ok(terminal::print(&text, worst))
 }
 
-/// The runs that had the same `--faults`. Only among them does a failure have one rate.
+/// The runs that had the same `--faults` and steered settings. Only among them does a failure have one rate.
 #[derive(Default)]
 struct RunGroup {
     runs: usize,
@@ -100,6 +101,8 @@ struct SeriesRun {
     number: u64,
     /// The value of `--faults`, if the run leaves out classes.
     faults: Option<String>,
+    /// The words that come first after `--`, in place of drawn ones.
+    settings: Vec<String>,
 }
 
 /// A line of `--json`. Readers expect a verdict in every line, so the tally has no line of its own.
@@ -119,7 +122,7 @@ struct Series<'a> {
     verdicts: Vec<Verdict>,
     steering: Steering,
     tally: FailureTally,
-    groups: BTreeMap<Option<String>, RunGroup>,
+    groups: BTreeMap<(Option<String>, Vec<String>), RunGroup>,
     /// What is printed at the end about the first run with the gravest failure.
     conclusion: Option<(Gravity, String)>,
 }
@@ -142,17 +145,27 @@ impl Series<'_> {
             || self.args.until_failure && matches!(exit, Exit::Invalid | Exit::Error)
     }
 
-    /// Chooses the faults of run `number`, and announces them if they are not those of the command line.
+    /// Chooses the faults and settings of run `number`, and announces those that the command line does not have.
     fn steer(&mut self, number: u64) -> SeriesRun {
-        let faults = self.steering.next_faults();
-        if let Some(faults) = &faults {
+        let detour = self.steering.next_run();
+        let others =
+            detour.avoided_settings.iter().filter_map(|word| self.first.setting_instead_of(word));
+        let mut settings = Vec::from_iter(others);
+        settings.sort();
+        settings.dedup_by(|a, b| a.split('=').next() == b.split('=').next());
+        let mut words =
+            Vec::from_iter(detour.faults.iter().map(|faults| format!("--faults {faults}")));
+        words.extend((!settings.is_empty()).then(|| "--".to_owned()));
+        words.extend(settings.iter().map(|word| shell_word(word)));
+        if !words.is_empty() {
             let text = format!(
-                "run {} has `--faults {faults}`, to find other failures",
-                self.label(number)
+                "run {} has `{}`, to find other failures",
+                self.label(number),
+                words.join(" ")
             );
             terminal::announce(self.args.output.quiet, "Steering", &text);
         }
-        SeriesRun { number, faults }
+        SeriesRun { number, faults: detour.faults, settings }
     }
 
     /// Notes the failures of a judged run, and shows the run.
@@ -161,7 +174,7 @@ impl Series<'_> {
         self.steering.add(folder, &found);
         self.tally.add(&folder.root().to_string_lossy(), &found, run.faults.is_some());
         self.show_line(run.number, document, folder);
-        let group = self.groups.entry(run.faults).or_default();
+        let group = self.groups.entry((run.faults, run.settings)).or_default();
         group.runs += 1;
         let Some(gravest) = found.first() else { return };
         group.failed.push((folder.clone(), ids(&found)));
@@ -224,6 +237,7 @@ impl Series<'_> {
         } else {
             let mut request = args.request.clone();
             request.faults = run.faults.clone().or(request.faults);
+            request.arguments.splice(..0, run.settings.clone());
             Plan::resolve_for(&request, seed, first.subject.clone())?
         };
         let (finished, folder) = execute_one(args, &plan, self.signals)?;
@@ -296,6 +310,7 @@ impl Series<'_> {
         if let Some(faults) = &run.faults {
             command = command.with("faults", faults);
         }
+        command.arguments.splice(..0, run.settings.clone());
         pool.add(run, command, self.first.time);
     }
 

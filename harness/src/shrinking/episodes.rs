@@ -1,31 +1,34 @@
 //! Reconstructs schedules from the faults that a run injected.
 //!
-//! An episode is a round, or else a group of faults that overlap. Most failures come from one of the last episodes.
+//! An episode is a round, or else a group of faults that overlap. Most failures come from the episode of one of their
+//! suspects, or from one of the last episodes.
 
 use super::candidate::{delayed, lead_in};
 use faults::{Counting, Entry, NodeKind, Receipt, Target, Trigger};
 use history::{Nanos, NodeId};
 use records::{Observation, Role};
 use runner::plans::Plan;
-use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 use std::ops::Range;
 use std::time::Duration;
 
 /// How many of the last episodes to try individually.
 const SINGLE_EPISODES: usize = 8;
 
-/// Returns the initial schedules of the search, cheapest and most likely first: single episodes, and growing
-/// suffixes of the episodes. Finally, the first and last of these fault ranges are retried on the exact nodes that the
-/// run hit.
+/// Returns the initial schedules of the search, cheapest and most likely first: the episodes of the `suspects`, the last
+/// single episodes, and growing suffixes of the episodes. Finally, the first and last of these fault ranges are retried
+/// on the exact nodes that the run hit.
 pub(super) fn schedules(
     plan: &Plan,
     mut receipts: Vec<Receipt>,
+    suspects: &[u64],
     observations: &[Observation],
 ) -> Vec<Vec<Entry>> {
     receipts.sort_by_key(due);
     let has_rounds = !plan.rounds.is_empty();
-    let ranges = ranges(&starts(&receipts, has_rounds), receipts.len());
+    let position = |id: &u64| receipts.iter().position(|receipt| receipt.id == *id);
+    let suspects = Vec::from_iter(suspects.iter().filter_map(position));
+    let ranges = ranges(&starts(&receipts, has_rounds), &suspects, receipts.len());
     let replay = |range: &Range<usize>| entries(plan, &receipts[range.clone()], observations);
     let mut schedules = Vec::from_iter(ranges.iter().map(replay));
     for range in ranges.first().into_iter().chain(ranges.last()) {
@@ -35,26 +38,6 @@ pub(super) fn schedules(
         }
     }
     schedules
-}
-
-/// Returns a schedule for the last crash of a majority by each class, the latest first.
-pub(super) fn outages(
-    plan: &Plan,
-    receipts: &[Receipt],
-    observations: &[Observation],
-) -> Vec<Vec<Entry>> {
-    let mut outages = Vec::from_iter(receipts.iter().filter(|receipt| {
-        let class = faults::registry::by_name(&receipt.fault);
-        class.is_some_and(faults::Fault::tests_crashes)
-            && receipt.nodes.len() * 2 > usize::from(plan.nodes)
-    }));
-    outages.sort_by_key(|receipt| Reverse(receipt.injected));
-    let mut classes = BTreeSet::new();
-    outages.retain(|receipt| classes.insert(receipt.fault.clone()));
-    outages
-        .into_iter()
-        .map(|receipt| entries(plan, std::slice::from_ref(receipt), observations))
-        .collect()
 }
 
 /// Returns the position of the first fault of each episode.
@@ -82,10 +65,18 @@ fn due(receipt: &Receipt) -> Nanos {
     Nanos(receipt.injected.0.saturating_sub(waited))
 }
 
-/// Returns the ranges of faults to try: each of the last episodes alone, and the last 2, 4, 8, … episodes together. The
-/// last range has all faults. `starts` has the position of each episode's first fault, and `faults` counts all faults.
-fn ranges(starts: &[usize], faults: usize) -> Vec<Range<usize>> {
+/// Returns the ranges of faults to try: the episode of each suspect, with the likeliest suspect alone in second place,
+/// each of the last episodes alone, and the last 2, 4, 8, … episodes together. `starts` has the position of each
+/// episode's first fault, `suspects` has positions too, and `faults` counts all faults.
+fn ranges(starts: &[usize], suspects: &[usize], faults: usize) -> Vec<Range<usize>> {
     let mut ranges = Vec::new();
+    for &suspect in suspects {
+        let next = starts.partition_point(|start| *start <= suspect);
+        ranges.push(starts[next - 1]..starts.get(next).copied().unwrap_or(faults));
+        if ranges.len() == 1 {
+            ranges.push(suspect..suspect + 1);
+        }
+    }
     let mut end = faults;
     for (count, &start) in (1_usize..).zip(starts.iter().rev()) {
         if count <= SINGLE_EPISODES {
@@ -96,6 +87,8 @@ fn ranges(starts: &[usize], faults: usize) -> Vec<Range<usize>> {
         }
         end = start;
     }
+    let mut seen = HashSet::new();
+    ranges.retain(|range| seen.insert(range.clone()));
     ranges
 }
 
@@ -364,8 +357,9 @@ mod tests {
     }
 
     #[test]
-    fn the_last_episode_is_tried_first_and_all_faults_last() {
-        assert_eq!(super::ranges(&[0, 2, 3], 5), [3..5, 2..3, 2..5, 0..2, 0..5]);
-        assert!(super::ranges(&[], 0).is_empty());
+    fn the_episodes_of_suspects_are_tried_first_then_the_last_and_all_faults_last() {
+        assert_eq!(super::ranges(&[0, 2, 3], &[], 5), [3..5, 2..3, 2..5, 0..2, 0..5]);
+        assert_eq!(super::ranges(&[0, 2, 3], &[1, 2], 5), [0..2, 1..2, 2..3, 3..5, 2..5, 0..5]);
+        assert!(super::ranges(&[], &[], 0).is_empty());
     }
 }

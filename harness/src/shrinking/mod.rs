@@ -37,7 +37,7 @@ use records::values::exit::{Exit, Failure};
 use records::values::text::shell_path;
 use runner::plans::Plan;
 
-/// How many schedules of the last faults are first tried in a coarse form, before a run without faults.
+/// How many of the likeliest schedules are first tried in a coarse form, before a run without faults.
 const LIKELIEST_STARTS: usize = 4;
 
 /// Shrinks a failure of the run in `folder`, and writes the result there. `typed` is the value of `--failure`.
@@ -82,8 +82,7 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
     {
         calm = requests::repeating(&calm, difference);
     }
-    let outages = episodes::outages(plan, &receipts, &observations);
-    let schedules = episodes::schedules(plan, receipts, &observations);
+    let schedules = episodes::schedules(plan, receipts, &wanted.suspects, &observations);
     let exact = Vec::from_iter(schedules.iter().map(|entries| calm.with_entries(entries)));
     let coarse = exact.iter().take(LIKELIEST_STARTS).map(|start| start.coarsened(plan));
     let mut starts = Vec::from_iter(coarse);
@@ -94,10 +93,6 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
     }
     let position = starts.len().min(LIKELIEST_STARTS);
     starts.splice(position..position, [calm.clone()].into_iter().chain(calm.stretch(plan)));
-    // Lost data and resting objects may be read only long after the crash that changed them.
-    let shows_late = wanted.gravity == Gravity::DataLoss || !calm.scripts.is_empty();
-    let position = if shows_late { 0 } else { position };
-    starts.splice(position..position, outages.iter().map(|entries| calm.with_entries(entries)));
     // Replicas often differ without any fault, and a script shows that in the shortest run.
     if !calm.scripts.is_empty() && calm.nodes > 1 {
         starts.sort_by_key(|start| *start != calm);

@@ -53,7 +53,7 @@ pub struct Args {
     /// Only lines up to this time of the run
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     to: Option<Duration>,
-    /// Only the time from the last fault to the failure, and the operations on its key
+    /// Only the failure's window, its likeliest fault and its proof, with the operations on its key
     #[arg(long, value_name = "WHAT", value_parser = ["violation"], conflicts_with_all = ["from", "to"])]
     around: Option<String>,
     /// Only these nodes, containers, `setup` or `clients`, and what concerns the whole run

@@ -40,6 +40,10 @@ pub struct Pacing {
     /// Whether they keep the number of keys, because the user gave it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keeps_keys: bool,
+    /// Whether clients keep the usual spelling of their operations, because `--faults` has the word `-spelling`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[doc(hidden)]
+    pub keeps_spelling: bool,
     /// Whether a power loss may take what the servers of a system file left unsynced in their first start.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub tests_first_start: bool,

@@ -75,6 +75,8 @@ pub(super) fn find_faults(
     has_fast_rounds: bool,
 ) -> Result<SelectedFaults, Failure> {
     let text = request.faults.as_deref().unwrap_or(choice::default_faults(system, nodes));
+    let words = text.split(',').filter(|word| word.trim() != Request::USUAL_SPELLING);
+    let text = &Vec::from_iter(words).join(",");
     let kinds = kinds::chosen(request, system, nodes)?;
     // A schedule file replaces the default faults, so the system need not allow them.
     let has_only_schedule = request.faults.is_none() && request.schedule.is_some();

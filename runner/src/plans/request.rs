@@ -155,6 +155,15 @@ impl Default for Request {
 }
 
 impl Request {
+    /// The word in `--faults` that makes clients keep the usual spelling of their operations.
+    #[doc(hidden)]
+    pub const USUAL_SPELLING: &str = "-spelling";
+
+    pub(super) fn keeps_spelling(&self) -> bool {
+        let mut words = self.faults.iter().flat_map(|faults| faults.split(','));
+        words.any(|word| word.trim() == Self::USUAL_SPELLING)
+    }
+
     /// Returns how long the clients work at least.
     #[doc(hidden)]
     pub fn least_time(&self) -> Duration {

@@ -203,7 +203,8 @@ impl<'a> Composer<'a> {
             (1, LoadMix::OneKey),
         ])?;
         let heavy = self.playback.heavy_load(mix).unwrap_or_default();
-        let load = heavy.widened(&mut self.random, limits);
+        let mut load = heavy.widened(&mut self.random, limits);
+        load.varies_spelling &= !self.playback.keeps_spelling;
         (explores && load != LoadChange::default()).then_some(load)
     }
 

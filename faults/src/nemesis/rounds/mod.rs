@@ -64,6 +64,9 @@ pub struct Playback {
     pub keeps_rate: bool,
     /// Whether they must keep the number of keys in use.
     pub keeps_keys: bool,
+    /// Whether they must keep the usual spelling of operations.
+    #[doc(hidden)]
+    pub keeps_spelling: bool,
     /// Whether the clients hold leases, which some faults should outlast.
     #[doc(hidden)]
     pub has_leases: bool,

@@ -58,7 +58,8 @@ fn verify_sentences(run: &SimulatedRun, line: &str) -> bool {
         r"([^:\n]+), (?:starting|from) ([0-9.]+ [mn]?s)(?: to ([0-9.]+ [mn]?s))? before the failure(, and (?:still cut off|cut off until ([0-9.]+ [mn]?s)))?",
     );
     let clause = clause.unwrap();
-    assert_eq!(clause.find_iter(line).count(), line.matches("the failure").count(), "{line}");
+    let periods = line.matches("before the failure").count();
+    assert_eq!(clause.find_iter(line).count(), periods, "{line}");
     let mut is_named = false;
     for parts in clause.captures_iter(line) {
         let time = |group| match parts.get(group).and_then(|ago| ago.as_str().split_once(' ')) {
@@ -76,8 +77,11 @@ fn verify_sentences(run: &SimulatedRun, line: &str) -> bool {
         }
     }
     if line.starts_with("None") {
-        assert_eq!(run.trace.during(failed - ROUNDING, failed)[0], [], "{line}");
+        let first_sign = reader::verdicts::failures::failures(run.verdict())[0].time.unwrap();
+        let seen_wrong = first_sign.as_seconds().min(failed);
+        assert_eq!(run.trace.during(seen_wrong - ROUNDING, seen_wrong)[0], [], "{line}");
     }
+    assert!(line.lines().count() <= 3, "{line}");
     is_named
 }
 

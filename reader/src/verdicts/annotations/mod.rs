@@ -8,7 +8,7 @@ mod leads;
 use super::causes::advice;
 use super::checks::coverage::{self, unreached};
 use super::evidence::Evidence;
-use super::explanation::{Origin, add_fault_bars, add_shards, effects, first_observed, scene};
+use super::explanation::{Origin, Window, add_fault_bars, add_shards, effects, scene};
 use super::{Check, VerdictDocument};
 use crate::verdicts::fact;
 use history::Nanos;
@@ -24,20 +24,29 @@ pub(super) fn add(document: &mut VerdictDocument, evidence: &Evidence<'_>) {
         add_shards(&mut document.checks, shards);
     }
     name_known_bugs(&mut document.checks, evidence);
-    add_faults_before(&mut document.checks, evidence);
+    add_windows(&mut document.checks, evidence);
     complete_origin(document, evidence);
     add_fault_bars(&mut document.checks, &evidence.facts);
     leads::add(document, evidence);
 }
 
-/// Adds to each failure the classes of the faults that had begun before its first sign.
-fn add_faults_before(checks: &mut [Check], evidence: &Evidence<'_>) {
+/// Adds to each failure its window, its suspects, and the classes of the faults that had begun before its first sign.
+fn add_windows(checks: &mut [Check], evidence: &Evidence<'_>) {
     let facts = &evidence.facts;
     let effects = effects(facts.injections, facts.observations);
     for check in checks {
-        let observed = first_observed(check, facts.observations);
+        let failures = check.failures();
+        let windows = failures.iter().map(|failure| Window::of_failure(failure, check, facts));
+        let mut windows = Vec::from_iter(windows).into_iter();
         check.annotate_failures(|failure| {
-            failure.time = failure.time.or(observed);
+            if let Some(window) = windows.next().flatten() {
+                failure.time = Some(window.seen_wrong);
+                failure.seen_right = window.seen_right;
+                let suspects = window.suspects(&effects, facts.observations);
+                failure.suspects = suspects.iter().map(|fault| fault.id).collect();
+                // The turns of a rolling crash share an id.
+                failure.suspects.dedup();
+            }
             let end = failure.time.unwrap_or(Nanos(u64::MAX));
             let earlier = effects.iter().filter(|fault| fault.began <= end);
             failure.faults_before.extend(earlier.map(|fault| fault.fault.clone()));
@@ -75,12 +84,15 @@ fn complete_origin(document: &mut VerdictDocument, evidence: &Evidence<'_>) -> O
     }
     let scene = scene(document, facts.injections, facts.observations)?;
     let gravest = super::failures::gravest_position(&document.checks)?;
+    let failure = super::failures::failures(document).into_iter().next()?;
     let check = &mut document.checks[gravest];
     let mut origin = Origin::of(check);
     if let Some(violation) = check.violations.first_mut() {
         origin.name_deposed(violation);
     }
-    origin.name_faults(check, scene.to, facts, receipts);
+    if let Some(window) = Window::of_failure(&failure, check, facts) {
+        origin.name_faults(check, window, scene.to, facts, receipts);
+    }
     origin.name_kinds(plan.iter().flat_map(|plan| &plan.kinds).map(|planned| &planned.kind));
     origin.store(check);
     note_last_strike(check, scene.to, evidence)

@@ -1,7 +1,7 @@
 //! Chooses the faults that are drawn with each violation.
 
 use super::circumstances::FAULTS_LIMIT;
-use super::{EXPLAINED, Origin, effects, needed_rows};
+use super::{EXPLAINED, Origin, Window, effects, needed_rows};
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::fact::FactKey;
 use crate::verdicts::{Check, OperationRow};
@@ -13,7 +13,7 @@ const FAULT_BARS: FactKey<Vec<Vec<FaultBar>>> = FactKey::new("fault_bars");
 /// The words, the start and the end of a fault in a drawing.
 type FaultBar = (String, Nanos, Option<Nanos>);
 
-/// Stores the faults to draw with each violation: those that its [`Origin`] names, or else the last ones.
+/// Stores the faults to draw with each violation: the suspects that its [`Origin`] names, or else those of its proof.
 pub(in crate::verdicts) fn add_fault_bars(checks: &mut [Check], facts: &Facts<'_>) {
     if facts.injections.is_empty() {
         return;
@@ -23,22 +23,27 @@ pub(in crate::verdicts) fn add_fault_bars(checks: &mut [Check], facts: &Facts<'_
         let is_named = Origin::fault_filter(check);
         for number in 0..check.violations.len().min(EXPLAINED) {
             // The origin describes only the first violation.
-            let shown = effects.iter().filter(|fault| number > 0 || is_named(fault.start));
-            let bars = Vec::from_iter(shown.flat_map(Injection::bars));
-            let bars = last_bars_during(bars, &needed_rows(check, number));
+            let shown = if number == 0 && Origin::of(check).has_faults() {
+                Vec::from_iter(effects.iter().filter(|fault| is_named(fault.start)).cloned())
+            } else {
+                let window = Window::of_violation(&check.violations[number]);
+                window.map_or(Vec::new(), |window| window.suspects(&effects, facts.observations))
+            };
+            let bars = Vec::from_iter(shown.iter().flat_map(Injection::bars));
+            let bars = bars_during(bars, &needed_rows(check, number));
             check.push(FAULT_BARS, bars);
         }
     }
 }
 
-/// Returns the last [`FAULTS_LIMIT`] bars that overlap the time span of these operations.
-fn last_bars_during(mut bars: Vec<Injection>, rows: &[&OperationRow]) -> Vec<FaultBar> {
+/// Returns the bars that overlap the time span of these operations, in the order of their starts.
+fn bars_during(mut bars: Vec<Injection>, rows: &[&OperationRow]) -> Vec<FaultBar> {
     let from = rows.iter().map(|row| row.invoked).min();
     let to = rows.iter().map(|row| row.completed.unwrap_or(row.invoked)).max();
     let Some((from, to)) = from.zip(to) else { return Vec::new() };
     bars.retain(|bar| bar.overlaps(from, to));
-    let skipped = bars.len().saturating_sub(FAULTS_LIMIT);
-    bars[skipped..].iter().map(|bar| (bar.summary(), bar.start, bar.end)).collect()
+    bars.sort_by_key(|bar| bar.start);
+    bars.iter().map(|bar| (bar.summary(), bar.start, bar.end)).collect()
 }
 
 /// Returns the faults to draw with a violation. The verdict of an earlier release has only its overlaps.

@@ -6,7 +6,7 @@
 //! `transactions` asks the workload. Any other violation is explained by the checker's own sentences.
 //! `effects` knows what each fault did. `circumstances` adds the roles of the nodes and the faults, and
 //! `shards` the leaders of groups and their handovers. `scene` says when and where a run failed, and `divergence`
-//! since when replicas may have differed. `origin` and `prelude` put that into words, and
+//! since when replicas may have differed. `window` ranks the faults of a failure. `origin` and `prelude` put that into words, and
 //! `checks` says which checks are worth a row.
 //! `fault_bars` chooses the faults to draw. Nothing here changes a verdict or guesses a cause.
 
@@ -30,6 +30,7 @@ mod rivals;
 mod scene;
 mod shards;
 mod transactions;
+mod window;
 
 #[cfg(test)]
 mod tests;
@@ -51,6 +52,7 @@ pub(crate) use register::describe_value_after;
 pub(super) use scene::first_observed;
 pub use scene::{Scene, scene};
 pub(super) use shards::add_shards;
+pub(super) use window::{Window, date_by_first_misses};
 
 use super::Verdict;
 use super::document::{

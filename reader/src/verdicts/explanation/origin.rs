@@ -4,27 +4,22 @@
 //! together with its leader, and neither is said to have served the request.
 
 use super::circumstances::followed;
-use super::divergence;
 use super::effects::listed;
 use super::own_exits;
 use super::prelude::Prelude;
-use super::proof::answer;
+use super::window::{AFTERMATH_NANOS, Window};
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::fact::FactKey;
 use crate::verdicts::failures::gravest_position;
-use crate::verdicts::{
-    Check, CheckName, Explanation, OperationRow, OutcomeKind, Reason, Violation,
-};
+use crate::verdicts::{Check, CheckName, Explanation, OperationRow, OutcomeKind, Violation};
 use faults::{NodeKind, Receipt};
 use history::{Nanos, NodeId};
-use records::{Observation, Observed};
+use records::Observation;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// The fact of a failed check that holds its [`Origin`].
 pub(crate) const ORIGIN: FactKey<Origin> = FactKey::new("origin");
-/// How long before a proof an exit is still named, because nodes restart, elect and catch up.
-const AFTERMATH_NANOS: u64 = 5_000_000_000;
 
 /// Where and when the first failure of a check showed. A text is empty if it is unknown.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -75,6 +70,11 @@ impl Origin {
     pub(super) fn fault_filter(check: &Check) -> impl Fn(Nanos) -> bool + use<> {
         let starts = Self::of(check).prelude.starts;
         move |start| starts.as_ref().is_none_or(|starts| starts.contains(&start))
+    }
+
+    /// Returns whether the faults to name have been chosen.
+    pub(super) fn has_faults(&self) -> bool {
+        self.prelude.starts.is_some()
     }
 
     pub(in crate::verdicts) fn of_fault(fault: String) -> Self {
@@ -187,10 +187,11 @@ impl Origin {
         }
     }
 
-    /// Says what came before the failure of `check`, which showed at `to`.
+    /// Says what came before the failure of `check`, whose proof ends at `to`.
     pub(in crate::verdicts) fn name_faults(
         &mut self,
         check: &Check,
+        mut window: Window,
         to: Nanos,
         facts: &Facts<'_>,
         receipts: &[Receipt],
@@ -200,21 +201,12 @@ impl Origin {
             self.nodes.extend(check.failed_nodes());
             self.nodes.extend(rows.iter().filter_map(|row| row.node));
         }
-        let node = self.nodes.first().copied();
-        let (nodes, from): (&[NodeId], _) = match check.reason() {
-            Some(Reason::NodeBehind) => (&[], last_advance(node, facts)),
-            // If only two replicas were compared, either may be the wrong one.
-            Some(Reason::DifferentStates) if self.nodes.len() == 2 => {
-                (&self.nodes, divergence::earliest_start(facts))
-            }
-            Some(Reason::DifferentStates) => (node.as_slice(), divergence::earliest_start(facts)),
-            _ if check.is(CheckName::Recovery) => (&self.nodes, last_served(node, to, facts)),
-            _ if rows.is_empty() => (&self.nodes, None),
-            _ => (&[], contradicted(check).or(rows.first()).map(|row| row.invoked)),
-        };
-        self.prelude = Prelude::new(nodes, from, to, facts, receipts);
+        // A proof may need answers that came after the wrong one.
+        window.seen_wrong = window.seen_wrong.min(to);
+        self.prelude = Prelude::new(&window, to, facts, receipts);
         if !check.is(CheckName::Crashes) {
-            let recent = Nanos(from.unwrap_or(to).0.saturating_sub(AFTERMATH_NANOS));
+            let from = window.seen_right.unwrap_or(window.seen_wrong);
+            let recent = Nanos(from.0.saturating_sub(AFTERMATH_NANOS));
             let since = if is_lasting(check) { Nanos(0) } else { recent };
             self.exit =
                 own_exits::sentence(facts.observations, since..to, &self.nodes).unwrap_or_default();
@@ -234,31 +226,7 @@ impl Origin {
     }
 }
 
-/// Returns when the last request before `time` began that a stuck node, or else any node, has served.
-fn last_served(node: Option<NodeId>, time: Nanos, facts: &Facts<'_>) -> Option<Nanos> {
-    let asked =
-        facts.history.operations.iter().filter(|asked| node.is_none() || asked.node == node);
-    let served = asked.filter(|operation| answer(operation).is_some());
-    served.map(|operation| operation.invoked).rfind(|invoked| *invoked <= time)
-}
-
-/// Returns when a node first reported its highest commit index.
-fn last_advance(behind: Option<NodeId>, facts: &Facts<'_>) -> Option<Nanos> {
-    let polls = facts.observations.iter().filter_map(|poll| match poll.what {
-        Observed::Status { node, commit, .. } if Some(node) == behind => Some((commit, poll.time)),
-        _ => None,
-    });
-    polls.rev().max_by_key(|(commit, _)| *commit).map(|(_, time)| time)
-}
-
 /// Returns whether the cause may lie long before the failure: a replica keeps its damage, and a stuck system stays so.
 fn is_lasting(check: &Check) -> bool {
     check.is(CheckName::Replicas) || check.is(CheckName::Recovery)
-}
-
-/// Returns the operation that the first wrong answer contradicts.
-fn contradicted(check: &Check) -> Option<&OperationRow> {
-    let first = check.violations.first()?;
-    let index = first.explanation.as_ref()?.contradicted?;
-    first.operations.iter().find(|row| row.operation == index)
 }

@@ -36,7 +36,8 @@ pub(super) fn sentence(
 #[cfg(test)]
 mod tests {
     use crate::verdicts::evidence::facts::Facts;
-    use crate::verdicts::explanation::Origin;
+    use crate::verdicts::explanation::{Origin, Window};
+    use crate::verdicts::failures::DistinctFailure;
     use crate::verdicts::{Check, CheckName, Verdict};
     use history::{Header, History, Nanos, NodeId, Order};
     use serde_json::{from_value, json};
@@ -54,7 +55,10 @@ mod tests {
         let facts = Facts { observations, ..Facts::of(&history) };
         let mut check = Check::of(name, Verdict::Invalid, "").at_nodes(&[NodeId(1)]);
         let mut origin = Origin::default();
-        origin.name_faults(&check, Nanos(30 * SECOND), &facts, &[]);
+        let time = Nanos(30 * SECOND);
+        let failure = DistinctFailure { time: Some(time), ..check.failures().remove(0) };
+        let window = Window::of_failure(&failure, &check, &facts).unwrap();
+        origin.name_faults(&check, window, time, &facts, &[]);
         origin.store(&mut check);
         Origin::lines(&[check]).into_iter().find(|(name, _)| *name == "Exit").map(|(_, text)| text)
     }

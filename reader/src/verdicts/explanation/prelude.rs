@@ -1,21 +1,17 @@
 //! Says which faults, restarts and losses of data came before a failure.
 //!
-//! The faults are chosen by their times and targets alone. Whether the failure needs them is for `shrink` to measure.
+//! The named faults are the suspects of its window. Whether the failure needs them is for `shrink` to measure.
 
-use super::circumstances::leader_at;
+use super::Window;
 use super::effects::{effects, listed};
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use faults::{Fault, OwnClass, Receipt, registry};
 use history::{Nanos, NodeId};
+use records::Observed;
 use records::values::text::{and_more, duration, label};
-use records::{Observation, Observed};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many of the last faults before the failure are named.
-const LAST_FAULTS: usize = 3;
-/// How many of the first faults, and of the first restarts, are named since things were last seen to be right.
-const FIRST_FAULTS: usize = 2;
 /// How many files of a node are named.
 const NAMED_FILES: usize = 2;
 /// The receipt of a power loss lists at most this many files of a node.
@@ -25,7 +21,10 @@ const RECORDED_FILES: usize = 20;
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Prelude {
-    /// A line for each named fault, in the order of their starts, and one for each loss of files in it.
+    /// The times of the window, if the named faults were chosen among others, or the proof comes later.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    window: String,
+    /// A line for each named fault, in the order of their starts.
     pub(super) fault: String,
     /// When these faults took effect.
     pub(super) starts: Option<Vec<Nanos>>,
@@ -37,28 +36,27 @@ pub(super) struct Prelude {
 }
 
 impl Prelude {
-    /// Describes the time before a failure that showed at `to`. Things were last seen to be right at `from`: on
-    /// the failed `nodes`, or in the whole cluster if there are none.
-    pub(super) fn new(
-        nodes: &[NodeId],
-        from: Option<Nanos>,
-        to: Nanos,
-        facts: &Facts<'_>,
-        receipts: &[Receipt],
-    ) -> Self {
+    /// Describes the time before a failure. Its times count back from `to`, where its proof ends.
+    pub(super) fn new(window: &Window, to: Nanos, facts: &Facts<'_>, receipts: &[Receipt]) -> Self {
         let all = effects(facts.injections, facts.observations);
-        let earlier = Vec::from_iter(all.into_iter().filter_map(|fault| fault.seen_at(to)));
-        let (named, others) = choose(&earlier, nodes, from, to, facts.observations);
+        let suspects = window.suspects(&all, facts.observations);
+        let earlier = window.earlier_faults(&all);
+        let (named, others): (Vec<_>, Vec<_>) =
+            earlier.iter().partition(|fault| suspects.contains(fault));
+        let is_proof_later = window.seen_wrong < to;
         let fault = if !named.is_empty() {
             Vec::from_iter(named.iter().map(|fault| describe(fault, receipts, to, facts)))
                 .join("\n")
-        } else if facts.injections.iter().all(|fault| fault.began > to) {
-            "None had been injected.".to_owned()
+        } else if facts.injections.iter().all(|fault| fault.began > window.seen_wrong) {
+            let when = if is_proof_later { " when the failure first showed" } else { "" };
+            format!("None had been injected{when}. So the failure needs no fault.")
         } else {
             "None was seen to have an effect by then.".to_owned()
         };
+        let shows_window = is_proof_later || !others.is_empty();
         let hides_restart = others.iter().any(|fault| fault.ends_processes());
         Self {
+            window: if shows_window { describe_window(window, to) } else { String::new() },
             fault,
             starts: Some(named.iter().map(|fault| fault.start).collect()),
             others: count_classes(&others),
@@ -68,7 +66,8 @@ impl Prelude {
     }
 
     pub(super) fn lines(self) -> Vec<(&'static str, String)> {
-        let mut lines = Vec::from_iter(self.fault.lines().map(|line| ("Fault", line.to_owned())));
+        let mut lines = vec![("Window", self.window)];
+        lines.extend(self.fault.lines().map(|line| ("Fault", line.to_owned())));
         lines.extend([
             ("Other faults", self.others),
             ("Restarts", self.restarts),
@@ -78,30 +77,17 @@ impl Prelude {
     }
 }
 
-/// Divides the faults into those to name and the others. A fault that is still in effect counts as the most recent.
-fn choose<'a>(
-    faults: &'a [Injection],
-    nodes: &[NodeId],
-    from: Option<Nanos>,
-    to: Nanos,
-    observations: &[Observation],
-) -> (Vec<&'a Injection>, Vec<&'a Injection>) {
-    let mut by_end = Vec::from_iter(faults);
-    by_end.sort_by_key(|fault| fault.end.map_or(to, |end| end.min(to)));
-    let last = by_end.into_iter().rev().take(LAST_FAULTS);
-    let since = faults.iter().filter(|fault| from.is_some_and(|from| fault.overlaps(from, to)));
-    let hits = |fault: &&Injection| fault.targets().iter().any(|node| nodes.contains(node));
-    let since = since.filter(|fault| nodes.is_empty() || hits(fault));
-    let may_hit_leader = |fault: &&Injection| {
-        leader_at(fault.start, observations).is_none_or(|(_, leader)| fault.nodes.contains(&leader))
-    };
-    let restarts = since.clone().filter(|fault| fault.ends_processes());
-    let restarts = restarts.filter(|fault| hits(fault) || may_hit_leader(fault));
-    let pause = since.clone().filter(hits).find(|fault| fault.fault == faults::Pause.name());
-    let first = since.take(FIRST_FAULTS).chain(restarts.take(FIRST_FAULTS)).chain(pause);
-    let last_restart = faults.iter().filter(hits).rfind(|fault| fault.ends_processes());
-    let named = Vec::from_iter(first.chain(last_restart).chain(last));
-    faults.iter().partition(|fault| named.contains(fault))
+fn describe_window(window: &Window, to: Nanos) -> String {
+    let wrong = window.seen_wrong.as_seconds();
+    let mut text = format!("First seen wrong at {wrong:.3} s");
+    if window.seen_wrong < to {
+        let earlier = duration(to.0 - window.seen_wrong.0);
+        text += &format!(", {earlier} before the failure in the proof");
+    }
+    if let Some(right) = window.seen_right {
+        text += &format!(". Last seen right at {:.3} s", right.as_seconds());
+    }
+    text + "."
 }
 
 /// Says what a fault did, and how long before the failure at `to`.
@@ -115,7 +101,7 @@ fn describe(fault: &Injection, receipts: &[Receipt], to: Nanos, facts: &Facts<'_
         losers.entry(loss).or_default().push(node);
     }
     for (loss, nodes) in losers {
-        text += &format!(".\n{} thereby lost {loss}", listed(nodes));
+        text += &format!(". {} thereby lost {loss}", listed(nodes));
     }
     text + "."
 }

@@ -3,6 +3,7 @@
 use super::circumstances::leaders_between;
 use super::divergence::last_agreement;
 use crate::verdicts::evidence::facts::Injection;
+use crate::verdicts::failures::{DistinctFailure, failures};
 use crate::verdicts::{Check, CheckName, Reason, VerdictDocument, fact};
 use history::{Nanos, NodeId};
 use records::{Observation, Observed};
@@ -10,14 +11,14 @@ use std::collections::BTreeSet;
 
 /// The length of a scene that neither a fault nor an operation begins.
 const DEFAULT_NANOS: u64 = 2_000_000_000;
-/// The maximum length of a scene.
-const LONGEST_NANOS: u64 = 30_000_000_000;
 
 /// The time and the nodes of a failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scene {
-    /// The start of the last fault before the failure, or the proof's first operation or `agreement` if earlier.
+    /// The `opening`, or the proof's first operation if that is earlier.
     pub(crate) from: Nanos,
+    /// The start of the failure's window, or that of its likeliest fault if that is earlier.
+    pub(crate) opening: Nanos,
     /// When the failure showed: the wrong answer, the crash, the assertion or the comparison of replicas.
     pub to: Nanos,
     /// For a stall, which begins at `to`, the end of the time that the system had to recover. Otherwise `to`.
@@ -31,22 +32,20 @@ pub struct Scene {
     pub(crate) key: Option<String>,
 }
 
-/// Moves `from` back to the last fault before the failure, and keeps the scene from being empty or too long.
-fn scene_start(from: Nanos, failure: Nanos, injections: &[Injection]) -> Nanos {
-    let starts = injections.iter().map(|fault| fault.start);
-    let last_fault = starts.filter(|start| *start <= failure).max();
-    let from = last_fault.map_or(from, |start| start.min(from));
-    if from == failure {
-        return Nanos(failure.0.saturating_sub(DEFAULT_NANOS));
-    }
-    let earliest = Nanos(failure.0.saturating_sub(LONGEST_NANOS));
-    from.max(earliest)
+/// Returns the start of the failure's window or of its likeliest fault, whichever is earlier. The verdict of an earlier
+/// release has neither, so the last fault before `to` stands in.
+fn opening(failure: &DistinctFailure, to: Nanos, injections: &[Injection]) -> Option<Nanos> {
+    let likeliest = failure.suspects.first();
+    let candidates = injections.iter().filter(|fault| likeliest.is_none_or(|id| *id == fault.id));
+    // A fault may have consequences before it is in full effect, as the slow syncs before a power loss do.
+    let starts = candidates.map(|fault| if fault.start <= to { fault.start } else { fault.began });
+    let fault_start = starts.filter(|start| *start <= to).max();
+    fault_start.into_iter().chain(failure.seen_right).min()
 }
 
 /// Returns the scene of the failure that the headline names. `None` if nothing failed, or if its time is unknown.
 ///
-/// The scene includes the leaders and the targets of faults during the failure. For replicas that differ, it begins
-/// at their last agreement. If the check has a time limit, `until` lies that long after `to`.
+/// The scene includes the leaders and the targets of faults during the failure. If the check has a time limit, `until` lies that long after `to`.
 pub fn scene(
     document: &VerdictDocument,
     injections: &[Injection],
@@ -57,17 +56,22 @@ pub fn scene(
         of_operations(check).or_else(|| of_moment(check, observations))?;
     let is_divergence = check.reason() == Some(Reason::DifferentStates);
     let agreement = if is_divergence { last_agreement(observations) } else { None };
-    let from = match agreement {
+    let opening = opening(failures(document).first()?, to, injections);
+    let mut from = match agreement {
         Some((agreed, _)) => agreed,
         None if is_divergence => Nanos(0),
         None => from,
     };
-    let from = scene_start(from, to, injections);
+    from = from.min(opening.unwrap_or(to));
+    if from == to {
+        from = Nanos(to.0.saturating_sub(DEFAULT_NANOS));
+    }
+    let opening = opening.unwrap_or(from);
     add_involved_nodes(&mut nodes, from, to, injections, observations);
     let limit = check.get(fact::LIMIT_SECONDS);
     let limit_nanos = (limit.unwrap_or(0.0) * 1e9) as u64;
     let until = Nanos(to.0.saturating_add(limit_nanos));
-    Some(Scene { from, to, until, agreement, nodes, key })
+    Some(Scene { from, opening, to, until, agreement, nodes, key })
 }
 
 /// Appends the leaders and the targets of faults between two times, and keeps only the first mention of each node.

@@ -2,7 +2,7 @@
 
 mod proofs;
 
-use super::{Origin, Scene, scene};
+use super::{Origin, Scene, Window, scene};
 use crate::output::terminal::{style::Style, summary};
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::judging::{CheckInput, CheckOptions, judge};
@@ -174,8 +174,41 @@ fn a_scene_lasts_from_the_last_fault_to_the_wrong_answer() {
     let to = Nanos(25_000_000);
     assert_eq!(
         found,
-        Some(Scene { from: Nanos(2_000_000), to, until: to, agreement: None, nodes, key })
+        Some(Scene {
+            from: Nanos(2_000_000),
+            opening: Nanos(2_000_000),
+            to,
+            until: to,
+            agreement: None,
+            nodes,
+            key
+        })
     );
+}
+
+#[test]
+fn a_window_runs_from_the_invocation_of_the_last_right_sighting_to_the_first_miss() {
+    let late = "write@a 1; write@a 2; read@a null 1; read@a null 2";
+    let early = "write 1; write 2; read null 2; read null 1; read null 2";
+    let mut input = input("kv", &format!("{early}; {late}"), &[]);
+    input.receipts = vec![receipt("pause", "n2", 27, 28), receipt("pause", "n2", 66, 67)];
+    let document = judge(&input, &CheckOptions::default()).unwrap().0;
+    let failure = crate::verdicts::failures::failures(&document).remove(0);
+    let window = [failure.seen_right, failure.time].map(|time| time.unwrap().0 / 1_000_000);
+    assert_eq!((window, failure.suspects), ([20, 35], vec![27]));
+}
+
+#[test]
+fn a_scene_holds_the_whole_proof_however_long_ago_it_began() {
+    let mut input = input("kv", "write 41; read null", &[]);
+    let read = &mut input.history.operations[1];
+    read.invoked = Nanos(90_000_000_000);
+    (read.start, read.end) = (read.invoked.0, Some(read.invoked.0 + 1));
+    if let history::Outcome::Ok { time, .. } = &mut read.outcome {
+        *time = Nanos(read.invoked.0 + 1);
+    }
+    let document = judge(&input, &CheckOptions::default()).unwrap().0;
+    assert_eq!(scene(&document, &[], &[]).unwrap().from, Nanos(0));
 }
 
 #[test]
@@ -334,7 +367,8 @@ fn origin(injections: &[Injection], receipts: &[faults::Receipt]) -> Origin {
         &[0, 3, 30].map(|ms| Observation { time: Nanos(ms * 1_000_000), what: what.clone() });
     let facts = Facts { injections, observations, ..Facts::of(&history) };
     let mut origin = Origin::of(check);
-    origin.name_faults(check, Nanos(25_000_000), &facts, receipts);
+    let window = Window::of_failure(&check.failures()[0], check, &facts).unwrap();
+    origin.name_faults(check, window, Nanos(25_000_000), &facts, receipts);
     origin
 }
 
@@ -349,21 +383,21 @@ fn the_faults_before_a_failure_are_named_in_their_order() {
             "n2 killed, from 24.0 ms to 23.0 ms before the failure.\nn5 cut off from n1 n2 n4, starting 13.0 ms before the failure.",
         ),
         (vec![never_back], "n1 killed, starting 9.0 ms before the failure."),
-        (vec![kill(2, 26, 27)], "None had been injected."),
+        (vec![kill(2, 26, 27)], "None had been injected. So the failure needs no fault."),
     ] {
         assert_eq!(json!(origin(&faults, &[]))["fault"], text);
     }
 }
 
 #[test]
-fn of_many_faults_the_first_since_the_write_and_the_last_are_named_and_the_rest_summed_up() {
+fn of_many_faults_three_are_named_and_the_rest_summed_up() {
     let mut receipts = Vec::from_iter((2..24).map(|ms| receipt("kill", "n3", ms, ms)));
     receipts[0] = receipt("power-loss", "n1", 2, 2);
     receipts[0].evidence = json!({"files": {"n1": ["wal"]}});
     let injections = crate::verdicts::evidence::injection::injections(&receipts, &[]);
     let origin = json!(origin(&injections, &receipts));
-    assert_eq!(origin["starts"], json!([10, 11, 21, 22, 23].map(|ms| ms * 1_000_000)));
-    assert_eq!(origin["others"], "kill ×16, power-loss ×1.");
+    assert_eq!(origin["fault"].as_str().unwrap().lines().count(), 3);
+    assert_eq!(origin["others"], "kill ×18, power-loss ×1.");
     assert_eq!(origin["restarts"], "n1 ×1, last 22.0 ms before.");
     assert_eq!(origin["lost"], "n1 ×1, last 23.0 ms before (unsynced data in wal).");
 }
@@ -383,7 +417,7 @@ fn the_origin_names_the_files_that_lost_data_and_the_kinds_of_its_nodes() {
     assert_eq!(origin["kind"], "filer (n2)");
     assert!(
         origin["fault"].as_str().unwrap().contains(
-            "\nn2 thereby lost unsynced data in db, wal/1, and 1 more.\nn1 thereby lost unsynced data in other"
+            ". n2 thereby lost unsynced data in db, wal/1, and 1 more. n1 thereby lost unsynced data in other"
         ),
         "{origin}"
     );
@@ -469,20 +503,19 @@ fn a_divergence_names_the_first_faults_since_it_can_have_begun() {
     check.set_reason(Some(crate::verdicts::Reason::DifferentStates));
     let injections = &[100, 200, 300, 400, 500, 520, 540].map(|start| kill(2, start, start + 10));
     for (case, seen, expected) in [
-        ("no bound", vec![], vec![500, 520, 540]),
-        ("an agreement", vec![agreement.clone()], vec![200, 300, 500, 520, 540]),
-        (
-            "later writes",
-            vec![agreement, holds(2, "1"), holds(1, "2")],
-            vec![300, 400, 500, 520, 540],
-        ),
-        ("an unwritten value", vec![holds(2, "7"), holds(1, "2")], vec![500, 520, 540]),
+        ("no bound", vec![], [500, 520, 540]),
+        ("an agreement", vec![agreement.clone()], [200, 300, 400]),
+        ("later writes", vec![agreement, holds(2, "1"), holds(1, "2")], [300, 400, 500]),
+        ("an unwritten value", vec![holds(2, "7"), holds(1, "2")], [500, 520, 540]),
     ] {
         let time = Nanos(150_000_000);
         let observations = &Vec::from_iter(seen.into_iter().map(|what| Observation { time, what }));
         let facts = Facts { injections, observations, ..Facts::of(&input.history) };
         let mut origin = Origin::default();
-        origin.name_faults(&check, Nanos(600_000_000), &facts, &[]);
+        let mut failure = check.failures().remove(0);
+        failure.time = Some(Nanos(600_000_000));
+        let window = Window::of_failure(&failure, &check, &facts).unwrap();
+        origin.name_faults(&check, window, Nanos(600_000_000), &facts, &[]);
         let starts = Vec::from_iter(expected.into_iter().map(|millis| millis * 1_000_000));
         assert_eq!(json!(origin)["starts"], json!(starts), "{case}");
     }

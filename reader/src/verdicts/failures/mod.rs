@@ -86,6 +86,9 @@ pub struct DistinctFailure {
     /// When the state that failed was last seen to be right. The failure's window runs from here to `time`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seen_right: Option<Nanos>,
+    /// The ids of the few faults that the failure most likely needs, the likeliest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub suspects: Vec<u64>,
     /// For a missed write, whether the healed cluster was asked for the resting keys, and had them all.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_all_resting_keys: bool,
@@ -116,6 +119,7 @@ impl DistinctFailure {
             headline: String::new(),
             time: None,
             seen_right: None,
+            suspects: Vec::new(),
             has_all_resting_keys: false,
             violation: None,
             faults_before: BTreeSet::new(),

@@ -41,6 +41,7 @@ impl Plan {
         let has_no_clients = self.has_only_programs();
         self.pacing.keeps_rate = request.rate.is_some() || has_backlog || has_no_clients;
         self.pacing.keeps_keys = request.keys != Request::default().keys || has_no_clients;
+        self.pacing.keeps_spelling = request.keeps_spelling();
         // Only every second seed tests the first start. A defect there shows early and every time,
         // so it would hide all others.
         self.pacing.tests_first_start = self.time >= FIRST_START_TIME

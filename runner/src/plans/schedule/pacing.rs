@@ -27,6 +27,7 @@ impl Plan {
         playback.may_omit = pacing.may_omit;
         playback.keeps_rate = pacing.keeps_rate;
         playback.keeps_keys = pacing.keeps_keys;
+        playback.keeps_spelling = pacing.keeps_spelling;
         playback
     }
 
@@ -96,6 +97,15 @@ mod tests {
             assert_eq!(plan.check().map_err(|failure| failure.message), Ok(()), "{keys} {words}");
         }
         assert!(resolve("", "--faults none", 1).rounds.is_empty());
+    }
+
+    #[test]
+    fn a_word_among_the_faults_keeps_the_usual_spelling() {
+        for (faults, keeps_spelling) in [("all", false), ("all,-spelling", true)] {
+            let playback = resolve("", &format!("--faults {faults} --time 60s"), 1).playback();
+            assert_eq!((playback.explores, playback.keeps_spelling), (true, keeps_spelling));
+        }
+        assert_eq!(resolve("", "--faults kill,-spelling", 1).faults, ["kill"]);
     }
 
     #[test]

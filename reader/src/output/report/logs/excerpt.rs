@@ -36,14 +36,14 @@ const ROW_MARKUP_BYTES: usize = 130;
 pub(in crate::output::report) struct Excerpt {
     pub(super) logs: Vec<LogSummary>,
     pub(super) scene: Option<Scene>,
-    /// The last agreement of replicas, or the start of the last fault or of the window. Earlier rows share one fold.
-    pub(super) opening: Nanos,
-    /// The faults and leaders at the opening.
+    /// The faults and leaders at the opening of the scene.
     pub(super) situation: Vec<String>,
     /// Explains the numbers by which the logs name replaced nodes.
     pub(super) legend: Option<String>,
     /// The lines and events around the failure, in order.
     pub(super) window: Vec<LogRow>,
+    /// How many events around the failure did not fit into `window`.
+    pub(super) omitted_events: u64,
     /// The lines of the whole run, in order.
     pub(super) sample: Vec<LogRow>,
     /// The logs that cannot be read, each in a sentence.
@@ -93,6 +93,10 @@ impl LogRow {
         let is_folded = matches!(kind, EventKind::Role | EventKind::Assertion | EventKind::Program);
         Self { time, source, kind: Some(kind), text, is_marked: false, is_folded }
     }
+
+    fn is_proof(&self) -> bool {
+        matches!(self.kind, Some(EventKind::Proof | EventKind::Failure))
+    }
 }
 
 impl Excerpt {
@@ -104,16 +108,18 @@ impl Excerpt {
         let scans = excerpt.read(folder);
         excerpt.sample = sample(&scans);
         if let Some((scene, window)) = excerpt.scene.as_ref().zip(window) {
-            let faults = page.faults.iter().filter(|fault| fault.effective != Some(false));
-            let starts = faults.map(|fault| nanos(fault.start)).filter(|start| *start <= scene.to);
-            // Rows before the opening are folded. It is the replicas' last agreement, or else the start of the last fault.
-            let opening = scene.agreement.map(|(time, _)| time).or(starts.max());
-            excerpt.opening = opening.unwrap_or_default().max(*window.start());
-            excerpt.situation = situation(page, excerpt.opening);
+            excerpt.situation = situation(page, scene.opening);
             excerpt.legend = legend(inputs, *window.end());
-            excerpt.window =
-                window_lines(&scans, scene, excerpt.opening, &start_ups(&inputs.observations));
-            excerpt.window.extend(window_events(events(inputs, page), &window));
+            let mut events = events(inputs, page);
+            events.retain(|event| window.contains(&event.time));
+            let event_count = events.len();
+            let mut rows = event_rows(events);
+            excerpt.omitted_events = (event_count - rows.len()) as u64;
+            for row in rows.iter_mut().filter(|row| row.time < scene.opening) {
+                row.is_folded = !row.is_proof();
+            }
+            excerpt.window = window_lines(&scans, scene, &start_ups(&inputs.observations));
+            excerpt.window.append(&mut rows);
             excerpt.window.sort_by_key(|row| row.time);
         }
         excerpt
@@ -273,7 +279,6 @@ fn total_count(scans: &[(String, LogScan)], shape: u64) -> ShapeCount {
 /// The order in which lines are unfolded, smallest first. Fields are compared from top to bottom.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct UnfoldingRank {
-    is_early: bool,
     is_unmarked: bool,
     is_late: bool,
     is_of_other_node: bool,
@@ -284,12 +289,11 @@ struct UnfoldingRank {
 
 /// Returns the lines of all logs in the window, with the unusual lines marked and the first [`OPEN_LINES`] unfolded.
 ///
-/// Marked lines are unfolded first, then those of the nodes concerned, and among equals the rarest. Lines before
-/// `opening` come last. Lines have the same *shape* if they differ only in numbers and punctuation.
+/// Marked lines are unfolded first, then those of the nodes concerned, and among equals the rarest. Lines before the
+/// scene's opening stay folded. Lines have the same *shape* if they differ only in numbers and punctuation.
 fn window_lines(
     scans: &[(String, LogScan)],
     scene: &Scene,
-    opening: Nanos,
     start_ups: &[(String, RangeInclusive<Nanos>)],
 ) -> Vec<LogRow> {
     let marker = LineMarker::new(scans, start_ups);
@@ -308,11 +312,10 @@ fn window_lines(
         for (shaped, mut row) in choose(name, lines, &mut budget, scans.len() - done) {
             let in_this_log = scan.shapes.get(&shaped.shape).copied().unwrap_or_default();
             let is_routine = in_this_log.in_window > ROUTINE_COUNT && !is_first_or_last(shaped);
-            if shaped.shape != BINARY && !is_routine {
+            if shaped.shape != BINARY && !is_routine && row.time >= scene.opening {
                 let total = total_count(scans, shaped.shape);
                 row.is_marked = marker.marks(&row, total);
                 ranks.push(UnfoldingRank {
-                    is_early: row.time < opening,
                     is_unmarked: !row.is_marked,
                     is_late: row.time > scene.until,
                     is_of_other_node: !is_concerned,
@@ -343,11 +346,10 @@ fn first_and_last_lines(lines: &[&ShapedLine], until: Nanos) -> BTreeSet<u64> {
     ends.into_values().flat_map(|(first, last)| [first, last]).collect()
 }
 
-/// Returns the events in the window. If there are too many, the last of those that are not folded are preferred.
-fn window_events(events: Vec<RunEvent>, window: &RangeInclusive<Nanos>) -> Vec<LogRow> {
-    let events = events.into_iter().filter(|event| window.contains(&event.time));
-    let mut rows: Vec<_> = events.map(LogRow::of_event).enumerate().collect();
-    rows.sort_by_key(|(position, row)| (row.is_folded, Reverse(*position)));
+/// Returns the rows of as many events as fit. The proof is preferred, and then the last of those that are not folded.
+fn event_rows(events: Vec<RunEvent>) -> Vec<LogRow> {
+    let mut rows: Vec<_> = events.into_iter().map(LogRow::of_event).enumerate().collect();
+    rows.sort_by_key(|(position, row)| (!row.is_proof(), row.is_folded, Reverse(*position)));
     let mut budget = EVENT_BYTES;
     rows.retain(|(_, row)| spend(&mut budget, &row.text));
     rows.sort_by_key(|(position, _)| *position);

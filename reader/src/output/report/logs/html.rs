@@ -40,7 +40,7 @@ impl Excerpt {
         let logged: u64 = self.logs.iter().map(|log| log.window_lines).sum();
         // Rows with a kind are events of the harness, not lines of a log.
         let embedded = self.window.iter().filter(|row| row.kind.is_none()).count() as u64;
-        let omitted = logged - embedded;
+        let omitted = logged - embedded + self.omitted_events;
         html! {
             p class="note" {
                 "From " (seconds(*window.start())) " s to " (seconds(*window.end())) " s. "
@@ -52,7 +52,7 @@ impl Excerpt {
                 @if let Some(legend) = &self.legend { " " (legend) }
             }
             @if !self.situation.is_empty() {
-                p class="situation" { b { "At " (seconds(self.opening)) " s: " } (printable(&self.situation.join("; "))) "." }
+                p class="situation" { b { "At " (seconds(scene.opening)) " s: " } (printable(&self.situation.join("; "))) "." }
             }
             (self.window_rows())
             p class="note" {
@@ -62,29 +62,26 @@ impl Excerpt {
         }
     }
 
-    /// Renders the rows of the window. Those before the opening share a fold, and so does each later run of folded rows.
+    /// Renders the rows of the window. Each run of folded rows shares a fold.
     fn window_rows(&self) -> Markup {
-        let (earlier, later) =
-            self.window.split_at(self.window.partition_point(|row| row.time < self.opening));
         html! {
             div class="log" {
-                @if !earlier.is_empty() { (self.fold(earlier, "earlier line")) }
-                @for rows in later.chunk_by(|a, b| a.is_folded == b.is_folded) {
+                @for rows in self.window.chunk_by(|a, b| a.is_folded == b.is_folded) {
                     // A fold for one row would save no space.
-                    @if rows[0].is_folded && rows.len() > 1 { (self.fold(rows, "more line")) }
+                    @if rows[0].is_folded && rows.len() > 1 { (self.fold(rows)) }
                     @else { @for row in rows { (self.row(row)) } }
                 }
             }
         }
     }
 
-    fn fold(&self, rows: &[LogRow], noun: &str) -> Markup {
+    fn fold(&self, rows: &[LogRow]) -> Markup {
         let sources: BTreeSet<&str> = rows.iter().map(|row| row.source.as_str()).collect();
         let sources: Vec<&str> = sources.into_iter().filter(|name| !name.is_empty()).collect();
         html! {
             details {
                 summary {
-                    (count(rows.len() as u64, noun))
+                    (count(rows.len() as u64, "more line"))
                     @if !sources.is_empty() { " from " (printable(&sources.join(" "))) }
                 }
                 @for row in rows { (self.row(row)) }

@@ -58,7 +58,11 @@ impl Occurrence {
     ) -> Self {
         match (rule, WrongAnswer::of(violation, answers)) {
             (Some(rule), _) => Self::of_reason(Some(Reason::Broken(rule))),
-            (None, Some(answer)) => Self::of_kind(answer.kind),
+            (None, Some(answer)) => {
+                let mut occurrence = Self::of_kind(answer.kind);
+                occurrence.failure.time = completed(answer.operation);
+                occurrence
+            }
             (None, None) => Self::of_reason(violation.order_reason()),
         }
     }
@@ -167,8 +171,10 @@ pub(super) fn record<T>(check: &mut Check, mut occurrences: Vec<Occurrence>, com
         let new = rest.filter(|(_, found)| {
             found.is_listed(has_loss) && !moved.contains(&found.failure.signature)
         });
-        let Some((place, found)) = new.min_by_key(|(_, found)| Reverse(found.failure.gravity))
-        else {
+        // The earliest wrong answer is the one that the failure's window ends with.
+        let first =
+            new.min_by_key(|(_, found)| (Reverse(found.failure.gravity), found.failure.time));
+        let Some((place, found)) = first else {
             break;
         };
         moved.insert(found.failure.signature.clone());

@@ -110,6 +110,7 @@ fn classify(
     let recording = Recording { answers: &answers, ..recording };
     proofs::improve(&mut check.violations, &mut advice, workload, facts, options, &recording);
     explain(check, &Recording { advice: &advice, ..recording });
+    explanation::date_by_first_misses(check, &answers);
     answers.iter().any(|answer| answer.is_loss() || answer.kind == AnswerKind::MissedWrite)
 }
 
