@@ -6,6 +6,7 @@
 use super::simulation::{Bug, Condition, SimulatedRun, Simulation};
 use history::NodeId;
 use reader::output::report::{self, Inputs};
+use reader::verdicts::failures::FailureKind;
 use records::values::exit::Exit;
 use regex::Regex;
 use serde_json::json;
@@ -107,6 +108,35 @@ fn verify_report(run: &SimulatedRun) {
     }
 }
 
+/// What became of the runs with one bug.
+#[derive(Debug, Default)]
+struct Tally {
+    runs: usize,
+    found: usize,
+    /// The runs whose lines `Fault` name the planted cause.
+    named: usize,
+    /// The runs whose failures are not exactly the [`true_kind`].
+    misnamed: usize,
+}
+
+/// Returns the only kind that a bug may have, if clients see it.
+fn true_kind(bug: Bug) -> Option<FailureKind> {
+    match bug {
+        Bug::StaleWhileCutOff => Some(FailureKind::StaleRead),
+        Bug::LosesDataWithLeader => Some(FailureKind::LOST_WRITE),
+        _ => None,
+    }
+}
+
+/// Not every run has the fault that a bug needs, and a stale read also needs a write while its node is cut off.
+fn least_percent_found(bug: Bug) -> usize {
+    match bug {
+        Bug::StaleWhileCutOff => 30,
+        Bug::StuckAfterPause => 80,
+        _ => 90,
+    }
+}
+
 #[test]
 #[allow(clippy::print_stderr, reason = "the lines are the measurement")]
 fn explanations_are_true_and_name_the_planted_cause() {
@@ -114,6 +144,7 @@ fn explanations_are_true_and_name_the_planted_cause() {
     let seeds = std::env::var("EXPLAINED_SEEDS").unwrap_or_else(|_| "0..99".to_owned());
     let (first, end) = seeds.split_once("..").unwrap();
     let mut named = Vec::new();
+    let mut tallies: [Tally; Bug::ALL.len()] = Default::default();
     for seed in first.parse::<usize>().unwrap()..end.parse().unwrap() {
         let bug = Bug::ALL[seed % Bug::ALL.len()];
         let armed = Duration::from_secs(3 + seed as u64 % 7);
@@ -124,6 +155,8 @@ fn explanations_are_true_and_name_the_planted_cause() {
         // Only the plan of a whole minute has themes.
         let system = system.editing(|plan| plan.time = Duration::from_secs(14)).fail_fast();
         let run = system.run(&format!("{FLAGS} --seed {seed}"));
+        let tally = &mut tallies[seed % Bug::ALL.len()];
+        tally.runs += 1;
         if run.result.as_ref().unwrap().exit != Exit::Invalid {
             continue;
         }
@@ -138,6 +171,16 @@ fn explanations_are_true_and_name_the_planted_cause() {
             run.trace.cause
         );
         named.push(is_named);
+        tally.found += 1;
+        tally.named += usize::from(is_named);
+        tally.misnamed += usize::from(true_kind(bug).is_some_and(|kind| kinds != [&kind]));
+    }
+    for (bug, tally) in Bug::ALL.iter().zip(&tallies) {
+        eprintln!("{bug:?}: {tally:?}");
+    }
+    for (bug, tally) in Bug::ALL.into_iter().zip(tallies) {
+        assert!(tally.found * 100 >= tally.runs * least_percent_found(bug), "{bug:?}: {tally:?}");
+        assert!(tally.misnamed * 20 <= tally.runs, "{bug:?}: {tally:?}");
     }
     let count = named.iter().filter(|is_named| **is_named).count();
     assert!(count > 0 && count * 10 >= named.len() * 9, "named in {count} of {}", named.len());
