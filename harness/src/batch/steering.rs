@@ -22,6 +22,7 @@ const LONGEST_ABSENCE: u32 = 8;
 pub(crate) struct Steering {
     /// The value of `--faults`, if it begins with `all` or `swarm`.
     drawn: Option<String>,
+    is_enabled: bool,
     /// For each class that the command may play, how many of the next steered runs leave it out.
     absences: BTreeMap<String, u32>,
     /// How many crashes and stalls have followed each class.
@@ -70,12 +71,12 @@ impl Steering {
         // `--upgrade-to` asks for upgrades, whatever `--faults` says.
         let classes = classes.filter(|class| *class != faults::Upgrade.name());
         let absences = classes.map(|class| (class.to_owned(), 0)).collect();
-        Self { drawn, absences, ..Self::default() }
+        Self { drawn, is_enabled: true, absences, ..Self::default() }
     }
 
     /// Learns from the `failures` of the finished run in `folder`.
     pub(crate) fn add(&mut self, folder: &RunFolder, failures: &[DistinctFailure]) {
-        if failures.is_empty() {
+        if failures.is_empty() || !self.is_enabled {
             return;
         }
         let (receipts, _) = judging::read_cluster_events(folder);

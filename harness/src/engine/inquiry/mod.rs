@@ -202,10 +202,16 @@ impl Inquirer {
         if !may_go_on() {
             return Ok(());
         }
-        self.generator().note_inquiry();
-        if let Some(watch) = &self.watch {
-            watch.lock().changed.retain(|key, changed| *changed >= from || !asked.contains(key));
-            self.journal.record(Observed::Asked { from, is_final: false });
+        let Some(watch) = &self.watch else { return Ok(()) };
+        self.journal.record(Observed::Asked { from, is_final: false });
+        let has_read_all = {
+            let changed = &mut watch.lock().changed;
+            changed.retain(|key, time| *time >= from || !asked.contains(key));
+            changed.values().all(|time| *time >= from)
+        };
+        // Fewer keys come to rest for as long as the inquiries do not keep up.
+        if has_read_all {
+            self.generator().note_inquiry();
         }
         Ok(())
     }
@@ -268,6 +274,15 @@ impl Inquirer {
             }
         }
         Ok(())
+    }
+
+    /// Returns the final `reads` after those of the failed keys that they lack.
+    pub(super) fn with_failed_keys(&self, reads: Vec<Invocation>) -> Vec<Invocation> {
+        let Some(watch) = &self.watch else { return reads };
+        let covered = BTreeSet::from_iter(reads.iter().filter_map(|read| read.key.as_deref()));
+        let mut failed = watch.lock().failed.clone();
+        failed.retain(|key| !covered.contains(key.as_str()));
+        failed.iter().map(|key| read_of(key)).chain(reads).collect()
     }
 
     /// Ends the last inquiry, whose first part were the final reads since `from`.

@@ -259,6 +259,9 @@ impl Load for ClientLoad {
             // Without a claimed limit, a key that has a leader of its own still gets the time to elect one.
             let wait = patience.or(run.plan.pacing.failover.map(|failover| failover * 2));
             let limit = if self.is_silent.get() { SILENT_READS_LIMIT } else { FINAL_READS_LIMIT };
+            if let Some(inquirer) = run.nemesis_hooks.inquirer() {
+                reads = inquirer.with_failed_keys(reads);
+            }
             let from = context.recorder.now();
             let final_reads::ReadCounts { ok, asked } =
                 final_reads::final_reads(context, &live, reads, limit, wait).await?;
@@ -305,6 +308,7 @@ impl Load for ClientLoad {
             }
             tokio::time::sleep(run.workload.quiet()).await;
             let reads = generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads();
+            let reads = inquirer.with_failed_keys(reads);
             let from = context.recorder.now();
             let final_reads::ReadCounts { ok, asked } =
                 final_reads::final_reads(context, &live, reads, LAST_INQUIRY_LIMIT, None).await?;

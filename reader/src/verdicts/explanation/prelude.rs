@@ -44,10 +44,14 @@ impl Prelude {
         let (named, others): (Vec<_>, Vec<_>) =
             earlier.iter().partition(|fault| suspects.contains(fault));
         let is_proof_later = window.seen_wrong < to;
+        let has_load_begun =
+            receipts.iter().any(|receipt| load_start(receipt) <= window.seen_wrong);
         let fault = if !named.is_empty() {
             Vec::from_iter(named.iter().map(|fault| describe(fault, receipts, to, facts)))
                 .join("\n")
-        } else if facts.injections.iter().all(|fault| fault.began > window.seen_wrong) {
+        } else if !has_load_begun
+            && facts.injections.iter().all(|fault| fault.began > window.seen_wrong)
+        {
             let when = if is_proof_later { " when the failure first showed" } else { "" };
             format!("None had been injected{when}. So the failure needs no fault.")
         } else {
@@ -77,15 +81,23 @@ impl Prelude {
     }
 }
 
+/// Returns when a fault began to wait for its moment. Its load begins then.
+fn load_start(receipt: &Receipt) -> Nanos {
+    let waited = receipt.strike().map_or(0, |strike| strike.waited.as_nanos() as u64);
+    Nanos(receipt.injected.0.saturating_sub(waited))
+}
+
 fn describe_window(window: &Window, to: Nanos) -> String {
     let wrong = window.seen_wrong.as_seconds();
-    let mut text = format!("First seen wrong at {wrong:.3} s");
+    let mut text = match window.seen_right {
+        Some(right) => {
+            format!("From {:.3} s to the first sign at {wrong:.3} s", right.as_seconds())
+        }
+        None => format!("Up to the first sign at {wrong:.3} s"),
+    };
     if window.seen_wrong < to {
         let earlier = duration(to.0 - window.seen_wrong.0);
         text += &format!(", {earlier} before the failure in the proof");
-    }
-    if let Some(right) = window.seen_right {
-        text += &format!(". Last seen right at {:.3} s", right.as_seconds());
     }
     text + "."
 }

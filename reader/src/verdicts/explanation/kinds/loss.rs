@@ -40,11 +40,14 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
     let absences = Vec::from_iter(scan.missed.iter().map(|change| absence(change, &inquiries)));
     let mut absent = scan.missed.iter().zip(&absences).filter(|(_, reads)| !reads.is_empty());
     let has_loss = absent.any(|(change, _)| !change.may_be_undone_by_repeat);
+    let has_all_resting_keys = !has_loss && has_asked_for_all(recording, &inquiries);
     let mut answers = Vec::new();
     for (change, absence) in scan.missed.iter().zip(&absences) {
         let until_miss = change.made..=end(change.misses[0].operation);
         let mut between = faults.iter().filter(|fault| until_miss.contains(&fault.start.0));
         let follows_crash = between.any(|fault| fault.ends_processes());
+        let last_miss = change.misses[change.misses.len() - 1].operation;
+        let was_overwritten = change.reads.last().is_some_and(|read| read.start > last_miss.start);
         for &Miss { operation, last_seen, has_returned } in &change.misses {
             let stays_away = !absence.is_empty() && !change.shows_again_at_node(operation);
             let kind = match stays_away {
@@ -56,34 +59,30 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
                 false => AnswerKind::MissedWrite,
             };
             let is_lost = kind == AnswerKind::LostWrite;
+            // A change that succeeded on an older value is more than a read.
+            let is_read = operation.f != "cas" || has_failed(operation);
             answers.push(WrongAnswer {
                 operation,
                 kind,
                 missed: Some(last_seen),
                 shows_loss: is_lost && absence.iter().any(|read| read.index == operation.index),
-                has_all_resting_keys: false,
+                has_all_resting_keys: has_all_resting_keys && is_read && was_overwritten,
                 follows_crash: is_lost.then_some(follows_crash),
             });
         }
     }
-    if !has_loss && has_asked_for_all(recording, &inquiries) {
-        excuse_misses(&mut answers);
-    }
+    excuse_misses(&mut answers);
     answers
 }
 
-/// Notes that the cluster has lost no resting key. Beside a stale read, the reads that could not be followed up then
-/// count as stale too. A change that succeeded on an older value is more than a read, and stays undecided.
+/// Beside a stale read, and if no resting key is lost, the reads whose keys were overwritten count as stale too.
 fn excuse_misses(answers: &mut [WrongAnswer<'_>]) {
-    let has_stale_read =
-        answers.iter().any(|answer| matches!(answer.kind, AnswerKind::StaleRead { .. }));
-    for missed in answers.iter_mut().filter(|answer| answer.kind == AnswerKind::MissedWrite) {
-        if missed.operation.f == "cas" && !has_failed(missed.operation) {
-            continue;
-        }
-        missed.has_all_resting_keys = true;
-        if has_stale_read {
-            missed.kind = AnswerKind::StaleRead { is_proven: false };
+    if !answers.iter().any(|answer| matches!(answer.kind, AnswerKind::StaleRead { .. })) {
+        return;
+    }
+    for answer in answers {
+        if answer.kind == AnswerKind::MissedWrite && answer.has_all_resting_keys {
+            answer.kind = AnswerKind::StaleRead { is_proven: false };
         }
     }
 }

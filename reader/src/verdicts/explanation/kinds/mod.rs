@@ -108,9 +108,6 @@ impl WrongAnswer<'_> {
             AnswerKind::LostWrite => {
                 Some("The change stayed away when the healed cluster was asked.".to_owned())
             }
-            AnswerKind::StaleRead { is_proven: true } => {
-                Some("The change showed again later, so it is not lost.".to_owned())
-            }
             AnswerKind::MissedWrite => {
                 Some("No later answer tells whether the change is lost.".to_owned())
             }

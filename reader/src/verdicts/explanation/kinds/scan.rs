@@ -16,6 +16,9 @@ use std::rc::Rc;
 /// The maximum number of a set's elements times its reads. Further elements are not examined.
 const SET_LIMIT: usize = 2_000_000;
 
+/// How many later reads of a counter are searched for a missed amount.
+const COUNTER_READS: usize = 1_000;
+
 /// Values that become known over time, folded so that any prefix can be looked up.
 struct Timeline<T>(Vec<(u64, T)>);
 
@@ -174,11 +177,8 @@ impl<'a> Scan<'a> {
         let answered = operations.iter().filter(|operation| answer(operation).is_some());
         let last_answers =
             Timeline::new(answered.map(|&operation| (end(operation), operation)), |_, later| later);
-        // The time runs backwards here, so that a prefix holds the later reads.
-        let later_surpluses = Timeline::new(
-            reads.iter().map(|read| (u64::MAX - read.start, surplus(read))),
-            i128::max,
-        );
+        let unknown_adds = adds.iter().filter(|add| add.end.is_none());
+        let unknown_adds = Vec::from_iter(unknown_adds.map(|add| add.start));
         let reads: Rc<[_]> = reads.into();
         let mut missed = BTreeMap::new();
         for &read in reads.iter() {
@@ -189,7 +189,12 @@ impl<'a> Scan<'a> {
             } else if shown(read) < least.max(highest.before(read.start).unwrap_or(0))
                 && let Some(last_seen) = last_answers.before(read.start)
             {
-                let has_returned = later_surpluses.before(u64::MAX - end(read)) >= Some(owed);
+                // A later add of unknown outcome could make up for the missing amount.
+                let next_unknown = unknown_adds.partition_point(|start| *start < read.start);
+                let until = unknown_adds.get(next_unknown).copied().unwrap_or(u64::MAX);
+                let later = &reads[reads.partition_point(|other| other.start <= end(read))..];
+                let mut later = later.iter().take(COUNTER_READS).filter(|other| end(other) < until);
+                let has_returned = later.any(|other| surplus(other) >= owed);
                 let change = MissedChange {
                     made: last_seen.start,
                     misses: Vec::new(),

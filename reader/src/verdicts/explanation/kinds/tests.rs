@@ -196,6 +196,7 @@ fn a_missed_change_has_the_kind_that_later_answers_show() {
         (&format!("n1 write 3; {stale}"), "missed-write stale-read"),
         (&format!("n1 write 3; {stale}; {{n1 read 3}}"), "stale-read"),
         (&format!("n1 cas [1,3]; {stale}; {{n1 read 3}}"), "missed-write stale-read"),
+        (&format!("{stale}; {{n1 read@x 7}}"), "missed-write stale-read"),
         (&format!("{stale}; {{n1 read 1}}"), "lost-write stale-read"),
     ] {
         let script = format!("n1 write 1; n1 write 2; n2 read 1; {later}");
