@@ -110,7 +110,7 @@ fn verify_report(run: &SimulatedRun) {
 
 /// What became of the runs with one bug.
 #[derive(Debug, Default)]
-struct Tally {
+struct BugCounts {
     runs: usize,
     found: usize,
     /// The runs whose lines `Fault` name the planted cause.
@@ -144,7 +144,7 @@ fn explanations_are_true_and_name_the_planted_cause() {
     let seeds = std::env::var("EXPLAINED_SEEDS").unwrap_or_else(|_| "0..99".to_owned());
     let (first, end) = seeds.split_once("..").unwrap();
     let mut named = Vec::new();
-    let mut tallies: [Tally; Bug::ALL.len()] = Default::default();
+    let mut all_counts: [BugCounts; Bug::ALL.len()] = Default::default();
     for seed in first.parse::<usize>().unwrap()..end.parse().unwrap() {
         let bug = Bug::ALL[seed % Bug::ALL.len()];
         let armed = Duration::from_secs(3 + seed as u64 % 7);
@@ -155,8 +155,8 @@ fn explanations_are_true_and_name_the_planted_cause() {
         // Only the plan of a whole minute has themes.
         let system = system.editing(|plan| plan.time = Duration::from_secs(14)).fail_fast();
         let run = system.run(&format!("{FLAGS} --seed {seed}"));
-        let tally = &mut tallies[seed % Bug::ALL.len()];
-        tally.runs += 1;
+        let counts = &mut all_counts[seed % Bug::ALL.len()];
+        counts.runs += 1;
         if run.result.as_ref().unwrap().exit != Exit::Invalid {
             continue;
         }
@@ -171,16 +171,19 @@ fn explanations_are_true_and_name_the_planted_cause() {
             run.trace.cause
         );
         named.push(is_named);
-        tally.found += 1;
-        tally.named += usize::from(is_named);
-        tally.misnamed += usize::from(true_kind(bug).is_some_and(|kind| kinds != [&kind]));
+        counts.found += 1;
+        counts.named += usize::from(is_named);
+        counts.misnamed += usize::from(true_kind(bug).is_some_and(|kind| kinds != [&kind]));
     }
-    for (bug, tally) in Bug::ALL.iter().zip(&tallies) {
-        eprintln!("{bug:?}: {tally:?}");
+    for (bug, counts) in Bug::ALL.iter().zip(&all_counts) {
+        eprintln!("{bug:?}: {counts:?}");
     }
-    for (bug, tally) in Bug::ALL.into_iter().zip(tallies) {
-        assert!(tally.found * 100 >= tally.runs * least_percent_found(bug), "{bug:?}: {tally:?}");
-        assert!(tally.misnamed * 20 <= tally.runs, "{bug:?}: {tally:?}");
+    for (bug, counts) in Bug::ALL.into_iter().zip(all_counts) {
+        assert!(
+            counts.found * 100 >= counts.runs * least_percent_found(bug),
+            "{bug:?}: {counts:?}"
+        );
+        assert!(counts.misnamed * 20 <= counts.runs, "{bug:?}: {counts:?}");
     }
     let count = named.iter().filter(|is_named| **is_named).count();
     assert!(count > 0 && count * 10 >= named.len() * 9, "named in {count} of {}", named.len());

@@ -46,8 +46,7 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
         let until_miss = change.made..=end(change.misses[0].operation);
         let mut between = faults.iter().filter(|fault| until_miss.contains(&fault.start.0));
         let follows_crash = between.any(|fault| fault.ends_processes());
-        let last_miss = change.misses[change.misses.len() - 1].operation;
-        let was_overwritten = change.reads.last().is_some_and(|read| read.start > last_miss.start);
+        let is_right_at_end = is_right_at_end(change, &inquiries);
         for &Miss { operation, last_seen, has_returned } in &change.misses {
             let stays_away = !absence.is_empty() && !change.shows_again_at_node(operation);
             let kind = match stays_away {
@@ -66,7 +65,7 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
                 kind,
                 missed: Some(last_seen),
                 shows_loss: is_lost && absence.iter().any(|read| read.index == operation.index),
-                has_all_resting_keys: has_all_resting_keys && is_read && was_overwritten,
+                has_all_resting_keys: has_all_resting_keys && is_read && is_right_at_end,
                 follows_crash: is_lost.then_some(follows_crash),
             });
         }
@@ -104,6 +103,13 @@ fn absence<'a>(change: &MissedChange<'a>, inquiries: &[Inquiry]) -> Vec<&'a Oper
         }
     }
     Vec::new()
+}
+
+/// Returns whether some read of the last inquiry did not miss the change, as when the key was overwritten.
+fn is_right_at_end(change: &MissedChange<'_>, inquiries: &[Inquiry]) -> bool {
+    let is_miss =
+        |read: &&Operation| change.misses.iter().any(|miss| miss.operation.index == read.index);
+    inquiries.last().is_some_and(|last| !last.within(&change.reads).iter().all(is_miss))
 }
 
 /// Returns whether the inquiry in which one node missed the change has found it on another.
