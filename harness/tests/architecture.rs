@@ -189,6 +189,7 @@ const OWN_WRITERS: &[&str] = &[
     "runner/src/deployment/launcher/side_logs/",
     "runner/src/deployment/supervisor/child.rs",
     "runner/src/recording/ring.rs",
+    "harness/src/batch/trials.rs",
     "harness/src/engine/monitors/client_notes.rs",
     "harness/src/engine/phases/opening.rs",
     "harness/src/engine/phases/start.rs",

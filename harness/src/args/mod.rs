@@ -30,6 +30,7 @@ use records::values::seed::Seed;
 use runner::deployment::containers::Removal;
 use runner::plans::{Request, check_range};
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// Parses the command line. The inner `Err` is a text to print on stdout, such as help or version.
 pub(crate) fn parse(
@@ -204,12 +205,21 @@ impl RunArgs {
         self.moments.clone().or(usual)
     }
 
+    /// Returns the `--time` of a replay, which then ends before its plan does.
+    pub(crate) fn work_limit(&self) -> Option<Duration> {
+        // `--min-time` has its default unless `--time` was typed.
+        (self.replay.is_some() && self.request.min_time.is_none()).then_some(self.request.time)
+    }
+
     /// Returns the arguments with everything that follows from other flags, and from the run that `--replay` names.
     pub(crate) fn completed(&self) -> Result<Self, Failure> {
         let mut args = self.clone();
         args.exact.options =
             exact::Options { fail_fast: self.fail_fast, prove: self.prove, capture: self.capture };
         args.exact.complete(&mut args.replay, &self.request, self.is_series())?;
+        if args.exact.is_on && self.work_limit().is_some() {
+            return Err(Failure::usage("an exact replay cannot have `--time`"));
+        }
         args.request.has_memory = args.moments_file().is_some();
         Ok(args)
     }
@@ -222,7 +232,7 @@ impl RunArgs {
 }
 
 /// The flags that conflict with `--replay`, because the plan already fixes their values.
-const FIXED_BY_PLAN: [&str; 28] = [
+const FIXED_BY_PLAN: [&str; 27] = [
     "schedule",
     "system",
     "bin",
@@ -242,7 +252,6 @@ const FIXED_BY_PLAN: [&str; 28] = [
     "relays",
     "clients",
     "rate",
-    "time",
     "min_time",
     "seed",
     "bug",

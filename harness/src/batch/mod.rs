@@ -2,7 +2,8 @@
 //!
 //! `command` is the command line of one run, and `pool` executes such commands in child processes.
 //! `jobs` says how many run at a time, for which `throttle` finds out how many the machine bears.
-//! `rate` says how many passes show that a failure has stopped. For `shrink` and `retest`, `choice` finds the failure.
+//! `trials` keeps what each run says about a failure, and `rate` says how many passes show that it has stopped.
+//! For `shrink` and `retest`, `choice` finds the failure.
 //! For series and nights, `steering` chooses the faults, spellings and settings that a run leaves out.
 
 mod choice;
@@ -12,6 +13,7 @@ mod pool;
 mod rate;
 mod steering;
 mod throttle;
+mod trials;
 
 pub(crate) use choice::choose_failure;
 pub(crate) use command::RunCommand;
@@ -20,3 +22,4 @@ pub(crate) use pool::{RunEnd, RunPool};
 pub(crate) use rate::{FailureRate, undecided_note};
 pub(crate) use steering::Steering;
 pub(crate) use throttle::Throttle;
+pub(crate) use trials::{KeptTrial, KeptTrials, SeriesTrials, TrialLog, TrialSetup};

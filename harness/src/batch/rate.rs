@@ -1,8 +1,10 @@
 //! How often a failure occurs, and how many passing runs show that it has stopped.
 
+use reader::verdicts::failures::DistinctFailure;
 use reader::verdicts::judging;
+use reader::verdicts::trials::TrialOutcome;
+use records::RunFolder;
 use records::record::read_json;
-use records::{RunFolder, write_json};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -13,32 +15,14 @@ pub(crate) struct FailureRate {
     pub(crate) runs: usize,
 }
 
-/// The contents of `rate.json`.
-#[derive(Default, Serialize, Deserialize)]
+/// The contents of `rate.json`, which earlier releases wrote in place of `trials.jsonl`.
+#[derive(Deserialize)]
 struct RateFile {
-    /// The format.
-    rate: u32,
-    /// The rate of the failure that was seen most often. Earlier releases wrote no other.
+    /// The rate of the failure that was seen most often. The oldest files have no other.
     #[serde(flatten)]
     commonest: FailureRate,
     #[serde(default)]
     by_id: BTreeMap<String, FailureRate>,
-}
-
-impl RateFile {
-    const FORMAT: u32 = 1;
-
-    fn read(folder: &RunFolder) -> Self {
-        let file = read_json::<Self>(&folder.rate_json(), "rate", Self::FORMAT).present();
-        let Some(mut file) = file else { return Self { rate: Self::FORMAT, ..Self::default() } };
-        // A rate without an id could belong to any of several failures.
-        if file.by_id.is_empty()
-            && let [only] = &judging::read_failures(folder)[..]
-        {
-            file.by_id.insert(only.id(), file.commonest);
-        }
-        file
-    }
 }
 
 /// Says how many runs of a failure have only a missed write, which is counted under it. `None` if there is no such run.
@@ -48,6 +32,21 @@ pub(crate) fn undecided_note(runs: u64) -> Option<String> {
 }
 
 impl FailureRate {
+    /// Counts the runs that have tested for a failure.
+    pub(crate) fn of(outcomes: impl Iterator<Item = TrialOutcome>) -> Self {
+        let mut rate = Self::default();
+        for outcome in outcomes {
+            rate.failures += usize::from(outcome == TrialOutcome::Failed);
+            rate.runs += usize::from(outcome != TrialOutcome::Untested);
+        }
+        rate
+    }
+
+    /// A single failure gives no rate, because its run was picked for failing.
+    pub(crate) fn is_known(self) -> bool {
+        self.failures >= 2
+    }
+
     /// Returns the chance that all failures fall among these runs and none among `passes` more, although nothing has
     /// changed (Fisher's exact test). This allows for a rate that is known from only a few runs.
     pub(crate) fn chance_of_passes(self, passes: usize) -> f64 {
@@ -55,20 +54,23 @@ impl FailureRate {
         remaining.map(|runs| runs as f64 / (runs as f64 + passes as f64)).product()
     }
 
-    /// Reads the rate of the run's failure with this id. It has no failures if none was recorded.
-    pub(crate) fn read(folder: &RunFolder, id: &str) -> Self {
-        RateFile::read(folder).by_id.remove(id).unwrap_or_default()
-    }
-
-    /// Records the rate if it has more failures than the recorded one, so that runs of a fix never replace it.
-    pub(crate) fn record(self, folder: &RunFolder, id: &str) {
-        let mut file = RateFile::read(folder);
-        let recorded = file.by_id.insert(id.to_owned(), self).unwrap_or_default();
-        file.commonest = std::cmp::max_by_key(self, file.commonest, |rate| rate.failures);
-        if self.failures > recorded.failures
-            && let Err(error) = write_json(&folder.rate_json(), &file)
-        {
-            reader::output::terminal::announce(false, "Warning", &error.to_string());
+    /// Reads the rate of a run's failure from its `rate.json`. It has no runs if none was recorded.
+    pub(crate) fn read(folder: &RunFolder, failure: &DistinctFailure) -> Self {
+        let file = read_json::<RateFile>(&folder.rate_json(), "rate", 1).present();
+        let Some(RateFile { commonest, by_id }) = file else { return Self::default() };
+        // A rate without an id could belong to any of several failures.
+        if by_id.is_empty() && judging::read_failures(folder).len() == 1 {
+            return commonest;
         }
+        let own = by_id.into_iter().find(|(id, _)| failure.has_id(id));
+        own.map(|(_, rate)| rate).unwrap_or_default()
+    }
+}
+
+impl std::ops::Add for FailureRate {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self { failures: self.failures + other.failures, runs: self.runs + other.runs }
     }
 }

@@ -98,12 +98,22 @@ pub struct Options {
     pub(crate) capture: bool,
     /// The file that carries moments from run to run.
     pub(crate) moments: Option<std::path::PathBuf>,
+    /// How long clients work at most, in a replay of only the start of a plan.
+    pub(crate) work_limit: Option<Duration>,
 }
 
 impl Default for Options {
     fn default() -> Self {
         let CheckOptions { prove, budget, memory_bytes, .. } = CheckOptions::default();
-        Self { fail_fast: false, prove, budget, memory_bytes, capture: false, moments: None }
+        Self {
+            fail_fast: false,
+            prove,
+            budget,
+            memory_bytes,
+            capture: false,
+            moments: None,
+            work_limit: None,
+        }
     }
 }
 

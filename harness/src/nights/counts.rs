@@ -5,7 +5,11 @@ use super::groups::FailureGroup;
 use super::journal::NightJournal;
 use super::plan::Combination;
 use super::record::RunRecord;
+use crate::batch::{KeptTrial, TrialSetup};
 use reader::verdicts::failures::FailureKind;
+use reader::verdicts::judging;
+use reader::verdicts::trials::{SoughtFailure, TrialOutcome};
+use records::RunFolder;
 use serde::Serialize;
 
 /// The runs of one night that are like a run with the failure.
@@ -73,6 +77,9 @@ pub(super) fn count_runs<'a>(
         }
     }
     let system = &group.example().run.system;
+    let mut sought =
+        SoughtFailure::new(group.failure.clone(), group.example().run.distinct_failures());
+    sought.needs.extend(group.cause.iter().flat_map(|measured| measured.cause.needs.clone()));
     let mut counts = Vec::new();
     for (&night, occurrences) in journals.iter().zip(&group.nights) {
         let runs = night.runs.iter().filter(|run| run.system == *system);
@@ -83,7 +90,7 @@ pub(super) fn count_runs<'a>(
             started: &night.header.started,
             commit: night.header.commit.as_deref(),
             failed: occurrences.len(),
-            passed: alike.iter().filter(|run| has_passed(run, group)).count(),
+            passed: alike.iter().filter(|run| has_passed(run, group, &sought)).count(),
             runs: alike.len(),
             unlike: unlike.len(),
         });
@@ -92,7 +99,7 @@ pub(super) fn count_runs<'a>(
 }
 
 /// Returns whether a run tested for the failure, and did not have it.
-fn has_passed(run: &RunRecord, group: &FailureGroup<'_>) -> bool {
+fn has_passed(run: &RunRecord, group: &FailureGroup<'_>, sought: &SoughtFailure) -> bool {
     let example = group.example();
     let failure = &group.failure;
     let is_of_whole_check =
@@ -100,9 +107,44 @@ fn has_passed(run: &RunRecord, group: &FailureGroup<'_>) -> bool {
     let Some(reach) = run.reach.as_ref().filter(|_| !is_of_whole_check) else {
         return run.has_passed(&failure.check);
     };
-    let mut needs = group.cause.iter().flat_map(|measured| &measured.cause.needs);
-    reach.could_show(failure)
-        && !reach.halts_before(failure, &example.run.distinct_failures())
-        && needs.all(|class| reach.classes.contains(class))
+    // The record may know former ids that the journal lacks.
+    sought.outcome(reach, None) == TrialOutcome::Passed
         && run.failures.iter().all(|own| !own.failure.shares_id(failure))
+}
+
+/// Returns the runs that are like the one in `folder`, of its night and of earlier nights with the same files. Returns
+/// `None` unless the run belongs to a night.
+pub(crate) fn trials(folder: &RunFolder, sought: &SoughtFailure) -> Option<Vec<KeptTrial>> {
+    let night_folder = folder.root().parent()?.parent()?;
+    let own_night = NightJournal::read(night_folder).ok()?;
+    let own = own_night.runs.iter().find(|run| run.folder == folder.name())?;
+    let header = &own_night.header;
+    let earlier =
+        Vec::from_iter(own_night.earlier_nights(night_folder.parent()?).filter(|night| {
+            night.header.files == header.files && night.header.commit == header.commit
+        }));
+    let mut trials = Vec::new();
+    for night in earlier.iter().chain([&own_night]) {
+        let is_alike =
+            |run: &&RunRecord| RunSettings::of(night, run) == RunSettings::of(&own_night, own);
+        for run in night.runs.iter().filter(is_alike) {
+            let run_folder = night.run_folder(run);
+            let outcome = match &run.reach {
+                Some(reach) => sought.outcome(reach, None),
+                // The journals of earlier releases have no ids, so the folder is read.
+                None if sought.failure.among(&judging::read_failures(&run_folder)).is_some() => {
+                    TrialOutcome::Failed
+                }
+                None => TrialOutcome::Passed,
+            };
+            trials.push(KeptTrial {
+                failure: sought.failure.id(),
+                outcome,
+                version: header.files.clone(),
+                run: run_folder.root().to_owned(),
+                setup: TrialSetup::default(),
+            });
+        }
+    }
+    Some(trials)
 }

@@ -30,6 +30,8 @@ mod summary;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use counts::trials;
+
 use crate::args::OutputArgs;
 use journal::NightJournal;
 use reader::output::terminal::{self, style::Style};

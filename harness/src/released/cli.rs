@@ -30,6 +30,8 @@ macro_rules! run_args {
             fn from(old: RunArgs) -> Self {
                 let mut request = Request::default();
                 $(request.$asked = old.$asked;)*
+                // A released replay ignores `time`, and plays its whole plan.
+                request.min_time = old.replay.is_some().then_some(request.time);
                 let exact = Default::default();
                 Self { request, capture: false, moments: None, jobs: 1, exact, $($own: old.$own,)* }
             }

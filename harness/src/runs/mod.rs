@@ -11,6 +11,6 @@ mod single;
 mod tally;
 
 pub(crate) use planning::first_plan;
-pub(crate) use retest::retest;
+pub(crate) use retest::{PlaySettings, measure_rate, retest};
 pub(crate) use series::run_series;
 pub(crate) use single::run_single;

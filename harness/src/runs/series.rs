@@ -8,21 +8,19 @@
 use super::single::{announce, context, execute_one};
 use super::tally::FailureTally;
 use crate::args::RunArgs;
-use crate::batch::{FailureRate, Jobs, RunCommand, RunEnd, RunPool, Steering};
+use crate::batch::{Jobs, RunCommand, RunEnd, RunPool, SeriesTrials, Steering};
 use crate::engine::{RunResult, Signals};
 use crate::exact;
 use history::shell_word;
 use reader::output::terminal::style::Style;
 use reader::output::terminal::{self, Terminal, status, summary};
-use reader::verdicts::failures::{DistinctFailure, Gravity, failures};
-use reader::verdicts::judging;
+use reader::verdicts::failures::{Gravity, failures};
 use reader::verdicts::{Verdict, VerdictDocument};
 use records::values::exit::{Exit, Failure};
 use records::values::seed::Seed;
 use records::{RunFolder, point_latest};
 use runner::plans::Plan;
 use serde::Serialize;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How soon a series passes a signal on to its child processes.
@@ -42,7 +40,7 @@ pub(crate) fn run_series(args: &RunArgs, first: &Plan, signals: &Signals) -> Res
         verdicts: Vec::new(),
         steering,
         tally: FailureTally::default(),
-        groups: BTreeMap::new(),
+        trials: SeriesTrials::new(original.as_ref()),
         conclusion: None,
     };
     if args.jobs > 1 {
@@ -50,8 +48,7 @@ pub(crate) fn run_series(args: &RunArgs, first: &Plan, signals: &Signals) -> Res
     } else {
         series.run_in_turn()?
     }
-    let Series { worst, verdicts, tally, groups, conclusion, .. } = series;
-    groups.values().for_each(|group| group.record_rates(original.as_ref()));
+    let Series { worst, verdicts, tally, conclusion, .. } = series;
     let worst = if signals.any() { worst.worse(Exit::Interrupted) } else { worst };
     if args.output.json {
         return Ok(worst);
@@ -63,36 +60,6 @@ pub(crate) fn run_series(args: &RunArgs, first: &Plan, signals: &Signals) -> Res
     text.push_str(&tally.table(&Style::stdout()));
     text.extend(conclusion.map(|(_, text)| text));
     Ok(terminal::print(&text, worst))
-}
-
-/// The runs that had the same `--faults` and steered settings. Only among them does a failure have one rate.
-#[derive(Default)]
-struct RunGroup {
-    runs: usize,
-    /// Each failed run, with the ids of its failures.
-    failed: Vec<(RunFolder, Vec<String>)>,
-}
-
-impl RunGroup {
-    /// Records for `retest` the rate of each failure, in the runs that have it and in the replayed `original`.
-    fn record_rates(&self, original: Option<&RunFolder>) {
-        let mut counts = BTreeMap::<&String, usize>::new();
-        for id in self.failed.iter().flat_map(|(_, ids)| ids) {
-            *counts.entry(id).or_default() += 1;
-        }
-        let original =
-            original.map(|folder| (folder.clone(), ids(&judging::read_failures(folder))));
-        for (folder, ids) in self.failed.iter().chain(&original) {
-            for id in ids {
-                let failures = counts.get(id).copied().unwrap_or(0);
-                FailureRate { failures, runs: self.runs }.record(folder, id);
-            }
-        }
-    }
-}
-
-fn ids(failures: &[DistinctFailure]) -> Vec<String> {
-    failures.iter().map(DistinctFailure::id).collect()
 }
 
 /// One run of a series.
@@ -122,7 +89,7 @@ struct Series<'a> {
     verdicts: Vec<Verdict>,
     steering: Steering,
     tally: FailureTally,
-    groups: BTreeMap<(Option<String>, Vec<String>), RunGroup>,
+    trials: SeriesTrials,
     /// What is printed at the end about the first run with the gravest failure.
     conclusion: Option<(Gravity, String)>,
 }
@@ -174,10 +141,8 @@ impl Series<'_> {
         self.steering.add(folder, &found);
         self.tally.add(&folder.root().to_string_lossy(), &found, run.faults.is_some());
         self.show_line(run.number, document, folder);
-        let group = self.groups.entry((run.faults, run.settings)).or_default();
-        group.runs += 1;
+        self.trials.add(plan, (run.faults, run.settings), folder, document);
         let Some(gravest) = found.first() else { return };
-        group.failed.push((folder.clone(), ids(&found)));
         let is_graver = self.conclusion.as_ref().is_none_or(|(shown, _)| gravest.gravity > *shown);
         if is_graver && !self.args.output.json {
             let style = Style::stdout();

@@ -105,6 +105,7 @@ pub(super) fn execute_one(
         prove: args.prove,
         capture: args.capture,
         moments: args.moments_file(),
+        work_limit: args.work_limit(),
         ..engine::Options::default()
     };
     let sink: Arc<dyn Sink> = Arc::clone(&screen) as Arc<dyn Sink>;

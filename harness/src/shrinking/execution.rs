@@ -3,11 +3,12 @@
 use super::requests;
 use super::trial::{CONFIRMATIONS, Goal, Trial, Trials, is_won};
 use crate::args::ShrinkArgs;
-use crate::batch::{Jobs, RunPool, Throttle};
+use crate::batch::{Jobs, RunPool, Throttle, TrialLog, TrialSetup};
 use crate::engine::Signals;
 use faults::disk::Confined;
 use reader::output::terminal::announce;
 use reader::verdicts::failures::{DistinctFailure, Reach, failures};
+use reader::verdicts::trials::{SoughtFailure, TrialOutcome};
 use reader::verdicts::{Verdict, VerdictDocument, explanation};
 use records::values::duration;
 use records::values::exit::{Exit, Failure};
@@ -72,6 +73,7 @@ pub(super) struct RealTrials<'a> {
     examples: Vec<String>,
     measured: MeasuredRun,
     known: Subject,
+    log: TrialLog,
 }
 
 impl<'a> RealTrials<'a> {
@@ -79,6 +81,7 @@ impl<'a> RealTrials<'a> {
         run: &'a RunFolder,
         wanted: &'a DistinctFailure,
         jobs: Jobs,
+        log: TrialLog,
         args: &'a ShrinkArgs,
     ) -> Result<Self, Failure> {
         let folder = run.shrink_trials();
@@ -99,6 +102,7 @@ impl<'a> RealTrials<'a> {
             examples: Vec::new(),
             measured: MeasuredRun::default(),
             known: Subject::default(),
+            log,
         })
     }
 
@@ -196,11 +200,18 @@ impl<'a> RealTrials<'a> {
     fn count(&mut self, trial: &mut Trial, run: &StartedRun, document: VerdictDocument) {
         let found = failures(&document);
         let seen = self.wanted.among(&found);
+        let folder = RunFolder::at(&self.folder.join(&document.run));
+        // The time of the original run says nothing about when this schedule fails.
+        let faults_before = trial.candidate.classes();
+        let expected = DistinctFailure { faults_before, time: None, ..self.wanted.clone() };
+        let outcome = SoughtFailure::new(expected, Vec::new()).outcome(&Reach::of(&document), None);
+        let command = trial.candidate.command(&self.schedule(run.trial));
+        let setup = TrialSetup::of(&command, &trial.candidate.schedule_text());
+        self.log.keep(self.run, self.wanted, &setup, &folder, outcome);
         trial.has_halted |= found.iter().any(|other| other.halts_faults() && Some(other) != seen);
         if let Some(seen) = seen {
             trial.hits += 1;
             if !trial.candidate.scripts.is_empty() {
-                let folder = RunFolder::at(&self.folder.join(&document.run));
                 trial.difference = requests::difference(&folder, seen);
             }
             // The time of a sign includes the start of the cluster, so both values are upper bounds.
@@ -221,10 +232,8 @@ impl<'a> RealTrials<'a> {
             }
             return;
         } else {
-            let faults_before = trial.candidate.classes();
-            let expected = DistinctFailure { faults_before, ..self.wanted.clone() };
             trial.misses += 1;
-            trial.passes += usize::from(Reach::of(&document).could_show(&expected));
+            trial.passes += usize::from(outcome == TrialOutcome::Passed);
         }
         let quiet = self.args.output.quiet;
         if trial.goal == Goal::Confirm {
@@ -262,11 +271,12 @@ fn describe(Trial { candidate, .. }: &Trial) -> String {
     if classes.is_empty() { text } else { format!("{text} ({classes})") }
 }
 
-/// Removes the trials of `run`, except the `examples` and those of measured causes. A folder that is still in use is
-/// removed next time.
+/// Removes the trials of `run`, except the `examples` and those of measured causes and rates. A folder that is still in
+/// use is removed next time.
 pub(super) fn tidy(run: &RunFolder, examples: &[String]) {
     let folder = run.shrink_trials();
     let causes = causes::read(run);
+    let examples = [examples, &TrialLog::examples(run)].concat();
     for name in list_runs(&folder).unwrap_or_default().iter().map(RunFolder::name) {
         if !examples.contains(&name) && causes.iter().all(|cause| cause.example != name) {
             let _ = Confined::entry(&folder).join(name).remove();

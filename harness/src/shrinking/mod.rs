@@ -8,9 +8,10 @@
 //! and then tries the smaller variants that `candidate` offers. `trial` says how many runs decide about a variant, and
 //! `execution` starts them, with the same command that the user gets. `steps` describes the result in prose, and
 //! `publish` writes and prints it. `requests` shortens what an object of the workload `api` gets, and `settings`
-//! varies what the seed chose.
+//! varies what the seed chose. A failure on a `crash_state` needs no schedule.
 
 mod candidate;
+mod crash_state;
 mod episodes;
 mod execution;
 mod publish;
@@ -24,7 +25,7 @@ mod trial;
 mod tests;
 
 use crate::args::ShrinkArgs;
-use crate::batch::{Jobs, choose_failure};
+use crate::batch::{Jobs, TrialLog, choose_failure};
 use candidate::Candidate;
 use execution::RealTrials;
 use publish::FailedRun;
@@ -32,7 +33,6 @@ use reader::output::terminal::announce;
 use reader::verdicts::failures::{DistinctFailure, Gravity};
 use reader::verdicts::judging;
 use records::RunFolder;
-use records::crash_states::StateFolder;
 use records::values::exit::{Exit, Failure};
 use records::values::text::shell_path;
 use runner::plans::Plan;
@@ -55,7 +55,16 @@ pub(crate) fn shrink(
     {
         announce(args.output.quiet, "Warning", warning);
     }
-    let mut trials = RealTrials::new(folder, wanted, Jobs::for_repeats(args.jobs, plan), args)?;
+    if wanted.is_of_crash_state() {
+        return crash_state::measure(folder, wanted, args);
+    }
+    let mut trials = RealTrials::new(
+        folder,
+        wanted,
+        Jobs::for_repeats(args.jobs, plan),
+        TrialLog::new(plan),
+        args,
+    )?;
     let shrunk = search::shrink(&starts(&run), &mut trials)?.ok_or_else(|| {
         let failure = Failure::usage(
             "none of the schedules that were tried within the `--budget` failed in the same way",
@@ -100,7 +109,7 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
     starts
 }
 
-/// Reads a run, and chooses its failure. Fails unless a schedule could repeat that failure.
+/// Reads a run, and chooses its failure.
 fn read_run(folder: &RunFolder, typed: Option<&str>) -> Result<FailedRun, Failure> {
     let document = judging::read_verdict(folder).filter(|document| !document.provisional);
     let document = document.ok_or_else(|| {
@@ -110,11 +119,6 @@ fn read_run(folder: &RunFolder, typed: Option<&str>) -> Result<FailedRun, Failur
     let mut failures = judging::read_failures(folder);
     failures.sort_by_key(DistinctFailure::is_of_crash_state);
     let wanted = choose_failure(&failures, typed)?.clone();
-    if wanted.is_of_crash_state() {
-        let state = StateFolder::new(folder.root(), 0).root.path();
-        return Err(Failure::usage("only a crash state had this failure, which needs no schedule")
-            .hint(format!("{} has its files and the command of its server", state.display())));
-    }
     let mut plan = Plan::from(judging::read_plan(folder)?);
     plan.base_directory = judging::original_directory(folder);
     plan.check()?;

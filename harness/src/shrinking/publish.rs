@@ -5,7 +5,6 @@ use super::execution::tidy;
 use super::search::Shrunk;
 use super::steps::steps;
 use super::trial::{CONTROL_RUNS, Trial};
-use crate::batch::FailureRate;
 use reader::output::report::{self, markdown::escape};
 use reader::output::terminal::{self, style::Style};
 use reader::verdicts::VerdictDocument;
@@ -68,8 +67,6 @@ fn record_cause(shrunk: &Shrunk, run: &FailedRun) -> Result<Option<MeasuredCause
         control_runs: needs.len() * CONTROL_RUNS,
         example: example.run.clone(),
     };
-    let rate = FailureRate { failures: cause.failures, runs: cause.runs };
-    rate.record(&RunFolder::at(&trials.join(&example.run)), &cause.id);
     causes::record(&run.folder, cause.clone())?;
     report::write(&run.folder).map_err(|error| Failure::environment(error.to_string()))?;
     crate::nights::refresh_page(&run.folder);

@@ -49,7 +49,8 @@ fn a_state_that_fails_ends_the_run_and_is_kept() {
         assert!(
             place.read("results/latest/crash-state/command").contains("crash-state/nodes/n1/data")
         );
-        assert!(place.harness("shrink results/latest").stderr.contains("crash-state"));
+        let left = place.harness("shrink results/latest --budget 1s");
+        assert!(left.stdout.contains("needs no schedule"), "{left:?}");
     });
 }
 

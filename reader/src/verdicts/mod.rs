@@ -14,6 +14,7 @@
 //! | `checks` | did the system keep its promises, and could it have failed |
 //! | `annotations` | what else helps the reader of a finished verdict |
 //! | [`judging`] | how are the files loaded, and the checks called |
+//! | `trials` | what does a run say about the failure of another |
 //!
 //! Each uses only those above it.
 
@@ -27,6 +28,8 @@ pub mod explanation;
 #[doc(hidden)]
 pub mod failures;
 pub mod judging;
+#[doc(hidden)]
+pub mod trials;
 
 // These take the released `Facts` and `Injection`. The crate uses their successors in `evidence`.
 pub use crate::released::checks::*;

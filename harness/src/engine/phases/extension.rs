@@ -44,6 +44,9 @@ pub(super) fn schedule_wait(plan: &Plan) -> Duration {
 /// Completes when the work that began at `start` should end.
 pub(super) async fn await_end(run: &RunContext<'_>, start: Instant) {
     let planned = start + run.plan.time;
+    if let Some(limit) = run.options.work_limit {
+        return sleep_until(start + limit.min(run.plan.time)).await;
+    }
     // Only a run that may be extended has a `min_time`.
     let Some(least) = run.plan.pacing.min_time else { return sleep_until(planned).await };
     sleep_until(planned.min(start + least)).await;

@@ -2,6 +2,7 @@
 
 use super::needs::Needs;
 use crate::exact::record::digest;
+use records::values::secrets::masked;
 use runner::plans::Plan;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -24,6 +25,12 @@ impl TestedFiles {
         // A compose file is no system file, and `ldd` may be absent. What was found until then still counts.
         let _ = self.needs.add_plan(plan);
         let _ = self.needs.search();
+    }
+
+    /// Returns the environment variables that the system file mentions, without their secrets.
+    pub(crate) fn variables(&self) -> String {
+        let values = self.needs.inherited.iter().map(|name| (name, std::env::var(name).ok()));
+        masked(&format!("{:?}", Vec::from_iter(values)))
     }
 
     /// Returns a hash of the content of the files, and of `text`.

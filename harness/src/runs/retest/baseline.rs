@@ -1,48 +1,148 @@
-//! The run that a retest replays, how often it failed, and what a replay of it says about a failure.
+//! Chooses what a retest replays: the shortest evidence that there is for a failure.
 
-use super::counts::Outcome;
-use super::onset::Onset;
-use crate::batch::{FailureRate, RunCommand};
-use crate::nights::journal::NightJournal;
+use super::counts::RunCounts;
+use crate::batch::{FailureRate, KeptTrials, RunCommand, TrialSetup};
 use crate::runs::planning::replay_plan;
-use reader::verdicts::failures::{DistinctFailure, Reach, failures};
-use reader::verdicts::{Verdict, VerdictDocument, judging};
+use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::judging;
+use reader::verdicts::trials::SoughtFailure;
 use records::values::exit::{Exit, Failure};
 use records::{RunFolder, causes, list_runs};
 use runner::plans::Plan;
+use std::time::Duration;
 
-/// The failed run itself, or the example of its shrunk schedule.
+/// A replay that ends early lasts so many times as long as the failure took to show, and [`MARGIN`] more.
+const MARGIN_FACTOR: f64 = 1.5;
+const MARGIN: Duration = Duration::from_secs(3);
+
+/// A run to replay, and what is known about one failure in such runs.
 pub(super) struct Baseline {
+    /// The failed run itself, or a failed trial of `shrink`.
     pub(super) folder: RunFolder,
-    pub(super) is_shrunk: bool,
-    /// The followed failure as this run has it, if it was shrunk. An example is the slowest run of the confirmation.
-    followed: Option<DistinctFailure>,
+    pub(super) setup: TrialSetup,
+    pub(super) sought: SoughtFailure,
+    /// Holds the rates before the fix.
+    pub(super) counts: RunCounts,
+    /// How long clients work, if a replay need not play the whole plan.
+    pub(super) work_limit: Option<Duration>,
+}
+
+/// A failure of a run, with its trials.
+pub(super) struct Evidence<'a> {
+    run: &'a RunFolder,
+    sought: SoughtFailure,
+    trials: KeptTrials,
+}
+
+impl<'a> Evidence<'a> {
+    /// `all` are the failures of the `run`.
+    pub(super) fn read(
+        run: &'a RunFolder,
+        all: &[DistinctFailure],
+        failure: &DistinctFailure,
+    ) -> Self {
+        let sought = SoughtFailure::new(failure.clone(), all.to_vec());
+        let of_nights = crate::nights::trials(run, &sought).unwrap_or_default();
+        Self { run, sought, trials: KeptTrials::read(run, failure, of_nights) }
+    }
+
+    /// Returns the baseline that shows a fix in the least time. If none can, returns the one that failed most often.
+    pub(super) fn shortest(&self) -> Baseline {
+        let setups = self.trials.setups().into_iter().filter(|setup| !setup.is_own_plan());
+        let mut examples = Vec::from_iter(
+            setups.filter_map(|setup| Some((self.trials.slowest(setup)?, setup.clone()))),
+        );
+        examples.extend(self.released_example());
+        // A run that was shrunk from elsewhere names the original files, which a replay would not move to this checkout.
+        let directory = judging::original_directory(self.run);
+        examples.retain(|(folder, _)| judging::original_directory(folder) == directory);
+        let mut best = self.whole();
+        for (folder, setup) in examples {
+            let shrunk = self.baseline(&folder, setup, Some(folder.clone()));
+            if shrunk.cost() < best.cost() {
+                best = shrunk;
+            }
+        }
+        best
+    }
+
+    /// Returns the example of a schedule that an earlier release has confirmed. Its rate is in its `rate.json`.
+    fn released_example(&self) -> Option<(RunFolder, TrialSetup)> {
+        let mut causes = causes::read(self.run).into_iter();
+        let cause = causes.find(|cause| self.sought.failure.has_id(&cause.id))?;
+        let mut trials = list_runs(&self.run.shrink_trials()).ok()?.into_iter();
+        let folder = trials.find(|trial| trial.name() == cause.example)?;
+        let command = RunCommand::default().with("replay", &cause.example);
+        folder.rate_json().exists().then(|| (folder, TrialSetup::of(&command, "")))
+    }
+
+    /// Returns the run's own plan. A replay may pass before its end only if it is known when all counted runs failed.
+    pub(super) fn whole(&self) -> Baseline {
+        let setup = TrialSetup::default();
+        let failure = &self.sought.failure;
+        let mut failed = self.trials.failed_runs(&setup);
+        let knows_times = FailureRate::read(self.run, failure).failures == 0
+            && failed.iter().all(|run| run.root().exists());
+        failed.push(self.run.clone());
+        let example = if knows_times { self.trials.failure_shown_last(failed) } else { None };
+        let baseline = self.baseline(self.run, setup, example);
+        if failure.is_of_crash_state() { baseline.ending_early() } else { baseline }
+    }
+
+    /// Returns the run's own plan, up to some time after its failure.
+    pub(super) fn up_to_failure(&self) -> Baseline {
+        self.baseline(self.run, TrialSetup::default(), Some(self.run.clone())).ending_early()
+    }
+
+    fn baseline(
+        &self,
+        folder: &RunFolder,
+        setup: TrialSetup,
+        example: Option<RunFolder>,
+    ) -> Baseline {
+        let mut sought = self.sought.clone();
+        let found = example.as_ref().map(judging::read_failures).unwrap_or_default();
+        if let Some(seen) = sought.failure.among(&found).cloned() {
+            let DistinctFailure { check, time, violation, faults_before, .. } = seen;
+            sought.failure =
+                DistinctFailure { check, time, violation, faults_before, ..sought.failure };
+            sought.example = example;
+        }
+        let before = self.trials.rate(&setup) + FailureRate::read(folder, &sought.failure);
+        let counts =
+            RunCounts { before, latest: self.trials.latest_rate(&setup), ..RunCounts::default() };
+        Baseline { folder: folder.clone(), setup, sought, counts, work_limit: None }
+    }
 }
 
 impl Baseline {
-    /// Without a `shrunk` failure, only complete replays pass: a single run does not say how late a failure may show.
-    pub(super) fn of_whole(run: &RunFolder, shrunk: Option<&DistinctFailure>) -> Self {
-        Self { folder: run.clone(), is_shrunk: false, followed: shrunk.cloned() }
+    fn planned_time(&self) -> Duration {
+        judging::read_plan(&self.folder).map_or(Duration::ZERO, |plan| plan.time)
     }
 
-    pub(super) fn of_shrunk(run: &RunFolder, wanted: &DistinctFailure) -> Option<Self> {
-        let mut ids = std::iter::once(wanted.id()).chain(wanted.former_ids.clone());
-        let cause = ids.find_map(|id| causes::find(run, &id))?;
-        let mut trials = list_runs(&run.shrink_trials()).ok()?.into_iter();
-        let folder = trials.find(|trial| trial.name() == cause.example)?;
-        // A run that was shrunk from elsewhere names the original files, which a replay would not move to this checkout.
-        if judging::original_directory(&folder) != judging::original_directory(run) {
-            return None;
-        }
-        let seen = wanted.among(&judging::read_failures(&folder))?.clone();
-        let shrunk = DistinctFailure { signature: wanted.signature.clone(), ..seen };
-        Some(Self { folder, is_shrunk: true, followed: Some(shrunk) })
+    fn is_exact(&self) -> bool {
+        self.folder.exact_json().exists()
+    }
+
+    /// Limits the work, if the failure showed early enough for that to save time.
+    fn ending_early(self) -> Self {
+        let limit = self.sought.due().map(|due| due.mul_f64(MARGIN_FACTOR) + MARGIN);
+        let limit = limit.map(|limit| Duration::from_secs(limit.as_secs()));
+        let work_limit = limit.filter(|limit| *limit < self.planned_time() && !self.is_exact());
+        Self { work_limit, ..self }
+    }
+
+    /// Returns how long the passes for a fix take. Ties go to the baseline with more failures.
+    fn cost(&self) -> (Duration, std::cmp::Reverse<usize>) {
+        let length = self.work_limit.unwrap_or_else(|| self.planned_time()) + MARGIN;
+        let time = self.counts.needed_passes().map_or(Duration::MAX, |runs| length * runs as u32);
+        (time, std::cmp::Reverse(self.counts.before.failures))
     }
 
     /// Returns the command and the plan that replay this run in the current checkout.
     pub(super) fn replay(&self) -> Result<(RunCommand, Plan), Failure> {
         let root = self.folder.root();
-        let is_exact = self.folder.exact_json().exists();
+        let is_exact = self.is_exact();
         let command = RunCommand::default().with("replay", root.display());
         let command = command.with_switch("exact", is_exact).with_switch("new-timing", is_exact);
         // A checkout without the system's files says nothing about the fix, so the result is unknown.
@@ -51,56 +151,4 @@ impl Baseline {
             .map_err(|failure| Failure { exit: Exit::Unknown, ..failure })?;
         Ok((command, plan))
     }
-
-    /// Returns the rate from the run's night or from its folder, whichever saw more failures.
-    pub(super) fn rate(&self, id: &str) -> FailureRate {
-        let in_night = rate_in_night(&self.folder, id).unwrap_or_default();
-        std::cmp::max_by_key(in_night, FailureRate::read(&self.folder, id), |rate| rate.failures)
-    }
-
-    /// Returns what the replay in `run` says about `failure`. `original` are the failures of the failed run.
-    pub(super) fn outcome(
-        &self,
-        run: &RunFolder,
-        replay: &VerdictDocument,
-        failure: &DistinctFailure,
-        original: &[DistinctFailure],
-    ) -> Outcome {
-        if failure.among(&failures(replay)).is_some() {
-            return Outcome::Failed;
-        }
-        let reach = Reach::of(replay);
-        let could_show = |wanted| reach.could_show(wanted) && !reach.halts_before(wanted, original);
-        let is_tested = match &self.followed {
-            Some(followed) if followed.signature == failure.signature => {
-                could_show(followed)
-                    || Onset::read(&self.folder, followed)
-                        .is_some_and(|onset| onset.is_outlasted(run, replay, followed))
-            }
-            // The schedule of one failure may lack what another needs.
-            _ => !self.is_shrunk && could_show(failure),
-        };
-        if is_tested { Outcome::Passed } else { Outcome::Undecided }
-    }
-}
-
-/// Returns how often the failure occurred among the runs with the same flags, if the run belongs to a night.
-fn rate_in_night(folder: &RunFolder, id: &str) -> Option<FailureRate> {
-    let journal = NightJournal::read(folder.root().parent()?.parent()?).ok()?;
-    let own = journal.runs.iter().find(|run| run.folder == folder.name())?;
-    let mut rate = FailureRate::default();
-    for run in &journal.runs {
-        if run.id.combination != own.id.combination || run.faults != own.faults {
-            continue;
-        }
-        // The journals of earlier releases have no ids, so the folders of their failed runs are read.
-        let found = if run.reach.is_none() && run.verdict == Verdict::Invalid {
-            judging::read_failures(&RunFolder::at(&folder.root().with_file_name(&run.folder)))
-        } else {
-            run.failures.iter().map(|recorded| recorded.failure.clone()).collect()
-        };
-        rate.runs += 1;
-        rate.failures += usize::from(found.iter().any(|seen| seen.has_id(id)));
-    }
-    Some(rate)
 }

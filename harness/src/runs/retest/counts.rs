@@ -1,31 +1,26 @@
 //! Counts the runs of a retest, and decides when they are enough and what they show.
 
 use crate::batch::FailureRate;
+use reader::verdicts::trials::TrialOutcome;
 use records::values::exit::Exit;
 
 /// The accepted chance of calling a failure fixed that is still there.
 const RISK: f64 = 0.01;
 /// The fewest passes for a fix. Even a failure of every run may be rarer under another load.
-const MIN_PASSES: usize = 8;
+const MIN_PASSES: usize = 6;
 /// The most runs without `--count`.
 const MAX_RUNS: usize = 100;
-/// How many failures give a rate that is worth recording.
-const FAILURES_FOR_RATE: usize = 5;
+/// How many failures give a rate that is worth having.
+const FAILURES_FOR_RATE: usize = 4;
 /// By how many the runs that say nothing may outnumber the others.
 const MAX_WASTED: usize = 3;
 
-/// What one run says about one failure.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Outcome {
-    Failed,
-    /// The run could have shown the failure, and did not. It may have other failures.
-    Passed,
-    Undecided,
-}
-
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct RunCounts {
+    /// The rate on all versions that have the failure.
     pub(super) before: FailureRate,
+    /// The rate on the latest of them.
+    pub(super) latest: FailureRate,
     /// The value of `--count`.
     pub(super) count: Option<usize>,
     pub(super) failures: usize,
@@ -34,11 +29,11 @@ pub(super) struct RunCounts {
 }
 
 impl RunCounts {
-    pub(super) fn add(&mut self, outcome: Outcome) {
+    pub(super) fn add(&mut self, outcome: TrialOutcome) {
         match outcome {
-            Outcome::Failed => self.failures += 1,
-            Outcome::Passed => self.passes += 1,
-            Outcome::Undecided => self.undecided += 1,
+            TrialOutcome::Failed => self.failures += 1,
+            TrialOutcome::Passed => self.passes += 1,
+            TrialOutcome::Untested => self.undecided += 1,
         }
     }
 
@@ -46,12 +41,21 @@ impl RunCounts {
         FailureRate { failures: self.failures, runs: self.failures + self.passes }
     }
 
-    /// Returns how many passes show a fix. A single failure gives no rate, because its run was picked for failing.
+    /// Returns how many passes show a fix, at the rate before and at the latest rate.
     pub(super) fn needed_passes(&self) -> Option<usize> {
-        if self.before.failures < 2 {
+        if !self.before.is_known() {
             return None;
         }
-        (MIN_PASSES..=100_000).find(|passes| self.before.chance_of_passes(*passes) <= RISK)
+        let FailureRate { failures, runs } = self.latest;
+        let latest_pass_chance = (runs - failures) as f64 / runs.max(1) as f64;
+        (MIN_PASSES..=100_000).find(|passes| {
+            latest_pass_chance.powf(*passes as f64) <= RISK
+                && self.before.chance_of_passes(*passes) <= RISK
+        })
+    }
+
+    pub(super) fn can_show_fix(&self) -> bool {
+        self.needed_passes().is_some_and(|passes| passes <= self.count.unwrap_or(MAX_RUNS))
     }
 
     /// Returns whether to start a run beside those that are `running`.
@@ -61,7 +65,7 @@ impl RunCounts {
             return false;
         }
         if self.failures > 0 {
-            let lacks_rate = self.before.failures.max(self.failures) < FAILURES_FOR_RATE;
+            let lacks_rate = self.before.failures + self.failures < FAILURES_FOR_RATE;
             return lacks_rate && runs + running < self.count.unwrap_or(MAX_RUNS);
         }
         let affordable = self.needed_passes().filter(|passes| *passes <= MAX_RUNS);
@@ -85,13 +89,14 @@ mod tests {
     #[test]
     fn only_enough_passes_are_good_and_only_the_same_failure_is_bad() {
         for (failures, runs, outcomes, expected) in [
-            (5, 5, "pass", (Exit::Valid, 8)),
+            (5, 5, "pass", (Exit::Valid, 6)),
+            (2, 2, "pass", (Exit::Valid, 13)),
             (5, 10, "pass", (Exit::Valid, 12)),
             (5, 10, "unknown pass", (Exit::Valid, 24)),
             (5, 10, "pass unknown same", (Exit::Invalid, 3)),
-            (0, 0, "pass same", (Exit::Invalid, 10)),
-            (1, 1, "pass", (Exit::Unknown, 8)),
-            (2, 50, "pass", (Exit::Unknown, 8)),
+            (0, 0, "pass same", (Exit::Invalid, 8)),
+            (1, 1, "pass", (Exit::Unknown, 6)),
+            (2, 50, "pass", (Exit::Unknown, 6)),
             (5, 5, "unknown", (Exit::Unknown, 3)),
         ] {
             let mut counts =
@@ -101,12 +106,22 @@ mod tests {
             while counts.wants_run(0) {
                 started += 1;
                 counts.add(match next.next().unwrap() {
-                    "pass" => Outcome::Passed,
-                    "same" => Outcome::Failed,
-                    _ => Outcome::Undecided,
+                    "pass" => TrialOutcome::Passed,
+                    "same" => TrialOutcome::Failed,
+                    _ => TrialOutcome::Untested,
                 });
             }
             assert_eq!((counts.exit(), started), expected, "{failures} of {runs}, {outcomes}");
         }
+    }
+
+    #[test]
+    fn a_fix_that_made_the_failure_rare_raises_the_bar_for_the_next() {
+        let needed = |failures, runs| {
+            let latest = FailureRate { failures, runs };
+            let before = FailureRate { failures: 10, runs: 10 } + latest;
+            RunCounts { before, latest, ..RunCounts::default() }.needed_passes()
+        };
+        assert_eq!([needed(1, 1), needed(1, 10), needed(0, 6)], [Some(6), Some(44), None]);
     }
 }

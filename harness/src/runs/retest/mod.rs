@@ -1,31 +1,35 @@
 //! Replays a failed run in the current checkout, until it can say whether one of its failures is fixed.
 //!
-//! `baseline` chooses the run to replay, `onset` judges a replay that another bug cut short, `counts` decides, and
-//! `summary` answers for every failure. The new runs go into the folder of the failed one, so `results/latest` stays put
-//! during a bisection.
+//! `baseline` chooses what to replay, `replays` counts the runs of one baseline, `counts` decides, and `summary` answers
+//! for every failure. The new runs go into the folder of the failed one, so `results/latest` stays put during a bisection.
+//!
+//! A run counts once, however often it repeats its faults. The repetitions share a cluster, its data and the load of
+//! the machine, so they are not independent.
 
 mod baseline;
 mod counts;
-mod onset;
+mod replays;
 mod summary;
 
 use crate::args::RetestArgs;
-use crate::batch::{Jobs, RunPool, Throttle};
+use crate::batch::{FailureRate, Jobs, RunPool, Throttle, TrialLog};
 use crate::engine::Signals;
-use baseline::Baseline;
-use counts::{Outcome, RunCounts};
+use baseline::Evidence;
 use reader::output::terminal::style::Style;
 use reader::output::terminal::{self, announce};
+use reader::verdicts::explanation;
 use reader::verdicts::failures::{DistinctFailure, failures};
-use reader::verdicts::{VerdictDocument, explanation};
+use reader::verdicts::trials::TrialOutcome;
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
+use replays::Replays;
 use std::path::Path;
-use summary::{Answer, Answers};
+use std::time::{Duration, Instant};
+use summary::Answers;
 
-/// How many decided runs the whole plan gets after the shrunk schedule has passed. Shrinking may have slid to another bug with
+/// How many decided runs the original plan gets beside the shrunk schedule. Shrinking may have slid to another bug with
 /// the same signature.
-const WHOLE_RUNS: u32 = 2;
+const ORIGINAL_RUNS: usize = 2;
 
 /// Replays the run in `folder` until the counts suffice for the `wanted` failure, and prints which of the run's failures
 /// are fixed. `path` is the folder as it is shown.
@@ -36,21 +40,32 @@ pub(crate) fn retest(
     wanted: &DistinctFailure,
     args: &RetestArgs,
 ) -> Result<Exit, Failure> {
+    let is_quiet = false;
     let signals = Signals::listen()?;
-    let stamp = jiff::Timestamp::now().strftime("%Y%m%d-%H%M%S").to_string();
-    let results = folder.retests().join(&stamp);
-    let replay = |baseline: Baseline, count| {
-        Retest::new(&baseline, all, wanted, count).replay(&results, args.jobs, &signals)
-    };
-    let mut answers = Answers::default();
-    if let Some(shrunk) = Baseline::of_shrunk(folder, wanted) {
-        answers.shrunk = replay(shrunk, args.count)?;
-        if answers.shrunk[0].counts.exit() == Exit::Valid {
-            answers.whole = replay(Baseline::of_whole(folder, Some(wanted)), Some(WHOLE_RUNS))?;
-        }
-    } else {
-        answers.whole = replay(Baseline::of_whole(folder, None), args.count)?;
+    let evidence = Evidence::read(folder, all, wanted);
+    let count = args.count.map(|count| count as usize);
+    let mut played = vec![Replays::new(folder, all, evidence.shortest(), count)?];
+    if played[0].is_shrunk() {
+        played.push(Replays::new(folder, all, evidence.up_to_failure(), Some(ORIGINAL_RUNS))?);
     }
+    let described = Vec::from_iter(played.iter().map(Replays::describe)).join(" and ");
+    announce(is_quiet, "Looking for", &format!("{}, with {described}", wanted.id()));
+    let counts = played[0].counts();
+    // For a crash state, `shrink` only replays the run.
+    let was_shrunk =
+        folder.shrink_trials().exists() || wanted.is_of_crash_state() && counts.before.runs > 0;
+    if !counts.can_show_fix() {
+        let text = format!("FIXED is out of reach: {}", summary::remedy(counts, was_shrunk));
+        announce(is_quiet, "Warning", &text);
+    }
+    let stamp = stamp();
+    let settings = PlaySettings { jobs: args.jobs, budget: Duration::MAX, is_quiet };
+    play(&mut played, &folder.retests().join(&stamp), &settings, &signals)?;
+    let whole_text = played.last().map(Replays::describe).unwrap_or_default();
+    let mut lists = played.into_iter().rev().map(|replays| replays.answers);
+    let whole = lists.next().unwrap_or_default();
+    let answers =
+        Answers { shrunk: lists.next().unwrap_or_default(), whole, whole_text, was_shrunk };
     let runs = RunFolder::at(path).retests().join(stamp);
     let text = match args.json {
         true => summary::json(&answers, &runs),
@@ -60,119 +75,93 @@ pub(crate) fn retest(
     Ok(terminal::print(&text, exit))
 }
 
-/// The replays of one baseline.
-struct Retest<'a> {
-    baseline: &'a Baseline,
-    /// The failures of the failed run.
-    original: &'a [DistinctFailure],
-    /// The followed failure comes first.
-    answers: Vec<Answer>,
-    /// Whether runs end at their first failure. Another failure must not end them before the followed one appears.
-    fails_fast: bool,
-    /// How many runs another failure has ended too early.
-    cut_short: usize,
+/// Replays the run in `folder` until it is known how often `wanted` recurs, and returns the rate of all its replays.
+pub(crate) fn measure_rate(
+    folder: &RunFolder,
+    wanted: &DistinctFailure,
+    settings: &PlaySettings,
+) -> Result<FailureRate, Failure> {
+    let signals = Signals::listen()?;
+    let all = reader::verdicts::judging::read_failures(folder);
+    let baseline = Evidence::read(folder, &all, wanted).whole();
+    let mut played = [Replays::new(folder, &all, baseline, None)?];
+    announce(settings.is_quiet, "Replaying", &played[0].describe());
+    play(&mut played, &folder.retests().join(stamp()), settings, &signals)?;
+    if signals.any() {
+        let failure = Failure::usage("interrupted before the replays had ended");
+        return Err(Failure { exit: Exit::Interrupted, ..failure });
+    }
+    let counts = played[0].counts();
+    Ok(counts.before + counts.now())
 }
 
-impl<'a> Retest<'a> {
-    fn new(
-        baseline: &'a Baseline,
-        all: &'a [DistinctFailure],
-        wanted: &DistinctFailure,
-        count: Option<u32>,
-    ) -> Self {
-        let count = count.map(|count| count as usize);
-        let mut answers = Vec::from_iter(all.iter().map(|failure| {
-            let before = baseline.rate(&failure.id());
-            let counts = RunCounts { before, count, ..RunCounts::default() };
-            Answer { failure: failure.clone(), is_new: false, counts }
-        }));
-        answers.sort_by_key(|answer| answer.failure != *wanted);
-        Self {
-            baseline,
-            original: all,
-            answers,
-            fails_fast: all.len() == 1 || baseline.is_shrunk,
-            cut_short: 0,
-        }
-    }
+/// How replays are executed.
+pub(crate) struct PlaySettings {
+    /// The value of `--jobs`.
+    pub(crate) jobs: u16,
+    pub(crate) budget: Duration,
+    pub(crate) is_quiet: bool,
+}
 
-    /// Replays the baseline into `results` until the counts suffice, and records the rates.
-    fn replay(
-        mut self,
-        results: &Path,
-        jobs: u16,
-        signals: &Signals,
-    ) -> Result<Vec<Answer>, Failure> {
-        let (command, plan) = self.baseline.replay()?;
-        let is_quiet = false;
-        let played = if self.baseline.is_shrunk { "shrunk schedule" } else { "whole plan" };
-        let id = self.answers[0].failure.id();
-        announce(is_quiet, "Looking for", &format!("{id}, with the {played}"));
-        let mut jobs = Jobs::for_repeats(jobs, &plan);
-        // The tag of a run says whether it fails fast.
-        let mut pool = RunPool::new(results, signals)?;
-        let mut ended = 0;
-        while !signals.any() {
-            while pool.running() < jobs.limit() && self.answers[0].counts.wants_run(pool.running())
-            {
-                let command = command.clone().with_switch("fail-fast", self.fails_fast);
-                pool.add(self.fails_fast, command, plan.time);
-            }
-            // Every run that has started is awaited, because failing runs may be slower or faster than the others.
-            if pool.running() == 0 {
-                break;
-            }
-            jobs.adjust(pool.running(), is_quiet);
-            let Some((fails_fast, document)) = pool.wait_within(Throttle::INTERVAL) else {
-                continue;
-            };
-            ended += 1;
-            let outcome =
-                self.count(&RunFolder::at(&results.join(&document.run)), &document, fails_fast);
-            let line = format!("{outcome}: {}", explanation::headline(&document));
-            announce(is_quiet, &format!("Run {ended}"), &line);
-        }
-        for answer in self.answers.iter().filter(|answer| !answer.is_new) {
-            answer.counts.now().record(&self.baseline.folder, &answer.failure.id());
-        }
-        Ok(self.answers)
-    }
+fn stamp() -> String {
+    jiff::Timestamp::now().strftime("%Y%m%d-%H%M%S").to_string()
+}
 
-    /// Counts a run for every failure. Returns words for what it says about the followed one.
-    fn count(
-        &mut self,
-        run: &RunFolder,
-        document: &VerdictDocument,
-        fails_fast: bool,
-    ) -> &'static str {
-        let found = failures(document);
-        let has_failure = !found.is_empty();
-        for failure in found {
-            let seen = std::slice::from_ref(&failure);
-            if self.answers.iter().all(|answer| answer.failure.among(seen).is_none()) {
-                self.answers.push(Answer { failure, is_new: true, counts: RunCounts::default() });
-            }
+/// Executes the replays in `results` until their counts suffice. The first decide, and any others confirm.
+fn play(
+    played: &mut [Replays<'_>],
+    results: &Path,
+    settings: &PlaySettings,
+    signals: &Signals,
+) -> Result<(), Failure> {
+    let start = Instant::now();
+    let log = TrialLog::new(&played[0].plan);
+    let mut jobs = Jobs::for_repeats(settings.jobs, &played[0].plan);
+    let mut pool = RunPool::new(results, signals)?;
+    let mut ended = 0;
+    while !signals.any() && start.elapsed() < settings.budget {
+        while pool.running() < jobs.limit()
+            && let Some(position) = next_replays(played)
+        {
+            let command = played[position].start();
+            pool.add((position, command.clone()), command, played[position].plan.time);
         }
-        let was_cut_short = fails_fast && has_failure;
-        let mut outcomes = Vec::new();
-        for answer in &mut self.answers {
-            let outcome = self.baseline.outcome(run, document, &answer.failure, self.original);
-            // Later runs can go on, so this one is no reason to give up.
-            if !was_cut_short || outcome != Outcome::Undecided {
-                answer.counts.add(outcome);
-            }
-            outcomes.push(outcome);
+        // Failing runs may be faster than the others, so a rate with a failure needs every run that has started.
+        let is_refuted = played[0].counts().failures > 0;
+        let is_awaited = |replays: &Replays<'_>| !is_refuted || replays.counts().failures > 0;
+        if played.iter().all(|replays| replays.running == 0 || !is_awaited(replays)) {
+            break;
         }
-        if was_cut_short && outcomes[0] == Outcome::Undecided {
-            self.cut_short += 1;
-            self.fails_fast &= self.cut_short <= 2 * self.answers[0].counts.passes + 1;
-        }
-        match outcomes[0] {
-            Outcome::Failed => "failed",
-            Outcome::Passed if has_failure => "passed, apart from another failure",
-            Outcome::Passed => "passed",
-            Outcome::Undecided if has_failure => "undecided, with another failure",
-            Outcome::Undecided => "undecided",
-        }
+        jobs.adjust(pool.running(), settings.is_quiet);
+        let Some(((position, command), document)) = pool.wait_within(Throttle::INTERVAL) else {
+            continue;
+        };
+        ended += 1;
+        let run = RunFolder::at(&results.join(&document.run));
+        let has_failure = !failures(&document).is_empty();
+        let outcome = match played[position].add(&command, &run, &document, &log) {
+            TrialOutcome::Failed => "failed",
+            TrialOutcome::Passed if has_failure => "passed, apart from another failure",
+            TrialOutcome::Passed => "passed",
+            TrialOutcome::Untested if has_failure => "undecided, with another failure",
+            TrialOutcome::Untested => "undecided",
+        };
+        let line = format!("{outcome}: {}", explanation::headline(&document));
+        announce(settings.is_quiet, &format!("Run {ended}"), &line);
+    }
+    Ok(())
+}
+
+/// Returns the position of the replays that get the next run. Those that confirm take longest, so they start early.
+fn next_replays(played: &[Replays<'_>]) -> Option<usize> {
+    let [deciding, confirming] = played else { return played[0].wants_run().then_some(0) };
+    let has_failed = |replays: &Replays<'_>| replays.counts().failures > 0;
+    let is_due = deciding.running > 0 || deciding.counts().exit() == Exit::Valid;
+    if has_failed(confirming) {
+        None
+    } else if is_due && !has_failed(deciding) && confirming.wants_run() {
+        Some(1)
+    } else {
+        deciding.wants_run().then_some(0)
     }
 }

@@ -4,15 +4,18 @@ use super::counts::RunCounts;
 use crate::batch::FailureRate;
 use reader::output::terminal::status;
 use reader::output::terminal::style::Style;
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::trials::SoughtFailure;
 use records::values::exit::Exit;
 use records::values::text::printable;
 use serde_json::json;
 use std::path::Path;
 
+/// The least `--count` that is advised for measuring a rare failure.
+const LEAST_COUNT: usize = 20;
+
 /// What the new runs say about one failure.
 pub(super) struct Answer {
-    pub(super) failure: DistinctFailure,
+    pub(super) sought: SoughtFailure,
     /// Whether the original run lacks this failure.
     pub(super) is_new: bool,
     pub(super) counts: RunCounts,
@@ -58,6 +61,10 @@ impl Answer {
 pub(super) struct Answers {
     pub(super) shrunk: Vec<Answer>,
     pub(super) whole: Vec<Answer>,
+    /// How much of the whole plan was played.
+    pub(super) whole_text: String,
+    /// Whether `shrink` has been tried on the run.
+    pub(super) was_shrunk: bool,
 }
 
 impl Answers {
@@ -67,10 +74,14 @@ impl Answers {
         for answer in &self.whole {
             match merged
                 .iter()
-                .position(|known| known.failure.signature == answer.failure.signature)
+                .position(|known| known.sought.failure.signature == answer.sought.failure.signature)
             {
-                Some(position) if answer.counts.failures > 0 => merged[position] = answer,
-                Some(0) if answer.counts.passes == 0 => merged[0] = answer,
+                Some(position) if answer.counts.failures > merged[position].counts.failures => {
+                    merged[position] = answer
+                }
+                Some(0) if answer.counts.passes == 0 && merged[0].counts.exit() == Exit::Valid => {
+                    merged[0] = answer
+                }
                 Some(_) => {}
                 None => merged.push(answer),
             }
@@ -84,20 +95,20 @@ impl Answers {
 
     /// Says what was played, unless that was only the whole plan.
     fn played(&self) -> Option<String> {
-        self.shrunk.first()?;
-        Some(match self.whole.first().map(|answer| &answer.counts) {
-            None => "the shrunk schedule".to_owned(),
-            Some(RunCounts { failures: 0, passes: 0, .. }) => {
-                "the shrunk schedule, which passed, and then the whole plan, which was undecided"
-                    .to_owned()
+        let shrunk = &self.shrunk.first()?.counts;
+        let plan = &self.whole_text;
+        Some(match self.whole.first()?.counts {
+            _ if shrunk.failures > 0 => "the shrunk schedule".to_owned(),
+            RunCounts { failures: 0, passes: 0, .. } => {
+                format!("the shrunk schedule, and {plan}, which was undecided")
             }
-            Some(RunCounts { failures: 0, passes, .. }) => {
-                let runs = status::count(*passes as u64, "run");
-                format!("the shrunk schedule, and then the whole plan, which passed in {runs}")
+            RunCounts { failures: 0, passes, .. } => {
+                let runs = status::count(passes as u64, "run");
+                format!("the shrunk schedule, and {plan}, which passed in {runs}")
             }
-            Some(_) => "the shrunk schedule, which passed, and then the whole plan, which failed; \
-                shrink one of the new failed runs"
-                .to_owned(),
+            _ => format!(
+                "the shrunk schedule, and {plan}, which failed; shrink one of the new failed runs"
+            ),
         })
     }
 }
@@ -107,42 +118,50 @@ pub(super) fn text(all: &Answers, folder: &Path, style: &Style) -> String {
     let mut lines = Vec::new();
     let answers = all.merged();
     for answer in &answers {
-        let name = format!("{}: {}", answer.failure.id(), answer.failure.title);
+        let name = format!("{}: {}", answer.sought.failure.id(), answer.sought.failure.title);
         lines.push(style.labelled(answer.status().0, &answer.rates()));
         lines.push(style.labelled("", &printable(&name)));
     }
     lines.extend(all.played().map(|played| style.labelled("Played", &played)));
     lines.push(style.labelled("Runs", &style.path(&folder.to_string_lossy())));
-    lines.extend(hint(&answers).map(|hint| style.labelled("hint:", &printable(&hint))));
+    lines.extend(
+        hint(&answers, all.was_shrunk).map(|hint| style.labelled("hint:", &printable(&hint))),
+    );
     lines.join("\n") + "\n"
 }
 
 /// Says how to decide the first answer that is unknown.
-fn hint(answers: &[&Answer]) -> Option<String> {
+fn hint(answers: &[&Answer], was_shrunk: bool) -> Option<String> {
     let position = answers.iter().position(|answer| answer.counts.exit() == Exit::Unknown)?;
-    let Answer { failure, counts, .. } = answers[position];
+    let Answer { sought, counts, .. } = answers[position];
     if position > 0 {
-        return Some(format!("`--failure {}` follows that failure", failure.id()));
+        return Some(format!("`--failure {}` follows that failure", sought.failure.id()));
     }
     if counts.undecided > counts.passes {
-        let hint = "another failure may hide this one; fix that first, \
-            or shrink this one on the code without the fix";
+        let hint = "another failure may hide this one; fix that first";
         return answers.iter().any(|other| other.counts.failures > 0).then(|| hint.to_owned());
     }
-    Some(match counts.needed_passes() {
-        Some(runs) => format!("at this rate, a fix takes {runs} passes (`--count {runs}`)"),
-        None => "shrink or retest the code without the fix first, to measure how often it fails; \
-            a rare failure needs a larger `--count`"
-            .to_owned(),
-    })
+    Some(remedy(counts, was_shrunk))
+}
+
+/// Says why the `counts` cannot show a fix, and what has not been tried yet.
+pub(super) fn remedy(counts: &RunCounts, was_shrunk: bool) -> String {
+    if let Some(runs) = counts.needed_passes() {
+        return format!("at this rate, a fix takes {runs} passes (`--count {runs}`)");
+    }
+    let command = match was_shrunk {
+        true => format!("`harness retest --count {}`", LEAST_COUNT + 3 * counts.before.runs),
+        false => "`harness shrink`".to_owned(),
+    };
+    format!("it is not known how often this fails; run {command} on the code without the fix")
 }
 
 /// Like [`text`], for programs.
 pub(super) fn json(answers: &Answers, folder: &Path) -> String {
     let failures = Vec::from_iter(answers.merged().iter().map(|answer| {
         json!({
-            "id": answer.failure.id(),
-            "title": answer.failure.title,
+            "id": answer.sought.failure.id(),
+            "title": answer.sought.failure.title,
             "status": answer.status().1,
             "before": answer.counts.before,
             "now": answer.counts.now(),
@@ -159,7 +178,7 @@ pub(super) fn json(answers: &Answers, folder: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use reader::verdicts::failures::{FailureKind, Gravity, Signature};
+    use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
 
     #[test]
     fn a_fix_needs_a_pass_of_the_whole_plan_and_no_failure() {
@@ -168,10 +187,18 @@ mod tests {
                 DistinctFailure::new(Signature::new(FailureKind::Crash, ""), Gravity::Crash, "");
             let before = FailureRate { failures: 10, runs: 10 };
             let counts = RunCounts { before, failures, passes, ..RunCounts::default() };
-            vec![Answer { failure, is_new: false, counts }]
+            vec![Answer { sought: SoughtFailure::new(failure, Vec::new()), is_new: false, counts }]
         };
         let exits = [answer(0, 1), answer(1, 1), answer(0, 0)]
-            .map(|whole| Answers { shrunk: answer(0, 8), whole }.exit());
+            .map(|whole| Answers { shrunk: answer(0, 8), whole, ..Answers::default() }.exit());
         assert_eq!(exits, [Exit::Valid, Exit::Invalid, Exit::Unknown]);
+    }
+
+    #[test]
+    fn the_remedy_has_not_been_tried() {
+        let rate = FailureRate { failures: 1, runs: 30 };
+        let counts = RunCounts { before: rate, latest: rate, ..RunCounts::default() };
+        assert!(remedy(&counts, false).contains("`harness shrink`"));
+        assert!(remedy(&counts, true).contains("`harness retest --count 110`"));
     }
 }

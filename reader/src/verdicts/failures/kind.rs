@@ -44,7 +44,7 @@ impl FailureKind {
     pub const ILLEGAL_ORDER: Self = Self::Reason(Reason::IllegalOrder);
 
     /// Returns whether this is a wrong answer of an unknown kind. Such an answer may be a loss.
-    pub(super) fn is_untold(&self) -> bool {
+    pub(crate) fn is_untold(&self) -> bool {
         [Self::MissedWrite, Self::ILLEGAL_ORDER].contains(self)
     }
 }

@@ -4,7 +4,7 @@
 //! are the same if their signatures are equal. Nothing here says what caused a failure: only `shrink` measures that.
 //!
 //! `kind` lists the kinds. `crash` makes the failure of a crash, `reasons` that of any other kind or check, and `json`
-//! adds the list to `verdict.json`. `reach` says whether another run has a failure too, or could have shown it.
+//! adds the list to `verdict.json`. `reach` says whether another run has a failure too, and what a run has tested.
 
 mod crash;
 mod json;

@@ -1,4 +1,4 @@
-//! Decides what a run says about the failure of another run: whether it has that failure too, or could have shown it.
+//! Which failures of two runs are the same, and what a run has tested. `trials` decides from both what a run says.
 
 use super::crash::BEFORE_FUNCTIONS;
 use super::{DistinctFailure, FailureKind, Gravity, failures};
@@ -38,28 +38,11 @@ impl DistinctFailure {
         self.check == "states"
     }
 
-    /// Returns whether `wanted` may go unseen beside this failure, or may be this failure under another signature.
-    fn may_hide(&self, wanted: &Self) -> bool {
-        let is_untold = |failure: &Self| failure.signature.kind.is_untold();
-        match (wanted.gravity, self.gravity) {
-            (Gravity::Stall, Gravity::Stall | Gravity::Crash) => true,
-            // A function in the backtrace may only have been renamed.
-            (Gravity::Crash, Gravity::Crash) => {
-                let [error, wanted_error] = [self, wanted]
-                    .map(|crash| crash.signature.detail.split(BEFORE_FUNCTIONS).next());
-                error == wanted_error
-            }
-            // Beside a loss, the answers that it may explain are not listed.
-            (_, Gravity::DataLoss)
-                if matches!(
-                    wanted.signature.kind,
-                    FailureKind::StaleRead | FailureKind::Anomaly
-                ) =>
-            {
-                true
-            }
-            _ => self.check == wanted.check && (is_untold(self) || is_untold(wanted)),
-        }
+    /// Returns whether two crashes have the same error. A function in the backtrace may only have been renamed.
+    pub(crate) fn has_error_of(&self, other: &Self) -> bool {
+        let [error, other_error] =
+            [self, other].map(|crash| crash.signature.detail.split(BEFORE_FUNCTIONS).next());
+        error == other_error
     }
 }
 
@@ -70,10 +53,10 @@ pub struct Reach {
     /// The classes of the faults that had an effect, or that found all data synced.
     pub classes: BTreeSet<String>,
     /// Whether the run tested all that it was asked to.
-    is_covered: bool,
+    pub(crate) is_covered: bool,
     /// The checks that reached a verdict. Empty if the run was cut short, or its clients saw too little.
-    checks: BTreeSet<String>,
-    failures: Vec<DistinctFailure>,
+    pub(crate) checks: BTreeSet<String>,
+    pub(crate) failures: Vec<DistinctFailure>,
 }
 
 impl Reach {
@@ -102,69 +85,20 @@ impl Reach {
         Self { classes, is_covered, checks, failures: failures(document) }
     }
 
-    /// Returns whether this run, which lacks `wanted`, has tested for it. The caller must know that the run was asked
-    /// to play the faults with which `wanted` was found.
-    pub fn could_show(&self, wanted: &DistinctFailure) -> bool {
-        let has_faults = wanted.faults_before.is_subset(&self.classes);
-        self.checks.contains(&wanted.check)
-            && (self.is_covered || has_faults)
-            && !self.failures.iter().any(|other| other.may_hide(wanted))
-    }
-
-    /// Returns whether a new crash or stall may have ended the test before `wanted` was due. The failures of the
-    /// `original` run are not new: `wanted` has shown beside them.
-    pub fn halts_before(&self, wanted: &DistinctFailure, original: &[DistinctFailure]) -> bool {
-        let mut halts = self.failures.iter().filter(|other| other.halts_faults());
-        let is_earlier = |halt: &DistinctFailure| wanted.time.is_none() || halt.time < wanted.time;
-        !self.is_covered && halts.any(|halt| is_earlier(halt) && halt.among(original).is_none())
+    /// Notes that the run was told to end before its plan did. Its verdict does not say so.
+    #[must_use]
+    pub fn cut_short(self) -> Self {
+        Self { checks: BTreeSet::new(), ..self }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::verdicts::Check;
     use crate::verdicts::failures::Signature;
 
     fn failure(kind: &str) -> DistinctFailure {
-        let (check, gravity) = match kind {
-            "crash" => ("crashes", Gravity::Crash),
-            "not-served" => ("recovery", Gravity::Stall),
-            "lost-write" => ("linearizable", Gravity::DataLoss),
-            _ => ("linearizable", Gravity::WrongAnswer),
-        };
-        let failure =
-            DistinctFailure::new(Signature::new(kind.to_owned().into(), ""), gravity, kind);
-        DistinctFailure { check: check.into(), faults_before: ["kill".into()].into(), ..failure }
-    }
-
-    #[test]
-    fn a_run_could_show_a_failure_if_it_tested_for_it_and_no_other_hides_it() {
-        for (wanted, other, unknown_checks, kills, expected) in [
-            ("stale-read", "crash", "", 1, true),
-            ("stale-read", "crash", "coverage", 1, true),
-            ("stale-read", "crash", "coverage", 0, false),
-            ("stale-read", "crash", "coverage recovery", 1, false),
-            ("stale-read", "crash", "power", 1, false),
-            ("stale-read", "crash", "linearizable", 1, false),
-            ("lost-write", "stale-read", "", 1, true),
-            ("lost-write", "missed-write", "", 1, false),
-            ("stale-read", "lost-write", "", 1, false),
-            ("anomaly", "lost-write", "", 1, false),
-            ("applied-twice", "lost-write", "", 1, true),
-            ("illegal-order", "stale-read", "", 1, false),
-            ("not-served", "crash", "", 1, false),
-        ] {
-            let checks = ["linearizable", "crashes", "recovery", "coverage", "power"].map(|name| {
-                let is_unknown = unknown_checks.contains(name);
-                Check::new(name, if is_unknown { Verdict::Unknown } else { Verdict::Valid }, "")
-            });
-            let mut document = VerdictDocument::of("run", checks.to_vec());
-            document.coverage.faults.entry("kill".into()).or_default().effective = kills;
-            let reach = Reach { failures: vec![failure(other)], ..Reach::of(&document) };
-            let could_show = reach.could_show(&failure(wanted));
-            assert_eq!(could_show, expected, "{wanted} beside {other}; {unknown_checks}");
-        }
+        DistinctFailure::new(Signature::new(kind.to_owned().into(), ""), Gravity::WrongAnswer, kind)
     }
 
     #[test]
@@ -180,16 +114,5 @@ mod tests {
             let found = Vec::from_iter(found.split(' ').map(failure));
             assert_eq!(missed.among(&found).map(|seen| &*seen.title), expected);
         }
-    }
-
-    #[test]
-    fn only_a_new_and_earlier_crash_halts_the_test_for_a_failure() {
-        let at = |kind, time| DistinctFailure { time: Some(history::Nanos(time)), ..failure(kind) };
-        let reach = Reach { failures: vec![at("crash", 5)], ..Reach::default() };
-        let late = at("stale-read", 90);
-        assert!(reach.halts_before(&late, &[]));
-        assert!(!reach.halts_before(&at("stale-read", 3), &[]));
-        assert!(!reach.halts_before(&late, &[at("crash", 7)]));
-        assert!(!Reach { is_covered: true, ..reach }.halts_before(&late, &[]));
     }
 }

@@ -1,23 +1,20 @@
 //! How far a run had come when a failure showed. A replay that comes further has tested for that failure, even if another
 //! bug then kills its cluster.
 
+use crate::verdicts::Verdict;
+use crate::verdicts::failures::{DistinctFailure, Gravity, failures};
+use crate::verdicts::judging::{self, CheckInput};
 use faults::{PowerLoss, Receipt};
 use history::{Nanos, Outcome};
-use reader::verdicts::failures::{DistinctFailure, Gravity, failures};
-use reader::verdicts::judging::{self, CheckInput};
-use reader::verdicts::{Verdict, VerdictDocument};
+use records::crash_states::{StateRecord, TrialResult};
 use records::event::Phase;
 use records::{Observed, RunFolder};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The place of a failure's first sign among the faults. Clock times would differ from run to run.
-pub(super) struct Onset {
-    /// How many faults of each class had begun.
-    faults: BTreeMap<String, usize>,
-    /// The time since the last of them, or else since the start of the run.
-    delay_ns: u64,
-    /// The functions in the proof.
-    functions: BTreeSet<String>,
+pub(super) enum Onset {
+    /// How many crash states had passed before the one that failed.
+    CrashState(usize),
+    Live(LiveOnset),
 }
 
 impl Onset {
@@ -28,8 +25,62 @@ impl Onset {
             return None;
         }
         let sign = failure.time?;
-        let CheckInput { mut receipts, observations, history, .. } =
-            CheckInput::from_folder(run).ok()?;
+        let recorded = CheckInput::from_folder(run).ok()?;
+        if failure.is_of_crash_state() {
+            return Some(Self::CrashState(passed_states(&recorded, Some(sign))));
+        }
+        LiveOnset::read(run, recorded, failure, sign).map(Self::Live)
+    }
+
+    /// Returns whether the replay in `run` decided the check of `failure`, and came far enough before other failures.
+    pub(super) fn is_outlasted(&self, run: &RunFolder, failure: &DistinctFailure) -> bool {
+        let Some(replay) = judging::read_verdict(run) else { return false };
+        let is_decided = failure.check_in(&replay).is_some_and(|check| {
+            matches!(check.verdict, Verdict::Valid | Verdict::Invalid) && check.unknown.is_empty()
+        });
+        if !is_decided || !replay.is_final() {
+            return false;
+        }
+        let Ok(recorded) = CheckInput::from_folder(run) else { return false };
+        match self {
+            Self::CrashState(states) => passed_states(&recorded, None) > *states,
+            Self::Live(onset) => onset.is_outlasted(&recorded, &failures(&replay)),
+        }
+    }
+}
+
+/// Counts the crash states that passed, up to the failure on a state of the time `sign`.
+fn passed_states(recorded: &CheckInput, sign: Option<Nanos>) -> usize {
+    let mut passed = 0;
+    for record in recorded.further.states.iter().flatten() {
+        let StateRecord::Trial { state, result } = record else { continue };
+        match result {
+            TrialResult::Invalid(_) if Some(state.time) == sign => break,
+            TrialResult::Started | TrialResult::Valid if !state.is_first_start => passed += 1,
+            _ => {}
+        }
+    }
+    passed
+}
+
+/// The place of a failure's first sign among the faults. Clock times would differ from run to run.
+pub(super) struct LiveOnset {
+    /// How many faults of each class had begun.
+    faults: BTreeMap<String, usize>,
+    /// The time since the last of them, or else since the start of the run.
+    delay_ns: u64,
+    /// The functions in the proof.
+    functions: BTreeSet<String>,
+}
+
+impl LiveOnset {
+    fn read(
+        run: &RunFolder,
+        recorded: CheckInput,
+        failure: &DistinctFailure,
+        sign: Nanos,
+    ) -> Option<Self> {
+        let CheckInput { mut receipts, observations, history, .. } = recorded;
         let heal = Observed::Phase { phase: Phase::Heal };
         observations.iter().find(|seen| seen.what == heal && seen.time >= sign)?;
         receipts.retain(|receipt| receipt.injected <= sign && is_carried_out(receipt));
@@ -48,19 +99,8 @@ impl Onset {
         Some(Self { faults, delay_ns: sign.0 - last_fault, functions })
     }
 
-    /// Returns whether the replay in `run` passed the check of `failure`, and came far enough before other failures.
-    pub(super) fn is_outlasted(
-        &self,
-        run: &RunFolder,
-        replay: &VerdictDocument,
-        failure: &DistinctFailure,
-    ) -> bool {
-        let others = failures(replay);
-        let check = failure.check_in(replay);
-        if others.is_empty() || check.is_none_or(|check| check.verdict != Verdict::Valid) {
-            return false;
-        }
-        let Ok(recorded) = CheckInput::from_folder(run) else { return false };
+    /// Returns whether a replay came far enough before the `others` of its failures halted it.
+    fn is_outlasted(&self, recorded: &CheckInput, others: &[DistinctFailure]) -> bool {
         let halts = others.iter().filter(|other| other.halts_faults());
         let halt = halts.map(|halt| halt.time.unwrap_or_default()).min();
         let last = recorded.history.operations.last().map(|operation| operation.invoked);
@@ -104,7 +144,7 @@ mod tests {
     #[test]
     fn a_replay_must_serve_beyond_the_same_faults() {
         let faults = [("kill".to_owned(), 2)].into();
-        let onset = Onset { faults, delay_ns: 5, functions: ["read".to_owned()].into() };
+        let onset = LiveOnset { faults, delay_ns: 5, functions: ["read".to_owned()].into() };
         for (second_fault, read, end, expected) in [
             ("kill", 26, 31, true),
             ("pause", 26, 31, false),

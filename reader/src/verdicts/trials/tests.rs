@@ -1,0 +1,71 @@
+//! The table of what a run says about a failure.
+
+use super::TrialOutcome::{Failed, Passed, Untested};
+use super::*;
+use crate::verdicts::failures::Signature;
+use crate::verdicts::{Check, Verdict, VerdictDocument};
+
+/// Parses a kind. It may end in `+` if the cluster had all resting keys, and in `!` if it came before all others.
+fn failure(text: &str) -> DistinctFailure {
+    let kind = text.trim_end_matches(['+', '!']);
+    let (check, gravity) = match kind {
+        "crash" => ("crashes", Gravity::Crash),
+        "not-served" => ("recovery", Gravity::Stall),
+        "lost-write" => ("linearizable", Gravity::DataLoss),
+        _ => ("linearizable", Gravity::WrongAnswer),
+    };
+    DistinctFailure {
+        check: check.into(),
+        faults_before: ["kill".into()].into(),
+        has_all_resting_keys: text.ends_with('+'),
+        time: Some(history::Nanos(if text.ends_with('!') { 1 } else { 9 })),
+        ..DistinctFailure::new(Signature::new(kind.to_owned().into(), ""), gravity, kind)
+    }
+}
+
+#[test]
+fn a_run_fails_passes_or_does_not_test() {
+    // The failures of the first run, of which the first is sought; those of the later run; what that run lacks.
+    for (first, later, lacks, expected) in [
+        ("stale-read", "stale-read", "coverage recovery", Failed),
+        ("stale-read", "", "", Passed),
+        ("stale-read", "", "power", Untested),
+        ("stale-read", "", "linearizable", Untested),
+        ("stale-read", "", "end", Untested),
+        ("stale-read", "", "need", Untested),
+        ("stale-read", "crash!", "", Passed),
+        ("stale-read", "crash", "coverage", Passed),
+        ("stale-read", "crash!", "coverage", Untested),
+        ("stale-read crash", "crash!", "coverage", Passed),
+        ("stale-read", "crash", "coverage kill", Untested),
+        ("stale-read", "crash", "coverage recovery", Untested),
+        ("stale-read", "lost-write", "", Passed),
+        ("stale-read", "missed-write+", "", Untested),
+        ("lost-write", "stale-read", "", Passed),
+        ("lost-write", "missed-write", "", Untested),
+        ("lost-write", "missed-write+", "", Passed),
+        ("missed-write", "lost-write", "", Failed),
+        ("missed-write", "stale-read", "", Untested),
+        ("missed-write+", "stale-read", "", Failed),
+        ("missed-write+ stale-read", "stale-read", "", Untested),
+        ("anomaly", "lost-write", "", Untested),
+        ("applied-twice", "lost-write", "", Passed),
+        ("illegal-order", "stale-read", "", Untested),
+        ("not-served", "crash", "", Untested),
+    ] {
+        let checks = ["linearizable", "crashes", "recovery", "coverage", "power"].map(|name| {
+            let verdict = if lacks.contains(name) { Verdict::Unknown } else { Verdict::Valid };
+            Check::new(name, verdict, "")
+        });
+        let mut document = VerdictDocument::of("run", checks.to_vec());
+        let kills = document.coverage.faults.entry("kill".into()).or_default();
+        kills.effective = u64::from(!lacks.contains("kill"));
+        let failures = later.split_whitespace().map(failure).collect();
+        let run = Reach { failures, ..Reach::of(&document) };
+        let run = if lacks == "end" { run.cut_short() } else { run };
+        let beside = Vec::from_iter(first.split(' ').map(failure));
+        let mut sought = SoughtFailure::new(beside[0].clone(), beside);
+        sought.needs.extend((lacks == "need").then(|| "pause".to_owned()));
+        assert_eq!(sought.outcome(&run, None), expected, "{first}; then {later}; lacks {lacks}");
+    }
+}
