@@ -63,7 +63,7 @@ fn each_kind_has_its_own_status_whether_the_id_is_new_or_old() {
         for (kinds, expected) in [
             (&[STALE][..], "valid: stale-read, 6, known"),
             (&[STALE, LOSS], "invalid: lost-write, 6, new; stale-read, 6, known"),
-            (&[LOSS], "invalid: lost-write, 6, old; stale-read, 6, absent"),
+            (&[LOSS], "invalid: lost-write, 6, old; stale-read, 6, gone"),
             (&[], "valid: lost-write, 6, gone; stale-read, 6, gone"),
             (&[STALE], "invalid: stale-read, 6, back; lost-write, 6, gone"),
         ] {
