@@ -68,10 +68,7 @@ pub(crate) struct TrialLog {
 
 impl TrialLog {
     pub(crate) fn new(plan: &Plan) -> Self {
-        let mut files = TestedFiles::new();
-        files.add(plan);
-        let variables = files.variables();
-        Self { version: files.hash_with(&variables) }
+        Self { version: TestedFiles::version(plan) }
     }
 
     /// Notes in the folder of the `failed` run what the `trial` says about `failure`.

@@ -48,6 +48,8 @@ pub(in super::super) struct Needs {
     pub(in super::super) environment: BTreeMap<String, String>,
     /// The names of the other variables that the system file mentions, or whose secrets are in the arguments.
     pub(in super::super) inherited: BTreeSet<String>,
+    /// Whether to leave out what is installed with Python, Java and PostgreSQL, which takes seconds to read.
+    pub(super) skips_installations: bool,
     /// The folder of the system file.
     here: PathBuf,
     programs: BTreeSet<PathBuf>,
@@ -219,11 +221,15 @@ impl Needs {
                 self.extend_variable("PATH", folder);
                 let _ = self.image.add(&folder.join(path.file_name().unwrap_or_default()));
             }
-            python.add_to(&mut self.image);
+            if !self.skips_installations {
+                python.add_to(&mut self.image);
+            }
             return self.pythons.push(python);
         }
         let Ok(real) = self.image.add(&path) else { return };
-
+        if self.skips_installations {
+            return;
+        }
         for folder in Self::installation(&real) {
             let _ = self
                 .image

@@ -27,10 +27,14 @@ impl TestedFiles {
         let _ = self.needs.search();
     }
 
-    /// Returns the environment variables that the system file mentions, without their secrets.
-    pub(crate) fn variables(&self) -> String {
-        let values = self.needs.inherited.iter().map(|name| (name, std::env::var(name).ok()));
-        masked(&format!("{:?}", Vec::from_iter(values)))
+    /// Returns a hash of what a fix may change: the plan's own files, and the variables that its system file mentions.
+    pub(crate) fn version(plan: &Plan) -> String {
+        let mut files = Self::new();
+        files.needs.skips_installations = true;
+        files.add(plan);
+        let values = files.needs.inherited.iter().map(|name| (name, std::env::var(name).ok()));
+        let variables = masked(&format!("{:?}", Vec::from_iter(values)));
+        files.hash_with(&variables)
     }
 
     /// Returns a hash of the content of the files, and of `text`.

@@ -14,6 +14,8 @@ use std::time::Duration;
 /// A replay that ends early lasts so many times as long as the failure took to show, and [`MARGIN`] more.
 const MARGIN_FACTOR: f64 = 1.5;
 const MARGIN: Duration = Duration::from_secs(3);
+/// A crash state fails only some time after it was taken, when servers have started on it and on its controls.
+const CRASH_STATE_MARGIN: Duration = Duration::from_secs(8);
 
 /// A run to replay, and what is known about one failure in such runs.
 pub(super) struct Baseline {
@@ -126,7 +128,9 @@ impl Baseline {
 
     /// Limits the work, if the failure showed early enough for that to save time.
     fn ending_early(self) -> Self {
-        let limit = self.sought.due().map(|due| due.mul_f64(MARGIN_FACTOR) + MARGIN);
+        let is_of_crash_state = self.sought.failure.is_of_crash_state();
+        let margin = if is_of_crash_state { CRASH_STATE_MARGIN } else { MARGIN };
+        let limit = self.sought.due().map(|due| due.mul_f64(MARGIN_FACTOR) + margin);
         let limit = limit.map(|limit| Duration::from_secs(limit.as_secs()));
         let work_limit = limit.filter(|limit| *limit < self.planned_time() && !self.is_exact());
         Self { work_limit, ..self }
@@ -139,15 +143,17 @@ impl Baseline {
         (time, std::cmp::Reverse(self.counts.before.failures))
     }
 
-    /// Returns the command and the plan that replay this run in the current checkout.
-    pub(super) fn replay(&self) -> Result<(RunCommand, Plan), Failure> {
+    /// Returns the command and the plan that replay this run in the current checkout. Unless `is_quiet`, says which
+    /// files they test.
+    pub(super) fn replay(&self, is_quiet: bool) -> Result<(RunCommand, Plan), Failure> {
         let root = self.folder.root();
         let is_exact = self.is_exact();
         let command = RunCommand::default().with("replay", root.display());
         let command = command.with_switch("exact", is_exact).with_switch("new-timing", is_exact);
+        let args = command.clone().with_switch("quiet", is_quiet).parse()?.completed()?;
         // A checkout without the system's files says nothing about the fix, so the result is unknown.
         let needs_checkout = true;
-        let plan = replay_plan(&command.parse()?.completed()?, root, needs_checkout)
+        let plan = replay_plan(&args, root, needs_checkout)
             .map_err(|failure| Failure { exit: Exit::Unknown, ..failure })?;
         Ok((command, plan))
     }

@@ -44,9 +44,11 @@ pub(crate) fn retest(
     let signals = Signals::listen()?;
     let evidence = Evidence::read(folder, all, wanted);
     let count = args.count.map(|count| count as usize);
-    let mut played = vec![Replays::new(folder, all, evidence.shortest(), count)?];
+    let mut played = vec![Replays::new(folder, all, evidence.shortest(), count, is_quiet)?];
     if played[0].is_shrunk() {
-        played.push(Replays::new(folder, all, evidence.up_to_failure(), Some(ORIGINAL_RUNS))?);
+        let original = evidence.up_to_failure();
+        let has_named_files = true;
+        played.push(Replays::new(folder, all, original, Some(ORIGINAL_RUNS), has_named_files)?);
     }
     let described = Vec::from_iter(played.iter().map(Replays::describe)).join(" and ");
     announce(is_quiet, "Looking for", &format!("{}, with {described}", wanted.id()));
@@ -84,7 +86,7 @@ pub(crate) fn measure_rate(
     let signals = Signals::listen()?;
     let all = reader::verdicts::judging::read_failures(folder);
     let baseline = Evidence::read(folder, &all, wanted).whole();
-    let mut played = [Replays::new(folder, &all, baseline, None)?];
+    let mut played = [Replays::new(folder, &all, baseline, None, settings.is_quiet)?];
     announce(settings.is_quiet, "Replaying", &played[0].describe());
     play(&mut played, &folder.retests().join(stamp()), settings, &signals)?;
     if signals.any() {

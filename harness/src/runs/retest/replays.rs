@@ -32,8 +32,9 @@ impl<'a> Replays<'a> {
         all: &[DistinctFailure],
         baseline: Baseline,
         count: Option<usize>,
+        is_quiet: bool,
     ) -> Result<Self, Failure> {
-        let (command, plan) = baseline.replay()?;
+        let (command, plan) = baseline.replay(is_quiet)?;
         let answer = |baseline: &Baseline| Answer {
             sought: baseline.sought.clone(),
             is_new: false,

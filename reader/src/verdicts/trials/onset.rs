@@ -43,7 +43,8 @@ impl Onset {
         }
         let Ok(recorded) = CheckInput::from_folder(run) else { return false };
         match self {
-            Self::CrashState(states) => passed_states(&recorded, None) > *states,
+            // The states come in another order each time, so a replay must pass half as many again.
+            Self::CrashState(states) => passed_states(&recorded, None) > states + states / 2,
             Self::Live(onset) => onset.is_outlasted(&recorded, &failures(&replay)),
         }
     }
