@@ -1,5 +1,6 @@
 //! The lines with which every format lists the distinct failures of a run.
 
+use super::log_text::shape;
 use crate::verdicts::failures::DistinctFailure;
 use records::causes::MeasuredCause;
 use records::values::text::label;
@@ -23,8 +24,14 @@ pub(super) fn gravest(failures: &[DistinctFailure]) -> Option<String> {
 pub(super) fn one_line(failure: &DistinctFailure) -> String {
     let words = Vec::from_iter(failure.headline.split(' ').map(without_folders));
     let mut line = label(&words.join(" "), HEADLINE_LIMIT);
-    if let Some(repeated) = &failure.repeated_line {
-        line += &format!(" · logged {repeated}");
+    // An error may also be the repeated line, with another count and other numbers.
+    let text_shape =
+        |quote: &String| quote.split_once(": ").map(|(_, text)| shape(text.as_bytes()));
+    let errors = &failure.logged_errors;
+    let is_new =
+        |quote: &&String| errors.iter().all(|error| text_shape(error) != text_shape(quote));
+    for quote in errors.iter().chain(failure.repeated_line.iter().filter(is_new)) {
+        line += &format!(" · logged {quote}");
     }
     format!("{line} · {}", failure.id())
 }
@@ -66,15 +73,18 @@ mod tests {
             [Reason::WrongData, Reason::NotServed].map(DistinctFailure::of_reason);
         stall.headline = "stuck (/src/db.py:3)".to_owned();
         stall.repeated_line = Some("9 times n1: no leader".to_owned());
+        stall.logged_errors = vec!["once n2: KeyError: 7".to_owned()];
         let cause = MeasuredCause { id: stall.id(), ..MeasuredCause::default() };
         let expected = [
             ("Failure", format!("{}, the gravest of 2", wrong.id())),
             (
                 "Also",
-                "stuck (db.py:3) · logged 9 times n1: no leader · not-served-bcd590".to_owned(),
+                "stuck (db.py:3) · logged once n2: KeyError: 7 · logged 9 times n1: no leader · not-served-bcd590".to_owned(),
             ),
             ("Measured cause", format!("not-served-bcd590 {cause}")),
         ];
-        assert_eq!(labelled(&[wrong, stall], &[cause]), expected);
+        assert_eq!(labelled(&[wrong, stall.clone()], &[cause]), expected);
+        stall.repeated_line = Some("9 times n1: KeyError: 8".to_owned());
+        assert_eq!(one_line(&stall).matches("KeyError").count(), 1);
     }
 }

@@ -1,4 +1,4 @@
-//! How earlier releases told failures apart by the text of a check. Plans list the resulting ids, so nothing here may
+//! How earlier releases told failures apart, by the text of a check or a log. Plans list the resulting ids, so nothing here may
 //! change.
 
 use crate::verdicts::fact::FactKey;
@@ -6,6 +6,9 @@ use crate::verdicts::failures::{
     DistinctFailure, FailureKind, Gravity, Signature, without_details,
 };
 use crate::verdicts::{Check, CheckName};
+use records::released::crash;
+use records::values::exit_status::ExitStatus;
+use records::{Crash, CrashKind, RecordedStatus};
 
 /// The fact of a check that describes its first failure, if no reason does.
 const SYMPTOM: FactKey<String> = FactKey::new("symptom");
@@ -52,11 +55,41 @@ impl Check {
     }
 }
 
-impl Signature {
-    /// Returns the other ids that earlier releases gave to a crash with this signature.
-    pub(crate) fn former_crash_ids(&self) -> Vec<String> {
-        let silent =
-            self.detail.is_empty().then(|| Self::new(FailureKind::Crash, "no output").id());
-        Vec::from_iter(silent)
+impl DistinctFailure {
+    /// Adds the id that 0.7.0 gave to a crash of the live run.
+    pub(crate) fn with_former_id_of(self, Crash { kind, mut log, .. }: Crash<'_>) -> Self {
+        let is_of_go =
+            |line: &String| line.starts_with("panic: ") || line.starts_with("fatal error: ");
+        if kind == CrashKind::SurvivedPanic && log.first().is_some_and(is_of_go) {
+            log = &log[..1];
+        }
+        match kind {
+            CrashKind::Exit(RecordedStatus::Signal(signal)) => {
+                self.with_former_id(log, Some(*signal))
+            }
+            _ => self.with_former_id(log, None),
+        }
+    }
+
+    /// Adds the id that 0.7.0 gave to a crash with this log and signal.
+    pub(crate) fn with_former_id(mut self, log: &[String], signal: Option<i32>) -> Self {
+        let excerpt = crash::excerpt(&Vec::from_iter(log.iter().map(String::as_str)));
+        let mut functions = Vec::new();
+        let mut detail = match (crash::message(&excerpt), signal) {
+            (Some(message), _) => {
+                functions.extend(crash::own_functions(&excerpt).into_iter().take(2));
+                without_details(&message)
+            }
+            (None, Some(signal)) if signal != libc::SIGABRT => {
+                ExitStatus::Signal(signal).to_string()
+            }
+            (None, _) => excerpt.last().map(|line| without_details(line)).unwrap_or_default(),
+        };
+        if !functions.is_empty() {
+            detail += &format!(" · in {}", functions.join(", called by "));
+        }
+        let detail = if detail.is_empty() { "no output" } else { &detail };
+        self.former_ids.push(Signature::new(FailureKind::Crash, detail).id());
+        self
     }
 }

@@ -1,38 +1,32 @@
 //! Finds a program's fatal error message in its output.
 //!
 //! Most runtimes print the message before or after a stack trace that can be long, so the last line of a log seldom
-//! says why a process ended. This module recognises the uncaught errors of Rust, Go, Java, JavaScript, Python, C,
-//! C++ and some more. Without one, `logged_error` looks for an error that the program has logged.
+//! says why a process ended. This module chooses among the reports of runtimes, which `report` parses, and the errors
+//! that the program has logged, which `logged_error` finds.
 
-use super::logged_error;
+use super::crash::Cause;
+use super::frames::{self, Frame, Origin};
+use super::logged_error::{self, has_survived};
 use super::prefix::is_prefix;
+use super::report::{self, Report};
 use super::sanitizer::is_sanitizer_report;
+use std::ops::Range;
 
 /// A message is cut after this many characters, and `…` marks the cut.
 const MESSAGE_LIMIT: usize = 300;
 /// The maximum number of lines in a message. Rust's `assert_eq!` prints three.
 const MESSAGE_LINES: usize = 3;
 
-/// A Python traceback counts as fatal only if its message is within this many lines of the end of the output.
-const LINES_AFTER_TRACE: usize = 5;
+/// How many characters of a wrapping error are quoted before its cause.
+const WRAPPER_LIMIT: usize = 100;
+/// The innermost function may only be a helper that raises errors. Further callers would split one bug by its paths.
+const FUNCTIONS: usize = 2;
 
 /// An uncaught error gives way to an error that was logged more than this many lines later, because the program has
 /// survived it.
-const LINES_AFTER_UNCAUGHT: usize = 20;
+pub(crate) const LINES_AFTER_UNCAUGHT: usize = 20;
 
-/// How the runtimes of .NET, PHP, Erlang, Elixir, Deno and OCaml begin to report an uncaught exception.
-const EXCEPTION_STARTS: [&str; 8] = [
-    "Unhandled exception. ",
-    "Unhandled Exception:",
-    "PHP Fatal error: ",
-    "Kernel pid terminated",
-    "** (",
-    "error: Uncaught ",
-    "Fatal error: exception ",
-    "Fatal error: Uncaught ",
-];
-
-/// What marks a frame of a stack trace as that of a standard library.
+/// What marks a frame as that of a standard library. Released ids depend on this list; `frames` has further marks.
 const LIBRARY_MARKS: [&str; 9] = [
     "/rustc/",
     "/rustlib/",
@@ -62,38 +56,152 @@ pub enum Uncaught {
 pub struct FatalError {
     /// The message with the file and the line where the error occurred, if they were printed.
     pub message: String,
-    /// The index of the first line of the error.
+    #[doc(hidden)]
+    pub cause: Cause,
+    pub(super) source: Source,
+    /// The indexes of the first and the last line that a quotation needs.
     first: usize,
-    /// The index of the last line that `message` was taken from.
     last: usize,
+    /// The indexes of all lines from which the error can be read again.
+    #[doc(hidden)]
+    pub report: Range<usize>,
+}
+
+/// What has printed an error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    /// A runtime, about a panic or an abort.
+    Panic,
+    /// A runtime, about an exception.
+    Exception,
+    Sanitizer,
+    /// A handler of signals.
+    Handler,
+    /// The program, which says that it ends.
+    FatalRecord,
+    /// The program, which may have gone on.
+    Record,
+}
+
+impl Source {
+    /// Returns whether a program may go on after such an error as if nothing had happened.
+    pub(super) fn is_survivable(self) -> bool {
+        matches!(self, Self::Exception | Self::Record)
+    }
 }
 
 /// Finds the fatal error in the output of one process. A program may print an error that looks fatal and continue, so
 /// the last error counts. Rust is an exception: the first panic counts, because it often causes the others.
 #[must_use]
 pub fn find<T: AsRef<str>>(lines: &[T]) -> Option<FatalError> {
-    let lines: Vec<&str> = lines.iter().map(|line| line.as_ref().trim_end()).collect();
-    let panic = lines.iter().position(|line| is_rust_panic(line));
-    let (message, first, last) = match panic {
-        Some(first) => rust(&lines, first),
-        None => last_error(&lines)?,
+    let lines = &Vec::from_iter(lines.iter().map(|line| line.as_ref().trim_end()));
+    let (source, report) = match lines.iter().position(|line| is_rust_panic(line)) {
+        Some(first) => {
+            let (message, first, last) = rust(lines, first);
+            (Source::Panic, Report::new(lines, message, first, last))
+        }
+        None => last_error(lines)?,
     };
-    let mut characters = message.chars();
-    let mut message = String::from_iter(characters.by_ref().take(MESSAGE_LIMIT));
-    if characters.next().is_some() {
-        message.push('…');
-    }
-    Some(FatalError { message, first, last })
+    let own = Vec::from_iter(frames::own(&report.frames).into_iter().take(FUNCTIONS));
+    let words = report.class.filter(|_| !own.is_empty()).unwrap_or(&report.message);
+    // Compilers number the closures of a file or a function.
+    let name = |frame: &&Frame| frame.function.trim_end_matches(char::is_numeric).to_owned();
+    let cause = Cause {
+        error: match own.first().filter(|frame| !frame.place.is_empty()) {
+            Some(frame) => format!("{} ({})", limited(words), frame.place),
+            None => limited(words),
+        },
+        functions: own.iter().map(name).collect(),
+        statement: report.statement.map(limited),
+    };
+    // The file of a Rust frame follows its function. Only what follows a survivable error shows that it was fatal.
+    let trace_end = own.last().map_or(0, |frame| frame.line + 2).max(report.last + 1);
+    let end = if source.is_survivable() { lines.len() } else { trace_end.min(lines.len()) };
+    let Report { start, first, last, .. } = report;
+    Some(FatalError { message: describe(&report), cause, source, first, last, report: start..end })
 }
 
-/// Returns the last uncaught error. A logged error takes its place if there is none, or if it comes well after it.
-fn last_error(lines: &[&str]) -> Option<Found> {
-    let uncaught = (0..lines.len()).rev().find_map(|first| other_language(lines, first));
-    let logged = logged_error::find(lines);
-    let Some((_, _, uncaught_end)) = &uncaught else { return logged };
-    let is_logged_later =
-        logged.as_ref().is_some_and(|(_, start, _)| *start > uncaught_end + LINES_AFTER_UNCAUGHT);
-    if is_logged_later { logged } else { uncaught }
+/// Returns the last report of a runtime. A logged error takes its place if there is none, or if it comes well after it.
+/// A later trace of a signal takes the place of any error that the program may have survived.
+fn last_error<'a>(lines: &[&'a str]) -> Option<(Source, Report<'a>)> {
+    let is_current = |(source, report): &(Source, Report<'_>)| {
+        let may_be_old = source.is_survivable() || *source == Source::Handler;
+        !may_be_old || !has_survived(&lines[report.last + 1..])
+    };
+    let reported = (0..lines.len()).rev().find_map(|index| report::parse(lines, index));
+    let reported = reported.map(|report| (source(lines, &report), report)).filter(is_current);
+    let logged = logged_error::find_fatal(lines).map(|(message, first, last)| {
+        if logged_error::is_fatal(lines[first]) {
+            return (Source::FatalRecord, Report::new(lines, message, first, last));
+        }
+        let trace = logged_error::until_next_record(lines, last);
+        (Source::Record, Report::new(trace, message, first, last))
+    });
+    let is_later = |logged: &(Source, Report<'_>)| {
+        reported
+            .as_ref()
+            .is_none_or(|(_, report)| logged.1.first > report.last + LINES_AFTER_UNCAUGHT)
+    };
+    let error = logged.filter(is_later).or(reported);
+    let trace = report::last_native_trace(lines).map(|report| (Source::Handler, report));
+    let replaces_error = |trace: &(Source, Report<'_>)| {
+        error
+            .as_ref()
+            .is_none_or(|(source, error)| source.is_survivable() && error.last <= trace.1.first)
+    };
+    trace.filter(is_current).filter(replaces_error).or(error)
+}
+
+fn source(lines: &[&str], report: &Report<'_>) -> Source {
+    let lines = &lines[report.first..];
+    let panic_if = |is_panic| if is_panic { Source::Panic } else { Source::Record };
+    if lines[0].starts_with("panic: ") {
+        let trace = lines.iter().take(LINES_AFTER_UNCAUGHT).map(|line| (*line).to_owned());
+        panic_if(ends_go_program(&Vec::from_iter(trace)))
+    } else if is_abort(lines[0]) {
+        Source::Panic
+    } else if lines[0].starts_with("fatal error: ") {
+        // Without a trace of Go, these are the program's own words.
+        panic_if(lines.iter().any(|line| line.contains(".go:")))
+    } else if is_sanitizer_report(lines[0]) || lines[0].contains("Sanitizer: ") {
+        Source::Sanitizer
+    } else {
+        Source::Exception
+    }
+}
+
+/// Returns the message of a report with its wrapper and its place.
+fn describe(report: &Report<'_>) -> String {
+    let wrapper =
+        report.wrapper.map(|wrapper| format!("{}, caused by ", shorten(wrapper, WRAPPER_LIMIT)));
+    let mut text = wrapper.unwrap_or_default() + &report.message;
+    text.extend(report.continuation.map(|line| format!(" {line}")));
+    let mut placed = report.frames.iter().filter(|frame| {
+        let is_of_runtime = frame.origin >= Origin::Library && frame.place.contains("runtime/");
+        !frame.place.is_empty() && !is_of_runtime
+    });
+    if let Some(Frame { place, origin, .. }) = placed.next() {
+        text += &match placed.find(|frame| frame.origin < Origin::Library.min(*origin)) {
+            Some(caller) => format!(" ({place}, called by {})", caller.place),
+            None => format!(" ({place})"),
+        };
+    } else if text.is_empty() {
+        text.extend(
+            frames::own(&report.frames).first().map(|frame| format!("in {}", frame.function)),
+        );
+    }
+    limited(&text)
+}
+
+pub(crate) fn limited(message: &str) -> String {
+    shorten(message, MESSAGE_LIMIT)
+}
+
+fn shorten(text: &str, limit: usize) -> String {
+    let mut characters = text.chars();
+    let mut text = String::from_iter(characters.by_ref().take(limit));
+    text.extend(characters.next().map(|_| '…'));
+    text
 }
 
 /// Returns whether a line starts a Rust panic message.
@@ -134,27 +242,36 @@ pub fn ends_go_program(lines: &[String]) -> bool {
 /// Returns the uncaught error with which a process ended, given its output or an [`excerpt`].
 #[doc(hidden)]
 pub fn uncaught<T: AsRef<str>>(lines: &[T]) -> Option<Uncaught> {
-    let FatalError { first, message, .. } = find(lines)?;
-    let lines = Vec::from_iter(lines[first..].iter().map(|line| line.as_ref().trim_end()));
-    if lines[0].starts_with("panic: ") {
-        let trace = lines.iter().take(LINES_AFTER_UNCAUGHT).map(|line| (*line).to_owned());
-        ends_go_program(&Vec::from_iter(trace)).then_some(Uncaught::Panic)
-    } else if is_rust_panic(lines[0]) || is_abort(lines[0]) {
-        Some(Uncaught::Panic)
-    } else if lines[0].starts_with("fatal error: ") {
-        // Without a trace of Go, these are the program's own words.
-        lines.iter().any(|line| line.contains(".go:")).then_some(Uncaught::Panic)
-    } else {
+    let FatalError { source, message, .. } = find(lines)?;
+    match source {
+        Source::Panic => Some(Uncaught::Panic),
         // This is how Python obeys SIGINT.
-        let is_interrupt = message.starts_with("KeyboardInterrupt");
-        (other_language(&lines, 0).is_some() && !is_interrupt).then_some(Uncaught::Exception)
+        _ if message.starts_with("KeyboardInterrupt") => None,
+        Source::Exception | Source::Sanitizer => Some(Uncaught::Exception),
+        Source::Handler | Source::FatalRecord | Source::Record => None,
     }
 }
 
 /// Returns up to `count` of the `lines` that best explain why a program ended: its fatal error, or else the last lines.
 #[must_use]
 pub fn excerpt<'a>(lines: &[&'a str], count: usize) -> Vec<&'a str> {
-    let Some(FatalError { first, last, .. }) = find(lines) else {
+    let error = find(lines);
+    // Python prints the errors that wrap the cause, and those that it ignores, after the cause.
+    let python = error.as_ref().filter(|error| lines[error.first] == report::TRACEBACK);
+    let next_traceback = python.and_then(|error| {
+        lines[error.last..].contains(&report::TRACEBACK).then_some(error.last + 1)
+    });
+    let lines = &lines[..next_traceback.unwrap_or(lines.len())];
+    cut(lines, error.map(|error| (error.first, error.last)), count)
+}
+
+/// Returns up to `count` lines around a message, given the indexes of its first and last line.
+pub(crate) fn cut<'a>(
+    lines: &[&'a str],
+    message: Option<(usize, usize)>,
+    count: usize,
+) -> Vec<&'a str> {
+    let Some((first, last)) = message else {
         return lines[lines.len().saturating_sub(count)..].to_vec();
     };
     if last - first < count {
@@ -192,11 +309,11 @@ fn without_interleaved<'a>(lines: &[&'a str]) -> Vec<&'a str> {
 }
 
 /// A message, with the indexes of its first and last line.
-type Found = (String, usize, usize);
+pub(crate) type Found = (String, usize, usize);
 
 /// Parses a Rust panic: `thread 'main' panicked at src/main.rs:3:5:`, and the message in the next lines. Before Rust
 /// 1.73, the message was in the first line.
-fn rust(lines: &[&str], first: usize) -> Found {
+pub(crate) fn rust(lines: &[&str], first: usize) -> Found {
     let begin = lines[first].find("panicked at").unwrap_or_default();
     let place = &lines[first][begin..];
     // The ids of known failures ignore what is in parentheses.
@@ -228,149 +345,20 @@ fn rust_caller<'a>(lines: &[&'a str]) -> Option<&'a str> {
     trace.find(|line| rust_function(line).is_some_and(is_own_rust_function))
 }
 
-pub(super) fn is_own_rust_function(function: &str) -> bool {
+pub(crate) fn is_own_rust_function(function: &str) -> bool {
     let path = function.split(['<', ' ', '&']).find(|part| part.contains("::"));
     path.is_some_and(|path| !RUST_LIBRARY.iter().any(|name| path.starts_with(name)))
 }
 
 /// Returns the function in a frame like `  5: db::Log::cut`. A full backtrace has an address before it.
-pub(super) fn rust_function(line: &str) -> Option<&str> {
+pub(crate) fn rust_function(line: &str) -> Option<&str> {
     let (number, frame) = line.trim().split_once(": ")?;
     number.parse::<u16>().ok()?;
     frame.rsplit(" - ").next()
 }
 
-pub(super) fn is_in_library(frame: &str) -> bool {
+pub(crate) fn is_in_library(frame: &str) -> bool {
     LIBRARY_MARKS.iter().any(|mark| frame.contains(mark))
-}
-
-/// Describes the innermost of the frames, each a line with its source location. Adds the caller of a standard library.
-fn innermost<'a>(mut frames: impl Iterator<Item = (&'a str, String)>) -> String {
-    let Some((line, place)) = frames.next() else { return String::new() };
-    if is_in_library(line)
-        && let Some((_, caller)) = frames.find(|(line, _)| !is_in_library(line))
-    {
-        return format!(" ({place}, called by {caller})");
-    }
-    format!(" ({place})")
-}
-
-/// Parses a fatal error that begins in line `first`, for languages other than Rust.
-fn other_language(lines: &[&str], first: usize) -> Option<Found> {
-    let line = lines[first];
-    if line == "Traceback (most recent call last):" {
-        // Programs often print the trace of an error that they have handled, and continue.
-        return python(lines, first).filter(|(_, _, last)| lines.len() - last <= LINES_AFTER_TRACE);
-    }
-    if is_sanitizer_report(line) {
-        return Some(with_place(lines, first, line, sanitizer_place));
-    }
-    let is_go = ["panic: ", "fatal error: "].iter().any(|start| line.starts_with(start));
-    if is_go {
-        return Some(with_place(lines, first, line, go_source_location));
-    }
-    if let Some((_, thread_and_error)) = line.split_once("Exception in thread \"") {
-        return Some(java(lines, first, thread_and_error));
-    }
-    let is_caret_line = !line.is_empty() && line.chars().all(|c| matches!(c, ' ' | '^'));
-    if is_caret_line && lines.get(first + 2).is_some_and(|next| next.starts_with("    at ")) {
-        // Node.js prints the offending source line and a caret before the error.
-        // Its stack frames are read like those of Java.
-        return Some(with_place(lines, first, lines[first + 1], java_place));
-    }
-    if line.starts_with("terminate called after throwing") {
-        return Some(cpp(lines, first));
-    }
-    let is_single_line = is_abort(line)
-        || EXCEPTION_STARTS.iter().any(|start| line.starts_with(start))
-        || (line.contains("Sanitizer: ") && line.contains("ERROR"))
-        || is_ruby_error(line);
-    is_single_line.then(|| (line.to_owned(), first, first))
-}
-
-/// Parses an uncaught Java exception and its root cause. `rest` is what follows `Exception in thread "` in line `first`.
-fn java(lines: &[&str], first: usize, rest: &str) -> Found {
-    let error = rest.split_once("\" ").map_or(rest, |(_thread, error)| error);
-    let (message, first, last) = with_place(lines, first, error, java_place);
-    match logged_error::root_cause(lines, first + 1) {
-        Some((cause, last)) => (format!("{message}, caused by {cause}"), first, last),
-        None => (message, first, last),
-    }
-}
-
-/// Parses an uncaught C++ exception. Its message may follow in the next line, after `what():`.
-fn cpp(lines: &[&str], first: usize) -> Found {
-    let line = lines[first];
-    match lines.get(first + 1).map(|next| next.trim()) {
-        Some(what) if what.starts_with("what():") => (format!("{line} {what}"), first, first + 1),
-        _ => (line.to_owned(), first, first),
-    }
-}
-
-/// Returns whether a line is like `main.rb:3:in 'run': no log (RuntimeError)`.
-fn is_ruby_error(line: &str) -> bool {
-    let Some((place, error)) = line.split_once(":in ") else { return false };
-    place.contains(".rb:") && !place.contains(' ') && error.ends_with(')')
-}
-
-/// Parses a Python traceback: the indented trace, followed by the message on an unindented line.
-fn python(lines: &[&str], first: usize) -> Option<Found> {
-    let trace = lines[first + 1..].iter().take_while(|line| line.starts_with(' ')).count();
-    let last = first + 1 + trace;
-    let message = lines.get(last)?;
-    let frames = lines[first..last].iter().rev().filter_map(|line| {
-        let (file, rest) = line.trim_start().strip_prefix("File \"")?.split_once("\", line ")?;
-        let number: String = rest.chars().take_while(char::is_ascii_digit).collect();
-        Some((*line, format!("{file}:{number}")))
-    });
-    let place = innermost(frames);
-    Some((format!("{message}{place}"), first, last))
-}
-
-/// Returns a message together with the first source location in the trace that follows it. `place` finds a location in
-/// a line. The result also has the indexes `first` and of the location's line.
-fn with_place(
-    lines: &[&str],
-    first: usize,
-    message: &str,
-    place: fn(&str) -> Option<&str>,
-) -> Found {
-    let Some(last) = (first + 1..lines.len()).find(|index| place(lines[*index]).is_some()) else {
-        return (message.to_owned(), first, first);
-    };
-    // Go names each function in a line without an indent. Any other such line ends the trace.
-    let trace = lines[last + 1..]
-        .iter()
-        .take_while(|line| line.starts_with([' ', '\t']) || line.ends_with(')'));
-    let trace = std::iter::once(&lines[last]).chain(trace);
-    let frames = trace.filter_map(|line| Some((*line, place(line)?.to_owned())));
-    (format!("{message}{}", innermost(frames)), first, last)
-}
-
-/// Returns the source location from a line of a Go stack trace, such as `/app/main.go:12 +0x1d`. Returns `None` for
-/// lines of the Go runtime, because they only show how the panic was raised.
-fn go_source_location(line: &str) -> Option<&str> {
-    let place = line.strip_prefix('\t')?.split(' ').next()?;
-    (place.contains(".go:") && !place.contains("/runtime/")).then_some(place)
-}
-
-/// Finds the source location in a frame of a sanitizer's report, unless the frame belongs to the runtime.
-pub(super) fn sanitizer_place(line: &str) -> Option<&str> {
-    let is_place = |word: &&str| {
-        word.rsplit_once(':')
-            .is_some_and(|(file, number)| file.contains('.') && number.parse::<u32>().is_ok())
-    };
-    let (_, frame) = line.split_once("    ").filter(|(start, _)| is_prefix(start))?;
-    let place = frame.split(' ').find(is_place)?;
-    let is_of_runtime =
-        ["libsanitizer", "compiler-rt", "/runtime/"].iter().any(|name| place.contains(name));
-    (!is_of_runtime).then_some(place)
-}
-
-/// Finds the source location in an indented line like `at com.example.Node.main(Node.java:12)`.
-fn java_place(line: &str) -> Option<&str> {
-    let (_, place) = line.trim_start().strip_prefix("at ")?.split_once('(')?;
-    place.strip_suffix(')')
 }
 
 #[cfg(test)]

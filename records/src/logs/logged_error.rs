@@ -24,6 +24,13 @@ const CONSEQUENCES: [&str; 6] = [
     "got signal",
 ];
 
+/// A program has survived an error if at least this many records of a lower level follow, unless it was shutting down.
+const SURVIVAL_RECORDS: usize = 10;
+/// Parts of the words with which a program says that it shuts down, in lower case.
+const SHUTDOWN_WORDS: [&str; 7] = ["shut", "exit", "stop", "clos", "abort", "terminat", "bye"];
+/// In how many lines at the end of a log these words are searched.
+const SHUTDOWN_LINES: usize = 3;
+
 /// The fields that hold a level. Quoted keys belong to JSON lines, and the others to all other lines.
 const LEVEL_KEYS: [&str; 9] = [
     "\"s\":",
@@ -45,6 +52,39 @@ enum Level {
     Lower,
     Error,
     Fatal,
+}
+
+/// Like [`find`], but passes over the errors that the program has survived.
+pub(super) fn find_fatal(lines: &[&str]) -> Option<(String, usize, usize)> {
+    let mut from = 0;
+    loop {
+        let (message, first, last) = find(&lines[from..])?;
+        let (first, last) = (from + first, from + last);
+        if is_fatal(lines[first]) || !has_survived(&lines[last + 1..]) {
+            return Some((message, first, last));
+        }
+        from = last + 1;
+    }
+}
+
+/// Returns whether the lines after an error show that the program went on with its work.
+pub(super) fn has_survived(following: &[&str]) -> bool {
+    let last_lines =
+        following[following.len().saturating_sub(SHUTDOWN_LINES)..].concat().to_lowercase();
+    let mut records = following.iter().filter(|line| level(line) == Some(Level::Lower));
+    records.nth(SURVIVAL_RECORDS - 1).is_some()
+        && !SHUTDOWN_WORDS.iter().any(|word| last_lines.contains(word))
+}
+
+/// Returns whether a record says that the program ends.
+pub(super) fn is_fatal(line: &str) -> bool {
+    level(line) == Some(Level::Fatal) || redis_cause(&[line]).is_some()
+}
+
+/// Cuts the lines off before the first record after line `index`.
+pub(super) fn until_next_record<'a, 'b>(lines: &'a [&'b str], index: usize) -> &'a [&'b str] {
+    let is_record = |at: &usize| !is_in_trace(lines, *at) && level(lines[*at]).is_some();
+    &lines[..(index + 1..lines.len()).find(is_record).unwrap_or(lines.len())]
 }
 
 /// Returns the message of the error that explains the end of a log, with the indexes of its first and last line.
@@ -223,13 +263,14 @@ fn message(line: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::fatal_error::{excerpt, find};
+    use crate::fatal_error::find;
+    use crate::logs::crash::record;
 
     /// Returns the reason in a log, and checks that the excerpt which a run records gives the same.
     fn reason(log: &str) -> Option<String> {
         let lines: Vec<&str> = log.lines().collect();
         let found = find(&lines).map(|error| error.message);
-        assert_eq!(find(&excerpt(&lines, 20)).map(|error| error.message), found, "{log}");
+        assert_eq!(find(&record(&lines)).map(|error| error.message), found, "{log}");
         found
     }
 
@@ -259,10 +300,10 @@ mod tests {
         for (log, expected) in [
             (
                 &*zookeeper,
-                "12:00:02 [myid:1] - ERROR [main] - Unable to load database on disk: java.io.EOFException",
+                "12:00:02 [myid:1] - ERROR [main] - Unable to load database on disk: java.io.EOFException (Frame.java:1)",
             ),
-            (&uncaught, "a.Failure: outer (Frame.java:1), caused by b.Failure: inner"),
-            (&bare, "java.net.BindException: in use"),
+            (&uncaught, "a.Failure: outer, caused by b.Failure: inner (Frame.java:1)"),
+            (&bare, "java.net.BindException: in use (Frame.java:1)"),
             (
                 "2026-01-01 1:00:00 0 [Note] InnoDB: error log\n2026-01-01 1:00:00 0 [ERROR] InnoDB: Unable to lock ./ibdata1\n\
                  2026-01-01 1:00:00 0 [Note] Starting shutdown\n2026-01-01 1:00:00 0 [ERROR] Unknown storage engine\n\
@@ -297,6 +338,10 @@ mod tests {
     fn an_old_error_explains_nothing() {
         let served = |count| "1:00 INFO served without error\n".repeat(count);
         assert_eq!(reason(&format!("1:00 ERROR old\n{}bye", served(70))), None);
+        assert_eq!(reason(&format!("1:00 ERROR old\n{}", served(30))), None);
+        assert_eq!(reason(&format!("Exception in thread \"a\" a.Old\n{}", served(30))), None);
+        let log = format!("1:00 ERROR cause\n{}1:01 INFO shutting down", served(30));
+        assert_eq!(reason(&log).as_deref(), Some("1:00 ERROR cause"));
         let log = format!("1:00 ERROR old\n{}1:01 ERROR new\n{}", served(9), served(9));
         assert_eq!(reason(&log).as_deref(), Some("1:01 ERROR new"));
         let log = format!("Exception in thread \"a\" a.Old\n{}1:01 ERROR new", served(30));

@@ -4,19 +4,21 @@
 //! nanoseconds, the log was this many bytes long. [`LogReader`] gives each line the first time at which its first byte
 //! was there.
 //!
-//! `fatal_error`, `logged_error`, `sanitizer` and `cross_device` find in such lines why a program has ended, and
-//! `frames` where.
+//! `fatal_error`, `report`, `logged_error`, `sanitizer` and `cross_device` find in such lines why a program has ended,
+//! and `frames` where. `crash` chooses the lines that a run records.
 
+#[doc(hidden)]
+pub mod crash;
 pub mod cross_device;
 #[doc(hidden)]
 pub mod exit_kind;
 pub mod fatal_error;
-#[doc(hidden)]
-pub mod frames;
-mod logged_error;
+pub(crate) mod frames;
+pub(crate) mod logged_error;
 mod prefix;
 mod reader;
-mod sanitizer;
+pub(crate) mod report;
+pub(crate) mod sanitizer;
 
 pub use logged_error::error_message;
 pub use reader::{LogLine, LogReader};

@@ -65,6 +65,19 @@ fn ends_with_place_in_c(text: &str) -> bool {
     is_c && [line, column].iter().all(|number| number.parse::<u32>().is_ok())
 }
 
+/// Finds the source location in a frame of a sanitizer's report, unless the frame belongs to the runtime.
+pub(crate) fn sanitizer_place(line: &str) -> Option<&str> {
+    let is_place = |word: &&str| {
+        word.rsplit_once(':')
+            .is_some_and(|(file, number)| file.contains('.') && number.parse::<u32>().is_ok())
+    };
+    let (_, frame) = line.split_once("    ").filter(|(start, _)| is_prefix(start))?;
+    let place = frame.split(' ').find(is_place)?;
+    let is_of_runtime =
+        ["libsanitizer", "compiler-rt", "/runtime/"].iter().any(|name| place.contains(name));
+    (!is_of_runtime).then_some(place)
+}
+
 /// Returns whether LeakSanitizer says that it cannot search for leaks, as in a traced process. It then replaces the
 /// program's exit status by a failure or an abort.
 #[doc(hidden)]

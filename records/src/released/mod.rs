@@ -1,7 +1,10 @@
 //! The observations of earlier releases, which cannot grow. `harness` exports them, and every line of `cluster.jsonl`
 //! can be read as one. `conversion` translates them to and from their successors, whose fields have the documentation.
+//! `crash` reads a log as 0.7.0 did.
 
 mod conversion;
+#[doc(hidden)]
+pub mod crash;
 #[cfg(test)]
 mod tests;
 

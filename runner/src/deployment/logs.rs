@@ -5,7 +5,9 @@ use super::supervisor::LEFT_PROCESSES;
 use crate::systems::ProtocolMarks;
 use history::NodeId;
 use records::fatal_error::{self, Uncaught, is_rust_panic};
-use records::logs::{cross_device, error_message, is_failed_leak_check, is_sanitizer_report};
+use records::logs::{
+    crash, cross_device, error_message, is_failed_leak_check, is_sanitizer_report,
+};
 use records::lost_output::{LostOutput, OutputTotals};
 use records::values::text::without_colours;
 use std::fs::File;
@@ -15,8 +17,6 @@ use std::path::Path;
 
 /// How many bytes at the end of a log to search for a fatal error. Stack traces can be long.
 const TAIL_BYTES: u64 = 1 << 20;
-/// How many lines are kept of a crash. Its signature is made from them, so they are the same wherever it is seen.
-pub(super) const CRASH_LINES: usize = 20;
 /// The maximum length of a line in a report, in characters.
 const LINE_LIMIT: usize = 500;
 /// The maximum number of panics to report per node.
@@ -42,7 +42,7 @@ pub struct Panic {
     /// The node.
     pub node: NodeId,
     /// The line that reports the panic. For a Rust panic, also the next line, which holds the
-    /// message, and its backtrace. For the report of a sanitizer, its first frames.
+    /// message, and its backtrace. For a Go panic and the report of a sanitizer, its first frames.
     pub lines: Vec<String>,
 }
 
@@ -71,13 +71,25 @@ pub struct ProtocolReport {
 /// Returns up to `count` lines that best explain why a process ended: its fatal error, or else its
 /// last lines. Empty if the log cannot be read.
 pub(super) fn exit_lines(output: ProcessOutput<'_>, count: usize) -> Vec<String> {
+    chosen_lines(output, |lines| fatal_error::excerpt(lines, count))
+}
+
+/// Returns the lines that are recorded of a crash. Its signature is made from them, so they are the same wherever it is seen.
+pub(super) fn crash_lines(output: ProcessOutput<'_>) -> Vec<String> {
+    chosen_lines(output, crash::record)
+}
+
+fn chosen_lines(
+    output: ProcessOutput<'_>,
+    choose: impl for<'a> Fn(&[&'a str]) -> Vec<&'a str>,
+) -> Vec<String> {
     let ProcessOutput { log, start, token } = output;
     let text = tail(log, start).unwrap_or_default();
     let is_own = |line: &&str| !token.is_empty() && line.contains(token);
     let mut lines: Vec<&str> =
         text.lines().filter(|line| !line.trim().is_empty() && !is_own(line)).collect();
     strip_traceback_prefix(&mut lines);
-    let mut excerpt = fatal_error::excerpt(without_preamble(&lines), count);
+    let mut excerpt = choose(without_preamble(&lines));
     // This line explains the exit status, so it must be kept beside any error.
     if let Some(line) =
         lines.iter().rev().take(REPORT_LINES).find(|line| is_failed_leak_check(line))
@@ -235,11 +247,11 @@ struct GoTrace {
 }
 
 impl GoTrace {
-    /// Ends the current trace. Returns its heading as a panic if the trace has ended the program.
+    /// Ends the current trace. Returns it as a panic if it has ended the program.
     fn finish(&mut self, node: NodeId) -> Option<Panic> {
-        let lines = std::mem::take(&mut self.lines);
-        let heading = lines.first()?;
-        fatal_error::ends_go_program(&lines).then(|| Panic { node, lines: vec![heading.clone()] })
+        let mut lines = std::mem::take(&mut self.lines);
+        lines.retain(|line| !line.is_empty());
+        fatal_error::ends_go_program(&lines).then_some(Panic { node, lines })
     }
 }
 
@@ -269,10 +281,7 @@ fn rust_panic(
         lines.extend(frames.map(|line| shorten(&plain(&line))));
     }
     let all = Vec::from_iter(lines.iter().map(String::as_str));
-    Panic {
-        node,
-        lines: fatal_error::excerpt(&all, CRASH_LINES).into_iter().map(shorten).collect(),
-    }
+    Panic { node, lines: crash::record(&all).into_iter().map(shorten).collect() }
 }
 
 fn sanitizer_report(node: NodeId, heading: &str, rest: impl Iterator<Item = Vec<u8>>) -> Panic {
@@ -325,15 +334,23 @@ pub(super) fn protocol_report(path: &Path, marks: &ProtocolMarks) -> ProtocolRep
     report
 }
 
-/// Removes what a pipe has put before each line of the last traceback, such as a name or a time.
-fn strip_traceback_prefix(lines: &mut [&str]) {
+/// Removes what a pipe has put before each line of the last traceback, such as a name or a time, and of those that it
+/// is chained to.
+fn strip_traceback_prefix(mut lines: &mut [&str]) {
     const HEADING: &str = "Traceback (most recent call last):";
-    let Some(first) = lines.iter().rposition(|line| line.ends_with(HEADING)) else { return };
-    let width = lines[first].len() - HEADING.len();
-    let shape = |line: &str| Some(line.get(..width)?.replace(char::is_numeric, "0"));
-    let prefix = shape(lines[first]);
-    for line in lines[first..].iter_mut().take_while(|line| shape(line) == prefix) {
-        *line = &line[width..];
+    const LINKS: [&str; 3] = ["he above exception", "Exception ignored ", "future: <"];
+    while let Some(first) = lines.iter().rposition(|line| line.ends_with(HEADING)) {
+        let width = lines[first].len() - HEADING.len();
+        let shape = |line: &str| Some(line.get(..width)?.replace(char::is_numeric, "0"));
+        let prefix = shape(lines[first]);
+        for line in lines[first..].iter_mut().take_while(|line| shape(line) == prefix) {
+            *line = &line[width..];
+        }
+        lines = &mut lines[..first];
+        // An empty line may follow the link.
+        if !lines.iter().rev().take(2).any(|line| LINKS.iter().any(|link| line.contains(link))) {
+            break;
+        }
     }
 }
 
@@ -344,6 +361,7 @@ fn shorten(line: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use records::logs::crash::CRASH_LINES;
     use std::io::Write;
 
     fn file(content: &str) -> tempfile::NamedTempFile {
@@ -363,6 +381,9 @@ mod tests {
         assert_eq!(lines(&"x".repeat(100_000), 5)[0].len(), LINE_LIMIT);
         let prefixed = "[8] Traceback (most recent call last):\n[8]   x\n[9] KeyError: 7";
         assert!(fatal_error::uncaught(&lines(prefixed, 5)).is_some());
+        let link = "\n[9] \n[9] The above exception was the direct cause\n[9] \n";
+        let chained = [prefixed, &prefixed.replace("KeyError", "Wrapper")].join(link);
+        assert_eq!(lines(&chained, 5).last().unwrap(), "KeyError: 7");
         let missing = ProcessOutput { log: Path::new("/nonexistent"), start: 0, token: "" };
         assert!(exit_lines(missing, 2).is_empty());
     }
@@ -481,8 +502,9 @@ mod tests {
             fatal error: the program's own words\nstarted again\n",
         );
         let found = panics(NodeId(1), log.path(), u64::MAX, &[], false);
-        let lines = Vec::from_iter(found.into_iter().flat_map(|panic| panic.lines));
-        assert_eq!(lines, ["fatal error: concurrent map writes"]);
+        let expected =
+            ["fatal error: concurrent map writes", "goroutine 9 [running]:", "main.put()"];
+        assert_eq!(Vec::from_iter(found.iter().map(|panic| &panic.lines[..3])), [expected]);
     }
 
     #[test]

@@ -9,9 +9,8 @@ use crate::verdicts::evidence::injection::last_outage;
 use crate::verdicts::fact;
 use history::{Nanos, NodeId};
 use records::event::Phase;
-use records::fatal_error::Uncaught;
-use records::values::exit_status::ExitStatus;
-use records::{Crash, CrashKind, Observation, Observed, RecordedStatus, fatal_error};
+use records::logs::crash::{CRASH_LINES, find_before};
+use records::{Crash, CrashKind, Observation, Observed, fatal_error};
 
 /// How many lines are kept at each end of a long trace. Runtimes differ in which end has the error.
 const TRACE_END_LINES: usize = 7;
@@ -31,17 +30,18 @@ pub(super) fn exhibits(
     let others =
         if crashes > 1 { format!(", the first of {crashes} crashes") } else { String::new() };
     let when = format!("at {} s{others}", seconds(time));
-    if fatal_error::find(log).is_none() || has_unrelated_exception(&crash) {
+    let log = Vec::from_iter(log.iter().map(String::as_str));
+    if find_before(crash.log, crash.signal()).is_none() {
         let mut lines = trace(&log[log.len().saturating_sub(TRACE_END_LINES)..]);
         if lines.is_empty() {
             lines.push("(this process logged nothing about its end)".to_owned());
         }
         return vec![Exhibit::of_lines(format!("The last lines of {node} {when}"), lines)];
     }
-    // With a fatal error, the recorded excerpt `log` begins at that error.
-    let earlier = quotes::lines_before(sources.folder, node, &log[0], time);
+    let error = fatal_error::excerpt(&log, CRASH_LINES);
+    let earlier = quotes::lines_before(sources.folder, node, error[0], time);
     vec![
-        Exhibit::of_lines(format!("The error of {node} {when}"), trace(log)),
+        Exhibit::of_lines(format!("The error of {node} {when}"), trace(&error)),
         Exhibit::of_lines(format!("What {node} had logged before"), earlier),
     ]
 }
@@ -88,14 +88,6 @@ fn headline(
     }
 }
 
-/// Returns whether the log has an exception, although a processor fault ended the node.
-fn has_unrelated_exception(crash: &Crash<'_>) -> bool {
-    let CrashKind::Exit(RecordedStatus::Signal(signal)) = crash.kind else { return false };
-    ExitStatus::Signal(*signal).is_processor_fault()
-        && fatal_error::uncaught(crash.log) == Some(Uncaught::Exception)
-        && !is_sanitizer_report(crash.log)
-}
-
 fn was_stopping(observations: &[Observation], time: Nanos) -> bool {
     let mut earlier = observations.iter().filter(|observation| observation.time <= time);
     earlier.any(|observation| matches!(observation.what, Observed::Phase { phase: Phase::Stop }))
@@ -113,7 +105,7 @@ fn was_restarting(observations: &[Observation], wanted: NodeId, time: Nanos) -> 
 }
 
 /// Leaves out the lines that only underline others, and the middle of a long trace.
-fn trace(log: &[String]) -> Vec<String> {
+fn trace(log: &[&str]) -> Vec<String> {
     let worded = log.iter().filter(|line| line.contains(char::is_alphanumeric));
     let mut lines =
         Vec::from_iter(worded.map(|line| without_timestamp(line).replace('\t', "    ")));

@@ -1,11 +1,12 @@
 //! The proof of a failure that has no counterexample: a few small tables and quotations, called exhibits.
 //!
-//! `crash`, `stall` and `divergence` choose the exhibits, and `quotes` finds their lines in logs and messages. [`attach`]
-//! stores them in the failed check, from where every format shows them. No verdict depends on an exhibit, and nothing
-//! here knows the log of any system.
+//! `crash`, `stall` and `divergence` choose the exhibits, and `quotes` and `logged_errors` find their lines in logs and
+//! messages. [`attach`] stores them in the failed check, from where every format shows them. No verdict depends on an
+//! exhibit, and nothing here knows the log of any system.
 
 mod crash;
 mod divergence;
+pub(super) mod logged_errors;
 mod quotes;
 mod stall;
 #[cfg(test)]
@@ -78,10 +79,10 @@ impl<'a> Sources<'a> {
 }
 
 /// Adds exhibits to the gravest failure, if that is a crash, a stall or a divergence and has none yet. Every stall gets
-/// its repeated line.
+/// its repeated line and the logged errors.
 pub fn attach(document: &mut VerdictDocument, sources: &Sources<'_>) {
     for check in document.checks.iter_mut().filter(|check| check.is(CheckName::Recovery)) {
-        stall::add_repeated_lines(check, sources);
+        stall::add_log_lines(check, sources);
     }
     let injections = injections(sources.receipts, &sources.history.nemesis);
     let Some(scene) = scene(document, &injections, sources.observations) else { return };

@@ -1,7 +1,7 @@
 //! The exhibits of a stall: each node's progress over time, and the lines and messages that repeat.
 
 use super::quotes::{self, LogDigest};
-use super::{Exhibit, Sources};
+use super::{Exhibit, Sources, logged_errors};
 use crate::verdicts::explanation::Scene;
 use crate::verdicts::{Check, Reason, fact};
 use history::{Nanos, NodeId, Outcome};
@@ -13,6 +13,8 @@ const INTERVALS: u64 = 4;
 const OPERATION_ROWS: usize = 8;
 /// How many lines are quoted in addition to the repeating lines.
 const RARE_LINES: usize = 4;
+/// How many logged errors are quoted. The report has more.
+const ERRORS: usize = 4;
 
 /// Returns the exhibits of a stall, which lasts from `scene.to` to `scene.until`.
 pub(super) fn exhibits(check: &Check, sources: &Sources<'_>, scene: &Scene) -> Vec<Exhibit> {
@@ -27,6 +29,9 @@ pub(super) fn exhibits(check: &Check, sources: &Sources<'_>, scene: &Scene) -> V
     if check.reason() != Some(Reason::NodeBehind) {
         exhibits.push(operations(sources, &times));
     }
+    let errors = check.failures().into_iter().next().map(|failure| failure.logged_errors);
+    let title = "The errors that the nodes logged and survived".to_owned();
+    exhibits.push(Exhibit::of_lines(title, errors.unwrap_or_default()));
     let stall = scene.to..=scene.until;
     let mut repeated = LogDigest::read(sources.folder, &stall).repeated(&stuck);
     repeated.extend(quotes::repeated_messages(sources.folder, &stall, &stuck));
@@ -38,8 +43,8 @@ pub(super) fn exhibits(check: &Check, sources: &Sources<'_>, scene: &Scene) -> V
     exhibits
 }
 
-/// Adds to each stall the line that was repeated most unusually until its limit had passed.
-pub(super) fn add_repeated_lines(check: &mut Check, sources: &Sources<'_>) {
+/// Adds to each stall the line that was repeated most unusually until its limit had passed, and the logged errors.
+pub(super) fn add_log_lines(check: &mut Check, sources: &Sources<'_>) {
     let stuck = check.failed_nodes();
     let limit_nanos = (check.get(fact::LIMIT_SECONDS).unwrap_or(0.0) * 1e9) as u64;
     check.annotate_failures(|failure| {
@@ -49,6 +54,13 @@ pub(super) fn add_repeated_lines(check: &mut Check, sources: &Sources<'_>) {
             let stall = start..=Nanos(start.0.saturating_add(limit_nanos));
             let digest = LogDigest::read(sources.folder, &stall).without_clients();
             failure.repeated_line = digest.repeated(&stuck).into_iter().next();
+        }
+        if failure.logged_errors.is_empty() {
+            let errors = logged_errors::read(sources.folder, sources.observations);
+            failure.logged_errors = errors.iter().take(ERRORS).map(ToString::to_string).collect();
+            if errors.len() > ERRORS {
+                failure.logged_errors.push(format!("{} more", errors.len() - ERRORS));
+            }
         }
     });
 }

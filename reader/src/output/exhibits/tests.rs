@@ -75,6 +75,21 @@ fn a_stall_shows_progress_and_what_repeats_until_the_limit() {
 }
 
 #[test]
+fn a_stall_lists_the_errors_that_the_nodes_survived() {
+    let judge = |_: &Facts<'_>| {
+        let mut check = Check::new("recovery", Verdict::Invalid, "n2 did not catch up");
+        check.set_moment(Nanos(2_000_000_000));
+        check
+    };
+    let mut log = vec![(1, "Traceback (most recent call last):"), (1, "  File \"a.py\", line 1")];
+    log.extend([(1, "db.Gap: 7"), (1, "FATAL no disk"), (2, "INFO no error")]);
+    log.extend([(3, "ERROR cannot reach n1"), (4, "ERROR cannot reach n3")]);
+    let screen = screen(judge, &[(1, exit("permitted", "FATAL no disk"))], &log);
+    let expected = "survived\n    once n2: db.Gap: 7\n    2 times n2: ERROR cannot reach n1\n\n";
+    assert!(screen.contains(expected), "{screen}");
+}
+
+#[test]
 fn a_divergence_shows_keys_and_the_logs_since_all_nodes_agreed() {
     let equal = |index, nodes| json!({"type": "equal-replicas", "index": index, "nodes": nodes});
     let state = |node, digest, value| json!({"type": "replica", "node": node, "index": 9, "digests": {"data": digest}, "differing": {"k": value}});

@@ -41,6 +41,19 @@ fn an_invalid_run_is_drawn() {
 }
 
 #[test]
+fn logged_errors_are_listed_as_text() {
+    let results = tempfile::tempdir().unwrap();
+    let folder = RunFolder::at(results.path());
+    super::logs::tests::write_log(
+        &folder,
+        "n1",
+        [1, 2].map(|time| (time, format!("KeyError: <q> {time}"))),
+    );
+    let row = "<td>2</td><td>n1</td><td><code>KeyError: &lt;q&gt; 1</code>";
+    assert!(render(&folder).contains(row));
+}
+
+#[test]
 fn exhibits_and_commands_are_text_in_the_page_and_in_markdown() {
     let inputs = super::Inputs::load(&RunFolder::open(&testdata("invalid")).unwrap());
     let mut page = super::build(&inputs);

@@ -67,7 +67,14 @@ impl FailedTrial<'_> {
                 // The record has the exit status only in words.
                 let is_named =
                     |signal: &i32| what.contains(&format!("({})", ExitStatus::Signal(*signal)));
-                DistinctFailure::of_crash(details, (1..32).find(is_named))
+                let signal = (1..32).find(is_named);
+                let is_of_shell = |signal: &i32| {
+                    let status = ExitStatus::Code(128 + signal);
+                    status.is_crash_signal() && what.contains(&format!("({status})"))
+                };
+                let crash =
+                    DistinctFailure::of_crash(details, signal.or((1..32).find(is_of_shell)));
+                crash.with_former_id(details, signal)
             }
         };
         DistinctFailure {

@@ -8,6 +8,7 @@ use faults::{DiskError, Fault, Membership, registry};
 use history::{Nanos, NodeId};
 use records::event::Phase;
 use records::fatal_error;
+use records::logs::crash::find_before;
 use records::logs::exit_kind::{ExitKind, ORDER_ADVICE, restart_advice};
 use records::plan::KindProfile;
 use records::recovery::Wait;
@@ -162,10 +163,7 @@ impl Exits {
             self.first_crashed.get_or_insert(crash.node);
             let failure = match crash.kind {
                 CrashKind::NotReady => DistinctFailure::not_ready(),
-                CrashKind::Exit(RecordedStatus::Signal(signal)) => {
-                    DistinctFailure::of_crash(crash.log, Some(*signal))
-                }
-                _ => DistinctFailure::of_crash(crash.log, None),
+                _ => DistinctFailure::of_crash(crash.log, crash.signal()).with_former_id_of(crash),
             };
             self.failures.push(DistinctFailure {
                 headline: text,
@@ -192,7 +190,8 @@ fn left_down(facts: &Facts<'_>) -> Option<String> {
 }
 
 /// Describes a crash. The ids of known failures hash these words, so they must not change.
-fn describe(Crash { time, node, kind, log }: Crash<'_>) -> String {
+fn describe(crash: Crash<'_>) -> String {
+    let Crash { time, node, kind, log } = crash;
     let at = time.as_seconds();
     let ended = format!("{node} ended by itself at {at:.1} s");
     match kind {
@@ -201,11 +200,11 @@ fn describe(Crash { time, node, kind, log }: Crash<'_>) -> String {
             format!("{node} did not stay up: it ended again and again ({status}) until {at:.1} s")
         }
         _ if is_sanitizer_report(log) => {
-            with_reason(format!("{SANITIZER} in {node} at {at:.1} s"), log)
+            with_reason(format!("{SANITIZER} in {node} at {at:.1} s"), crash)
         }
-        CrashKind::Exit(status) => with_reason(format!("{ended} ({status})"), log),
+        CrashKind::Exit(status) => with_reason(format!("{ended} ({status})"), crash),
         CrashKind::SurvivedPanic => {
-            with_reason(format!("{ended} (a panic that its process survived)"), log)
+            with_reason(format!("{ended} (a panic that its process survived)"), crash)
         }
     }
 }
@@ -275,8 +274,12 @@ pub(crate) fn is_sanitizer_report(log: &[String]) -> bool {
     log.first().is_some_and(|line| records::logs::is_sanitizer_report(line))
 }
 
-fn with_reason(exit: String, log: &[String]) -> String {
-    let reason = fatal_error::find(log).map(|error| error.message).or_else(|| log.last().cloned());
+fn with_reason(exit: String, crash: Crash<'_>) -> String {
+    let error = find_before(crash.log, crash.signal()).map(|error| error.message);
+    // The last line before a processor fault may be an error that the node has survived.
+    let is_fault =
+        crash.signal().is_some_and(|signal| ExitStatus::Signal(signal).is_processor_fault());
+    let reason = error.or_else(|| crash.log.last().filter(|_| !is_fault).cloned());
     reason.map(|reason| format!("{exit}: {reason}")).unwrap_or(exit)
 }
 

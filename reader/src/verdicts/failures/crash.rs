@@ -1,45 +1,37 @@
-//! The signature of a crash: the server's error without numbers, and the first functions of its own code.
+//! The signature of a crash: its innermost error without numbers, and its place in the server's own code.
 //!
 //! Lines and folders are left out, so that a fix elsewhere and a build on another machine keep the signature.
 
 use super::{DistinctFailure, FailureKind, Gravity, Signature};
-use records::fatal_error;
-use records::logs::frames::own_functions;
+use records::logs::crash::{Cause, find_before};
 use records::values::exit_status::ExitStatus;
 use regex::Regex;
 use std::sync::LazyLock;
 
-/// The innermost function may only be a helper that raises errors. Further callers would split one bug by its paths.
-const FUNCTIONS: usize = 2;
 /// A long error is cut at a place that depends on its numbers, so only its first words count.
 const WORDS: usize = 24;
-/// Stands between the error and its functions.
-pub(super) const BEFORE_FUNCTIONS: &str = " · in ";
+/// Follows the error, also if no functions do. So no crash has the id that 0.7.0 gave to another.
+pub(super) const BEFORE_FUNCTIONS: &str = " ·";
 
 impl DistinctFailure {
-    /// Returns the crash that an excerpt of a log shows. `signal` is the signal that ended the process.
+    /// Returns the crash that the recorded lines of a log show, without its former ids. `signal` is the signal that ended
+    /// the process.
     pub(in crate::verdicts) fn of_crash(log: &[String], signal: Option<i32>) -> Self {
-        let mut functions = Vec::new();
-        let mut detail = match (fatal_error::find(log), signal) {
-            (Some(error), _) => {
-                functions.extend(own_functions(log).into_iter().take(FUNCTIONS));
-                without_details(&error.message)
-            }
-            // Only an exit and an abort are the program's own decision, which its last line may explain.
-            (None, Some(signal)) if signal != libc::SIGABRT => {
-                ExitStatus::Signal(signal).to_string()
-            }
-            (None, _) => log.last().map(|line| without_details(line)).unwrap_or_default(),
-        };
+        let Cause { error, functions, statement } = cause(log, signal);
+        // Go has two words for a file that is cut off, depending on where.
+        let error = without_details(&error).replace("unexpected EOF", "EOF");
+        let mut title = format!("a node crashed: {error}");
         if !functions.is_empty() {
-            detail += BEFORE_FUNCTIONS;
-            detail += &functions.join(", called by ");
+            title += &format!(" · in {}", functions.join(", called by "));
         }
-        let title =
-            format!("a node crashed: {}", if detail.is_empty() { "no output" } else { &detail });
-        let signature = Signature::new(FailureKind::Crash, detail);
-        let former_ids = signature.former_crash_ids();
-        Self { former_ids, ..Self::new(signature, Gravity::Crash, title) }
+        title.extend(statement.iter().map(|source| format!(": `{source}`")));
+        let place = Vec::from_iter(functions.into_iter().chain(statement)).join(" ");
+        let mut detail = format!("{error}{BEFORE_FUNCTIONS} {place}").trim_end().to_owned();
+        if error.is_empty() && place.is_empty() {
+            title += "no output";
+            detail.clear();
+        }
+        Self::new(Signature::new(FailureKind::Crash, detail), Gravity::Crash, title)
     }
 
     /// Returns the failure of a server that runs after a restart, but does not become ready.
@@ -49,11 +41,22 @@ impl DistinctFailure {
     }
 }
 
+fn cause(log: &[String], signal: Option<i32>) -> Cause {
+    let error = match (find_before(log, signal), signal) {
+        (Some(error), _) => return error.cause,
+        // Only an exit and an abort are the program's own decision, which its last line may explain.
+        (None, Some(signal)) if signal != libc::SIGABRT => ExitStatus::Signal(signal).to_string(),
+        (None, _) => log.last().cloned().unwrap_or_default(),
+    };
+    Cause { error, ..Cause::default() }
+}
+
 impl Signature {
     /// Returns whether the signatures are equal, or differ only because one crash was logged without a stack trace.
     pub fn may_equal(&self, other: &Self) -> bool {
         let extends = |long: &Self, short: &Self| {
-            long.detail.split_once(BEFORE_FUNCTIONS).is_some_and(|(error, _)| error == short.detail)
+            let bare = short.detail.trim_end_matches(BEFORE_FUNCTIONS);
+            long.detail.split_once(BEFORE_FUNCTIONS).is_some_and(|(error, _)| error == bare)
         };
         self == other || self.kind == other.kind && (extends(self, other) || extends(other, self))
     }

@@ -7,6 +7,8 @@
 //! adds the list to `verdict.json`. `reach` says whether another run has a failure too, and what a run has tested.
 
 mod crash;
+#[cfg(test)]
+mod crash_tests;
 mod json;
 mod kind;
 mod reach;
@@ -104,6 +106,9 @@ pub struct DistinctFailure {
     /// The line that the nodes kept logging during a stall, after its count and its node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeated_line: Option<String>,
+    /// For a stall, the first errors that the nodes logged and survived, each after its count and its nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub logged_errors: Vec<String>,
 }
 
 impl DistinctFailure {
@@ -125,6 +130,7 @@ impl DistinctFailure {
             faults_before: BTreeSet::new(),
             follows_crash: None,
             repeated_line: None,
+            logged_errors: Vec::new(),
         }
     }
 
@@ -155,6 +161,11 @@ impl DistinctFailure {
     /// Takes in a further occurrence of this failure. The earliest time and the first proof are kept.
     fn merge(&mut self, other: Self) {
         self.time = self.time.into_iter().chain(other.time).min();
+        for id in other.former_ids {
+            if !self.has_id(&id) {
+                self.former_ids.push(id);
+            }
+        }
         if self.violation.is_none() && other.violation.is_some() {
             self.violation = other.violation;
             self.headline = other.headline;

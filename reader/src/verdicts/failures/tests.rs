@@ -5,7 +5,8 @@ use crate::verdicts::Reason;
 use workloads::Rule;
 
 fn crash(log: &str) -> DistinctFailure {
-    DistinctFailure::of_crash(&Vec::from_iter(log.lines().map(str::to_owned)), None)
+    let log = Vec::from_iter(log.lines().map(str::to_owned));
+    DistinctFailure::of_crash(&log, None).with_former_id(&log, None)
 }
 
 /// Each `%` stands for a number that differs between runs or builds.
@@ -16,31 +17,31 @@ fn a_crash_is_its_error_and_its_own_functions() {
             "thread 'a' (%) panicked at /rustc/%/index.rs:%:5:\nindex % out of range\nstack backtrace:\n   \
              0: core::panicking::panic_fmt\n   1: bytes::cut\n      at /c/registry/src/a.rs:%\n   \
              2: db::Log::cut::h0123456789abcdef\n      at ./src/log.rs:%\n   3: db::run\n   4: db::main",
-            "panicked at index.rs: index … out of range · in db::Log::cut, called by db::run",
+            "panicked at index.rs: index … out of range · db::Log::cut db::run",
         ),
         (
             "panic: no entry [-%]\ngoroutine % [running]:\npanic({0x%})\n\t/go/src/runtime/panic.go:%\n\
              a.org/db.(*Log).cut.func%(0x%)\n\t/b%/log.go:% +0x1\ngoroutine 2 [sleep]:\nmain.idle()\n\t/b/main.go:1",
-            "panic: no entry […] (log.go) · in db.(*Log).cut.func",
+            "panic: no entry […] (log.go) · db.(*Log).cut.func",
         ),
         (
             "Traceback (most recent call last):\n  File \"/b%/db.py\", line %, in main\n  File \"/b%/db.py\", line %, in load\n  \
              File \"/usr/lib/python3/a.py\", line %, in parse\nValueError: b'x %' in '/run-%/n%/log'",
-            "ValueError: … in 'log' (a.py, called by db.py) · in load, called by main",
+            "ValueError (db.py) · load main",
         ),
         (
             "Exception in thread \"t%\" db.Gap: %, %\n\tat db.Log.cut(Log.java:%)\n\tat java.base/a.B.run(B.java:1)",
-            "db.Gap: … (Log.java) · in db.Log.cut",
+            "db.Gap: … (Log.java) · db.Log.cut",
         ),
         (
             "==%==ERROR: AddressSanitizer: SEGV on 0x%\n    #0 0x% in memcpy libsanitizer/a.c:1\n    #1 0x% in cut /b/log.c:%",
-            "==…==ERROR: AddressSanitizer: SEGV on … (log.c) · in cut",
+            "==…==ERROR: AddressSanitizer: SEGV on … (log.c) · cut",
         ),
         (
             "db: src/log.c:%: cut: Assertion `a > b' failed.",
-            "db: log.c: cut: Assertion `a > b' failed.",
+            "db: log.c: cut: Assertion `a > b' failed. ·",
         ),
-        ("ready\n%:M % Jan % %:%:% # bad byte '%' of n%", "# bad byte … of …"),
+        ("ready\n%:M % Jan % %:%:% # bad byte '%' of n%", "# bad byte … of … ·"),
     ] {
         for number in ["7", "3"] {
             assert_eq!(crash(&log.replace('%', number)).signature.detail, expected);
@@ -64,7 +65,8 @@ fn a_panic_without_a_backtrace_may_be_one_with_any() {
 
 #[test]
 fn ids_never_change() {
-    assert_eq!(crash("panic: entry 7").id(), "crash-64fefd");
+    assert_eq!(crash("panic: entry 7").id(), "crash-4b28bd");
+    assert_eq!(crash("panic: entry 7").former_ids, ["crash-64fefd"]);
     assert_eq!(DistinctFailure::of_answer_kind(FailureKind::StaleRead).id(), "stale-read-d50ebf");
 }
 
@@ -122,8 +124,8 @@ fn each_failure_is_listed_once_and_the_gravest_first() {
     let expected = [
         "linearizable lost-write  None",
         "linearizable diverged  None",
-        "crashes crash gap … Some(2)",
-        "crashes crash torn Some(3)",
+        "crashes crash gap … · Some(2)",
+        "crashes crash torn · Some(3)",
         "recovery not-served  None",
     ];
     assert_eq!(Vec::from_iter(listed.iter().map(text)), expected);

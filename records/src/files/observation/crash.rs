@@ -16,6 +16,18 @@ pub enum RecordedStatus {
     Other(String),
 }
 
+impl RecordedStatus {
+    /// Returns the signal that has ended the process. A shell reports that of a crashed command by a code.
+    #[doc(hidden)]
+    pub fn signal(&self) -> Option<i32> {
+        match *self {
+            Self::Signal(signal) => Some(signal),
+            Self::Code(code) if ExitStatus::Code(code).is_crash_signal() => Some(code - 128),
+            _ => None,
+        }
+    }
+}
+
 impl From<ExitStatus> for RecordedStatus {
     fn from(status: ExitStatus) -> Self {
         match status {
@@ -55,6 +67,17 @@ pub enum CrashKind<'a> {
     NotReady,
     /// The node kept ending with a code that `restart_on` lists, until the harness gave up.
     Loop(&'a RecordedStatus),
+}
+
+impl Crash<'_> {
+    /// Returns the signal that has ended the process.
+    #[doc(hidden)]
+    pub fn signal(&self) -> Option<i32> {
+        match self.kind {
+            CrashKind::Exit(status) => status.signal(),
+            _ => None,
+        }
+    }
 }
 
 impl Observation {

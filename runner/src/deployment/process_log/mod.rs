@@ -3,15 +3,15 @@
 
 use super::Clock;
 use super::launcher::{ExitStatus, ProcessExit};
-use super::logs::{CRASH_LINES, ProcessOutput, exit_lines, has_lasting_error, has_left_processes};
+use super::logs::{ProcessOutput, crash_lines, exit_lines, has_lasting_error, has_left_processes};
 use super::node_process::NodeProcess;
 use crate::systems::NodeAddresses;
 use history::{Nanos, NodeId};
 use records::ExitCause;
-use records::fatal_error;
 use records::logs::exit_kind::ExitKind;
 use records::logs::is_failed_leak_check;
 use records::values::exit_status::RUST_PANIC;
+use records::{fatal_error, released};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -188,19 +188,21 @@ impl ProcessLog {
         exit_lines(ProcessOutput { log, start: *start, token: &self.token }, count)
     }
 
-    /// Like [`Self::exit_lines`], but without an error of the start that the process has survived.
+    /// Returns the lines that are recorded of an exit, without an error of the start that the process has survived.
     fn final_lines(&self, node: NodeId, state: &NodeState) -> Vec<String> {
-        let lines = self.exit_lines(node, CRASH_LINES);
+        let Some((log, start)) = self.outputs.get(&node) else { return Vec::new() };
+        let output = ProcessOutput { log, start: *start, token: &self.token };
+        let lines = crash_lines(output);
+        let has_error =
+            fatal_error::find(&lines).is_some() || released::crash::message(&lines).is_some();
         let has_survived =
             state.ready_at.is_some_and(|ready| ready.0 + SURVIVAL_NANOS <= (self.clock)().0);
         if has_survived
-            && fatal_error::find(&lines).is_some()
+            && has_error
             && !has_lasting_error(&lines)
-            && let Some((log, _)) = self.outputs.get(&node)
             && length(log) >= state.ready_length
         {
-            let output = ProcessOutput { log, start: state.ready_length, token: &self.token };
-            return exit_lines(output, CRASH_LINES);
+            return crash_lines(ProcessOutput { start: state.ready_length, ..output });
         }
         lines
     }

@@ -243,7 +243,7 @@ fn an_error_that_the_start_has_survived_does_not_explain_an_exit() {
 
 #[test]
 fn the_abort_of_a_leak_check_that_cannot_work_is_no_crash() {
-    let closing = "closing\n".repeat(CRASH_LINES);
+    let closing = "closing\n".repeat(records::logs::crash::CRASH_LINES);
     let late = format!("ERROR no peer\n{closing}==7==LeakSanitizer has encountered a fatal error.");
     let process_log = aborted("", &late);
     assert_eq!(process_log.last_cause(NODE), Some(ExitCause::Fault));

@@ -180,7 +180,7 @@ impl Sandbox {
     /// Returns the lines of the last server's log that best explain a failure.
     pub fn log_lines(&self) -> Vec<String> {
         let log = &self.folder.log.path();
-        logs::exit_lines(logs::ProcessOutput { log, start: 0, token: "" }, logs::CRASH_LINES)
+        logs::crash_lines(logs::ProcessOutput { log, start: 0, token: "" })
     }
 
     /// Says how the simulated disk, the sandbox or this machine may have made the last server fail.

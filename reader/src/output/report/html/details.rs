@@ -1,5 +1,6 @@
-//! The last sections of the page: the shards, what was tested, the settings, and the files of the run.
+//! The last sections of the page: the shards, the logged errors, what was tested, the settings, and the files of the run.
 
+use crate::output::exhibits::logged_errors;
 use crate::output::report::load::Inputs;
 use crate::output::report::markup::{facts, paragraphs, position, prose, table};
 use crate::output::report::page::Page;
@@ -17,6 +18,8 @@ use std::collections::BTreeMap;
 const SHARD_ROWS_LIMIT: usize = 300;
 /// The maximum number of rows that show how the counts of moments grew.
 const GROWTH_ROWS_LIMIT: usize = 10;
+/// The maximum number of logged errors.
+const ERROR_ROWS_LIMIT: usize = 30;
 
 /// Returns the table of all groups with their handovers and leaders, or nothing in a run without shards.
 pub(super) fn shards(folder: Option<&RunFolder>) -> Markup {
@@ -77,8 +80,33 @@ fn group_row(
     }
 }
 
+/// Returns the table of the errors that the nodes logged and survived, or nothing if there are none.
+fn errors(inputs: &Inputs) -> Markup {
+    let errors =
+        inputs.folder.as_ref().map(|folder| logged_errors::read(folder, &inputs.observations));
+    let errors = errors.unwrap_or_default();
+    let rows = html! {
+        @for error in errors.iter().take(ERROR_ROWS_LIMIT) {
+            tr { td { (thousands(error.count as u64)) } td { (error.node_list()) } td { code { (error.text) } } }
+        }
+    };
+    html! {
+        @if !errors.is_empty() {
+            section id="errors" {
+                h2 { "Logged errors" }
+                p class="note" {
+                    "The nodes logged these errors and went on. A correct server also logs errors during faults."
+                    @if errors.len() > ERROR_ROWS_LIMIT { " The logs have " (errors.len() - ERROR_ROWS_LIMIT) " more." }
+                }
+                (table(&["count", "nodes", "first occurrence"], rows))
+            }
+        }
+    }
+}
+
 pub(super) fn sections(page: &Page, inputs: &Inputs) -> Markup {
     html! {
+        (errors(inputs))
         section id="coverage" {
             h2 { "What was tested" }
             (facts(&page.facts))

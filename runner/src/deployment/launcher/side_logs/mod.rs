@@ -12,7 +12,8 @@ pub(super) use search::FileSearch;
 use crate::deployment::logs::{self, is_panic, plain};
 use history::NodeId;
 use parking_lot::Mutex;
-use records::fatal_error::{excerpt, is_abort, uncaught};
+use records::fatal_error::{is_abort, uncaught};
+use records::logs::crash::record;
 use records::logs::is_failed_leak_check;
 use records::values::secrets::masked;
 use search::SideFile;
@@ -182,7 +183,7 @@ fn copy_exception(file: &SideFile, log: &NodeLog) -> io::Result<()> {
     if uncaught(&lines).is_none() || uncaught(&filled_lines(&log.tail()?)).is_some() {
         return Ok(());
     }
-    log.append(&format!("{}{}\n", origin(file), excerpt(&lines, REPORT_LINES).join("\n")))
+    log.append(&format!("{}{}\n", origin(file), record(&lines).join("\n")))
 }
 
 fn filled_lines(text: &str) -> Vec<&str> {
