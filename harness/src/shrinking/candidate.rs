@@ -2,28 +2,31 @@
 
 use super::settings::DrawnSetting;
 use crate::batch::RunCommand;
-use faults::{Entry, LoadChange, LoadMix, PartitionShape, ScheduledFault, Target, Trigger};
+use faults::{Entry, Fault, LoadChange, LoadMix, PartitionShape, ScheduledFault, Target, Trigger};
 use reader::output::terminal::status::count;
 use records::values::duration;
 use runner::plans::{Plan, schedule_text, scripts_text};
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use workloads::Emphasis;
 use workloads::api::Script;
 
 /// The minimum work phase of a trial.
-const LEAST_TIME: Duration = Duration::from_secs(6);
-/// The most time that even the shortest trial has for repeating its faults.
-const REPEAT_TIME: Duration = Duration::from_secs(4);
+const LEAST_TIME: Duration = Duration::from_secs(4);
+/// The work phase of a first trial, which has time for a brief round to repeat.
+const FIRST_TIME: Duration = Duration::from_secs(8);
+/// The pause that faults always keep between a heal and the next injection.
+const LEAST_PAUSE: Duration = Duration::from_secs(1);
 /// A class with at most this heal time, such as a partition or a pause, restarts no node.
 const QUICK_HEAL: Duration = Duration::from_millis(100);
 /// The fewest clients that shrinking tries.
 const LEAST_CLIENTS: usize = 2;
 /// The lowest rate that shrinking tries, in operations per second.
 const LEAST_RATE: u32 = 100;
-/// The allowance for the fault-free periods at the start and end of a run.
-const QUIET_TIME: Duration = Duration::from_secs(4);
+/// How long a run needs before its first round and after its last.
+const QUIET_TIME: Duration = Duration::from_millis(2200);
 
 /// Faults that are injected whenever the cluster is healthy, with the settings of the run.
 #[derive(Clone, Debug, PartialEq)]
@@ -40,8 +43,8 @@ pub(super) struct Candidate {
     pub(super) election: Duration,
     /// What the objects of the workload `api` get in place of drawn requests.
     pub(super) scripts: Vec<Script>,
-    /// The shortest script that has failed, as the server's own commands.
-    pub(super) commands: Vec<String>,
+    /// The same requests as the server's own commands, for each script. Empty if no run has recorded them.
+    pub(super) commands: Vec<Vec<String>>,
     /// The settings that the seed of the failed run chose.
     pub(super) settings: Vec<DrawnSetting>,
     /// The flags that are not shrunk.
@@ -74,6 +77,55 @@ pub(super) fn delayed(trigger: Trigger, shift: impl Fn(Duration) -> Duration) ->
             Trigger::OnLeaderChange { armed: shift(armed), after, latest: shift(latest) }
         }
     }
+}
+
+fn whole_seconds(time: Duration) -> Duration {
+    Duration::from_secs(time.as_secs() + u64::from(time.subsec_nanos() > 0))
+}
+
+/// Returns when the nodes of a fault are back, at the latest.
+fn healed(entry: &ScheduledFault) -> Duration {
+    let class = faults::registry::by_name(&entry.fault);
+    entry.latest_end() + class.map_or(Duration::ZERO, Fault::heal_time)
+}
+
+/// Returns for how long all earlier faults have been healed when each fault begins.
+fn pauses(faults: &[ScheduledFault]) -> Vec<Duration> {
+    let mut busy_until = faults.first().map_or(Duration::ZERO, healed);
+    let mut pauses = Vec::new();
+    for entry in faults {
+        pauses.push(entry.trigger.earliest().saturating_sub(busy_until));
+        busy_until = busy_until.max(healed(entry));
+    }
+    pauses
+}
+
+/// Moves faults forward, so that no pause between them exceeds `longest`.
+fn shorten_pauses(faults: &mut [ScheduledFault], longest: Duration) {
+    let mut saved = Duration::ZERO;
+    for (pause, entry) in pauses(faults).into_iter().zip(faults) {
+        saved += pause.saturating_sub(longest);
+        entry.trigger = delayed(entry.trigger, |time| time.saturating_sub(saved));
+    }
+}
+
+/// Divides `total` items into halves, then quarters, and so on. Each part comes with words such as `without faults 3 to
+/// 4 of 8`.
+pub(super) fn removals(total: usize, noun: &str) -> Vec<(Range<usize>, String)> {
+    let mut removals = Vec::new();
+    let mut size = total / 2;
+    while size > 0 {
+        for start in (0..total).step_by(size) {
+            let end = total.min(start + size);
+            let change = match end - start {
+                1 => format!("without {noun} {end} of {total}"),
+                _ => format!("without {noun}s {} to {end} of {total}", start + 1),
+            };
+            removals.push((start..end, change));
+        }
+        size /= 2;
+    }
+    removals
 }
 
 /// Returns a partition that isolates the leader, if `entry` is a partition of another shape.
@@ -139,7 +191,7 @@ impl Candidate {
             keys: if plan.has_only_programs() { 1 } else { plan.keys },
             least_keys: 1,
             nodes: plan.nodes,
-            time: LEAST_TIME,
+            time: FIRST_TIME,
             election: plan.election,
             scripts: plan.scripts.clone(),
             commands: Vec::new(),
@@ -172,14 +224,41 @@ impl Candidate {
         Self { faults, ..self.clone() }.lasting(self.time)
     }
 
-    /// Returns a copy that works for `time`, in whole seconds, or for longer if the faults need more time.
-    pub(super) fn lasting(&self, time: Duration) -> Self {
-        let round = self.faults.iter().map(ScheduledFault::latest_end).max().unwrap_or_default();
-        let least = LEAST_TIME.max(round + round.min(REPEAT_TIME) + QUIET_TIME);
-        Self { time: Duration::from_secs(time.max(least).as_secs()), ..self.clone() }
+    /// Like [`Self::with_faults`], for some of the candidate's own. Those that were left out leave no idle time behind.
+    fn with_fewer(&self, mut faults: Vec<ScheduledFault>) -> Self {
+        let longest = pauses(&self.faults).into_iter().fold(LEAST_PAUSE, Duration::max);
+        shorten_pauses(&mut faults, longest);
+        self.with_faults(faults)
     }
 
-    /// Returns a copy that shows most failures sooner. Its faults wait for no moment and leave the load alone. Those that
+    /// Returns the work phase in which the faults are played once, and the failure has its first chance.
+    pub(super) fn least_time(&self) -> Duration {
+        let round = self.faults.iter().map(healed).max().unwrap_or_default();
+        whole_seconds(LEAST_TIME.max(round + QUIET_TIME))
+    }
+
+    /// Returns a copy that works for `time`, or for longer if the faults need more time.
+    pub(super) fn lasting(&self, time: Duration) -> Self {
+        Self { time: whole_seconds(time).max(self.least_time()), ..self.clone() }
+    }
+
+    /// Returns a copy with a shorter round. Its faults wait for no moment, and follow each other closely. If a single crash
+    /// takes all nodes, they restart at once, because nothing happens while they are down.
+    pub(super) fn hurried(&self) -> Self {
+        let mut faults = self.faults.clone();
+        faults.iter_mut().for_each(|entry| entry.aim = None);
+        if let [entry] = &mut faults[..]
+            && entry.target.size(self.nodes.into()) == usize::from(self.nodes)
+            && let Some(class) = faults::registry::by_name(&entry.fault)
+            && class.tests_crashes()
+        {
+            entry.duration = entry.duration.min(class.shortest_duration().max(QUICK_HEAL));
+        }
+        shorten_pauses(&mut faults, LEAST_PAUSE);
+        self.with_faults(faults)
+    }
+
+    /// Returns a copy that shows most failures sooner. Its faults are [hurried](Self::hurried), and leave the load alone. Those that
     /// restart no node, or outlast the others, last longer. Requests then meet brief states, such as a restarted node
     /// that is cut off.
     pub(super) fn coarsened(&self, plan: &Plan) -> Self {
@@ -187,7 +266,6 @@ impl Candidate {
         let end = faults.iter().map(ScheduledFault::latest_end).max();
         for entry in &mut faults {
             let outlasts_others = self.faults.len() > 1 && Some(entry.latest_end()) == end;
-            entry.aim = None;
             entry.load = None;
             let class = faults::registry::by_name(&entry.fault);
             if outlasts_others || class.is_some_and(|class| class.heal_time() <= QUICK_HEAL) {
@@ -200,7 +278,7 @@ impl Candidate {
         {
             *target = Target::Leader;
         }
-        Self { time: LEAST_TIME, ..self.clone() }.with_faults(faults)
+        self.with_faults(faults).hurried()
     }
 
     pub(super) fn schedule_text(&self) -> String {
@@ -217,7 +295,7 @@ impl Candidate {
         let most = if load.mix == LoadMix::Contention { Emphasis::FEW_KEYS } else { self.keys };
         let rate = self.rate * u32::from(load.speedup.get());
         let keys = self.keys.min(most).max(self.least_keys);
-        Some(Self { rate, keys, time: LEAST_TIME * 2, ..self.clone() })
+        Some(Self { rate, keys, ..self.clone() })
     }
 
     /// Returns the command for a run whose faults are in the file `schedule`. The seed is not set.
@@ -250,13 +328,13 @@ impl Candidate {
         parts.map(|(number, noun)| count(number as u64, noun)).join(", ")
     }
 
-    fn described(self, change: impl Into<String>) -> Variant {
+    pub(super) fn described(self, change: impl Into<String>) -> Variant {
         Variant { change: change.into(), candidate: self }
     }
 
     pub(super) fn without_class(&self, class: &str) -> Variant {
         let kept = self.faults.iter().filter(|entry| entry.fault != class);
-        self.with_faults(kept.cloned().collect()).described(format!("without {class}"))
+        self.with_fewer(kept.cloned().collect()).described(format!("without {class}"))
     }
 
     /// Returns a variant in which these settings have other values.
@@ -274,21 +352,12 @@ impl Candidate {
     /// Returns variants without one class, and variants with half of the faults removed, a quarter, and so on. The
     /// smallest come first.
     pub(super) fn fewer_faults(&self) -> Vec<Variant> {
-        let total = self.faults.len();
         let mut variants =
             Vec::from_iter(self.classes().iter().map(|class| self.without_class(class)));
-        let mut removed = total / 2;
-        while removed > 0 {
-            for start in (0..total).step_by(removed) {
-                let end = total.min(start + removed);
-                let kept = [&self.faults[..start], &self.faults[end..]].concat();
-                let change = match end - start {
-                    1 => format!("without fault {end} of {total}"),
-                    _ => format!("without faults {} to {end} of {total}", start + 1),
-                };
-                variants.push(self.with_faults(kept).described(change));
-            }
-            removed /= 2;
+        for (removed, change) in removals(self.faults.len(), "fault") {
+            let mut kept = self.faults.clone();
+            kept.drain(removed);
+            variants.push(self.with_fewer(kept).described(change));
         }
         variants.sort_by_key(|variant| variant.candidate.faults.len());
         self.distinct(variants)
@@ -296,18 +365,13 @@ impl Candidate {
 
     /// Returns the variants that keep the number of faults.
     pub(super) fn plainer(&self) -> Vec<Variant> {
-        let parts = [
-            vec![self.lightest()],
-            self.plainer_loads(),
-            self.lighter(),
-            self.plainer_faults(),
-            self.fewer_nodes(),
-        ];
+        let parts =
+            [self.fewer_nodes(), self.lighter(), self.plainer_loads(), self.plainer_faults()];
         self.distinct(parts.into_iter().flatten())
     }
 
     /// Drops the variants that equal this candidate or an earlier variant.
-    fn distinct(&self, variants: impl IntoIterator<Item = Variant>) -> Vec<Variant> {
+    pub(super) fn distinct(&self, variants: impl IntoIterator<Item = Variant>) -> Vec<Variant> {
         let mut kept: Vec<Variant> = Vec::new();
         for variant in variants {
             let is_repeated = kept.iter().any(|earlier| earlier.candidate == variant.candidate);
@@ -376,35 +440,19 @@ impl Candidate {
         Some(triggered)
     }
 
-    fn lower_rate(&self) -> u32 {
-        self.rate.min(LEAST_RATE.max(self.rate / 5))
-    }
-
-    /// Returns the variant that lightens all parts of the load at once, which saves most trials of an easy failure.
-    fn lightest(&self) -> Variant {
-        let steady = self.plainer_loads().remove(0).candidate;
-        let clients = self.clients.min(LEAST_CLIENTS);
-        let rate = self.lower_rate();
-        Self { clients, keys: self.least_keys, rate, ..steady }
-            .described(format!("with the lightest load at rate {rate}"))
-    }
-
-    /// Returns variants with fewer clients, fewer keys or a lower rate.
+    /// Returns the variant with the lightest load, and one half-way to it. Each changes all parts of the load at once,
+    /// because a trial for each part would take longer than the rest of the search.
     fn lighter(&self) -> Vec<Variant> {
+        let steady = self.plainer_loads().remove(0).candidate;
         let fewest = self.clients.min(LEAST_CLIENTS);
-        let rate = self.lower_rate();
-        let mut variants = Vec::new();
-        for clients in [fewest, self.clients.div_ceil(4)] {
-            let clients = clients.max(fewest);
-            let change = format!("with {clients} clients");
-            variants.push(Self { clients, ..self.clone() }.described(change));
-        }
-        for keys in [self.least_keys, self.keys.min(2).max(self.least_keys)] {
-            let change = format!("with {}", count(keys as u64, "key"));
-            variants.push(Self { keys, ..self.clone() }.described(change));
-        }
-        variants.push(Self { rate, ..self.clone() }.described(format!("with rate {rate}")));
-        variants
+        let rate = self.rate.min(LEAST_RATE.max(self.rate / 5));
+        let lightest = Self { clients: fewest, keys: self.least_keys, rate, ..steady };
+        let clients = self.clients.div_ceil(4).max(fewest);
+        let keys = self.keys.min(2).max(self.least_keys);
+        vec![
+            lightest.described(format!("with the lightest load at rate {rate}")),
+            Self { clients, keys, ..self.clone() }.described("with a lighter load"),
+        ]
     }
 
     fn fewer_nodes(&self) -> Vec<Variant> {

@@ -1,7 +1,7 @@
 //! Reconstructs schedules from the faults that a run injected.
 //!
 //! An episode is a round, or else a group of faults that overlap. Most failures come from the episode of one of their
-//! suspects, or from one of the last episodes.
+//! suspects. A state may also have gone wrong long before it showed, so the search then widens to the earlier faults.
 
 use super::candidate::{delayed, lead_in};
 use faults::{Counting, Entry, NodeKind, Receipt, Target, Trigger};
@@ -12,23 +12,22 @@ use std::collections::HashSet;
 use std::ops::Range;
 use std::time::Duration;
 
-/// How many of the last episodes to try individually.
-const SINGLE_EPISODES: usize = 8;
+/// How many of the last outages are tried together.
+const OUTAGE_COUNTS: [usize; 2] = [4, 16];
 
-/// Returns the initial schedules of the search, cheapest and most likely first: the episodes of the `suspects`, the last
-/// single episodes, and growing suffixes of the episodes. Finally, the first and last of these fault ranges are retried
-/// on the exact nodes that the run hit.
+/// Returns the initial schedules of the search, cheapest and most likely first: the episodes of the `suspects`, and
+/// growing suffixes of the episodes. Finally, the first and last of these fault ranges are retried
+/// on the exact nodes that the run hit. The `receipts` are in the order in which they were [`due`].
 pub(super) fn schedules(
     plan: &Plan,
-    mut receipts: Vec<Receipt>,
+    receipts: &[Receipt],
     suspects: &[u64],
     observations: &[Observation],
 ) -> Vec<Vec<Entry>> {
-    receipts.sort_by_key(due);
     let has_rounds = !plan.rounds.is_empty();
     let position = |id: &u64| receipts.iter().position(|receipt| receipt.id == *id);
     let suspects = Vec::from_iter(suspects.iter().filter_map(position));
-    let ranges = ranges(&starts(&receipts, has_rounds), &suspects, receipts.len());
+    let ranges = ranges(&starts(receipts, has_rounds), &suspects, receipts.len());
     let replay = |range: &Range<usize>| entries(plan, &receipts[range.clone()], observations);
     let mut schedules = Vec::from_iter(ranges.iter().map(replay));
     for range in ranges.first().into_iter().chain(ranges.last()) {
@@ -38,6 +37,27 @@ pub(super) fn schedules(
         }
     }
     schedules
+}
+
+/// Returns schedules with ever more of the last faults that stopped a node or cut it off. These make a node lag, restart
+/// or take over, and the other faults between them would only make a round longer.
+pub(super) fn outages(
+    plan: &Plan,
+    receipts: &[Receipt],
+    observations: &[Observation],
+) -> Vec<Vec<Entry>> {
+    let is_outage = |receipt: &&Receipt| {
+        let class = faults::registry::by_name(&receipt.fault);
+        !receipt.cut.is_empty() || class.is_some_and(faults::Fault::takes_down)
+    };
+    let outages = Vec::from_iter(receipts.iter().filter(is_outage).cloned());
+    let last = |count: usize| {
+        let mut entries =
+            entries(plan, &outages[outages.len().saturating_sub(count)..], observations);
+        fit_claims(&mut entries, plan);
+        entries
+    };
+    OUTAGE_COUNTS.map(last).into()
 }
 
 /// Returns the position of the first fault of each episode.
@@ -60,13 +80,13 @@ fn starts(receipts: &[Receipt], has_rounds: bool) -> Vec<usize> {
 }
 
 /// Returns when a fault was injected, or began to wait for its moment.
-fn due(receipt: &Receipt) -> Nanos {
+pub(super) fn due(receipt: &Receipt) -> Nanos {
     let waited = receipt.strike().map_or(0, |strike| strike.waited.as_nanos() as u64);
     Nanos(receipt.injected.0.saturating_sub(waited))
 }
 
 /// Returns the ranges of faults to try: the episode of each suspect, with the likeliest suspect alone in second place,
-/// each of the last episodes alone, and the last 2, 4, 8, … episodes together. `starts` has the position of each
+/// and the last 1, 2, 4, … episodes together. `starts` has the position of each
 /// episode's first fault, `suspects` has positions too, and `faults` counts all faults.
 fn ranges(starts: &[usize], suspects: &[usize], faults: usize) -> Vec<Range<usize>> {
     let mut ranges = Vec::new();
@@ -77,15 +97,10 @@ fn ranges(starts: &[usize], suspects: &[usize], faults: usize) -> Vec<Range<usiz
             ranges.push(suspect..suspect + 1);
         }
     }
-    let mut end = faults;
     for (count, &start) in (1_usize..).zip(starts.iter().rev()) {
-        if count <= SINGLE_EPISODES {
-            ranges.push(start..end);
-        }
-        if count > 1 && (count.is_power_of_two() || start == 0) {
+        if count.is_power_of_two() || start == 0 {
             ranges.push(start..faults);
         }
-        end = start;
     }
     let mut seen = HashSet::new();
     ranges.retain(|range| seen.insert(range.clone()));
@@ -243,10 +258,13 @@ fn as_written(mut entries: Vec<Entry>, plan: &Plan) -> Vec<Entry> {
         }
     }
     if plan.pacing.explores {
-        let space = || space_out(&mut entries, |near| is_claimed(near, plan));
-        plan.system().own_classes().sync_scope(space);
+        fit_claims(&mut entries, plan);
     }
     entries
+}
+
+fn fit_claims(entries: &mut [Entry], plan: &Plan) {
+    plan.system().own_classes().sync_scope(|| space_out(entries, |near| is_claimed(near, plan)));
 }
 
 /// Returns whether the system claims to survive these faults. Each kind of node has its own budget.
@@ -358,7 +376,7 @@ mod tests {
 
     #[test]
     fn the_episodes_of_suspects_are_tried_first_then_the_last_and_all_faults_last() {
-        assert_eq!(super::ranges(&[0, 2, 3], &[], 5), [3..5, 2..3, 2..5, 0..2, 0..5]);
+        assert_eq!(super::ranges(&[0, 2, 3], &[], 5), [3..5, 2..5, 0..5]);
         assert_eq!(super::ranges(&[0, 2, 3], &[1, 2], 5), [0..2, 1..2, 2..3, 3..5, 2..5, 0..5]);
         assert!(super::ranges(&[], &[], 0).is_empty());
     }

@@ -1,7 +1,7 @@
 //! Runs candidates on real nodes with different seeds, and counts how often the wanted failure recurs.
 
 use super::requests;
-use super::trial::{CONFIRMATIONS, Goal, Trial, Trials, is_won};
+use super::trial::{CONFIRMATIONS, Goal, Trial, Trials, contenders, is_over};
 use crate::args::ShrinkArgs;
 use crate::batch::{Jobs, RunPool, Throttle, TrialLog, TrialSetup};
 use crate::engine::Signals;
@@ -9,7 +9,7 @@ use faults::disk::Confined;
 use reader::output::terminal::announce;
 use reader::verdicts::failures::{DistinctFailure, Reach, failures};
 use reader::verdicts::trials::{SoughtFailure, TrialOutcome};
-use reader::verdicts::{Verdict, VerdictDocument, explanation};
+use reader::verdicts::{Verdict, VerdictDocument, explanation, judging};
 use records::values::duration;
 use records::values::exit::{Exit, Failure};
 use records::{RunFolder, causes, list_runs, write_unmasked};
@@ -21,6 +21,33 @@ use std::time::{Duration, Instant};
 
 /// After this many consecutive runs that could not be judged, the environment is considered broken.
 const MAX_ERRORS: usize = 6;
+
+/// A trial that is still undecided shows its runs after this long a silence.
+const LONGEST_SILENCE: Duration = Duration::from_secs(15);
+
+/// Why no further run was started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Ending {
+    /// Further runs would have shown nothing new.
+    Finished,
+    OutOfBudget,
+    Interrupted,
+}
+
+impl Ending {
+    pub(super) const BUDGET_HINT: &str = "the `--budget` ran out; a larger one allows more runs";
+
+    /// Returns the exit code, which is `otherwise` unless a signal has arrived.
+    pub(super) fn exit(self, otherwise: Exit) -> Exit {
+        if self == Self::Interrupted { Exit::Interrupted } else { otherwise }
+    }
+
+    /// Returns the error of a search that has no result to write.
+    pub(super) fn failure(self, message: impl Into<String>) -> Failure {
+        let failure = Failure { exit: self.exit(Exit::Unknown), ..Failure::usage(message) };
+        if self == Self::OutOfBudget { failure.hint(Self::BUDGET_HINT) } else { failure }
+    }
+}
 
 /// The slowest run of the last trial that reproduced the failure. It predicts the confirmation.
 #[derive(Clone, Copy, Default)]
@@ -67,6 +94,8 @@ pub(super) struct RealTrials<'a> {
     jobs: Jobs,
     signals: Signals,
     start: Instant,
+    /// When the last outcome was shown.
+    shown: Instant,
     last_seed: u64,
     errors: usize,
     /// The names of the examples of all confirmations.
@@ -97,6 +126,7 @@ impl<'a> RealTrials<'a> {
             jobs,
             signals,
             start: Instant::now(),
+            shown: Instant::now(),
             last_seed: 0,
             errors: 0,
             examples: Vec::new(),
@@ -106,12 +136,26 @@ impl<'a> RealTrials<'a> {
         })
     }
 
+    pub(super) fn ending(&self) -> Ending {
+        if self.signals.any() {
+            Ending::Interrupted
+        } else if self.time_left(Goal::Confirm).is_zero() {
+            Ending::OutOfBudget
+        } else {
+            Ending::Finished
+        }
+    }
+
     fn schedule(&self, trial: usize) -> PathBuf {
         self.folder.join(format!("trial-{trial}.toml"))
     }
 
-    /// Returns the time that is left for trials with this goal. The search leaves some to the confirmation.
+    /// Returns the time that is left for trials with this goal. The search leaves some to the confirmation, and a signal
+    /// leaves none, so that the best result so far is written.
     fn time_left(&self, goal: Goal) -> Duration {
+        if self.signals.any() {
+            return Duration::ZERO;
+        }
         let reserve = match goal {
             Goal::Search => self.measured.reserve(self.jobs.limit()),
             Goal::Scripts | Goal::Confirm | Goal::Control => Duration::ZERO,
@@ -123,8 +167,8 @@ impl<'a> RealTrials<'a> {
     fn execute(&mut self, trials: &mut [Trial], goal: Goal) -> Result<(), Failure> {
         let mut pool = RunPool::new(&self.folder, &self.signals)?;
         let mut running = vec![0; trials.len()];
-        let mut last_end = Instant::now();
-        while !is_won(trials) && !self.time_left(goal).is_zero() {
+        let mut last_start = vec![Instant::now(); trials.len()];
+        while !is_over(trials) && !self.time_left(goal).is_zero() {
             while pool.running() < self.jobs.limit()
                 && let Some(position) = next_trial(trials, &running)
             {
@@ -134,55 +178,63 @@ impl<'a> RealTrials<'a> {
                 }
                 if !trial.is_refused {
                     running[position] += 1;
+                    last_start[position] = Instant::now();
                     self.start_run(&mut pool, trial, position);
                 }
             }
-            let Some(open) = trials.iter().position(|trial| trial.missing_runs() > 0) else {
-                break;
-            };
             self.jobs.adjust(pool.running(), self.args.output.quiet);
             let ended = pool.wait_within(self.time_left(goal).min(Throttle::INTERVAL));
-            if self.signals.any() {
-                let command = trials[open].candidate.command(&self.schedule(open));
-                let failure = Failure::usage("interrupted before the search had ended")
-                    .hint(format!("the last candidate was `{command}`"));
-                return Err(Failure { exit: Exit::Interrupted, ..failure });
-            }
+            let has_hope = |(at, trial): (usize, &Trial)| {
+                running[at] > 0 && !self.is_overdue(trial, last_start[at].elapsed())
+            };
             if let Some((run, document)) = ended {
                 running[run.trial] -= 1;
                 self.track_errors(&document)?;
                 self.count(&mut trials[run.trial], &run, document);
-                last_end = Instant::now();
-            } else if trials.iter().all(|trial| self.is_overdue(trial, last_end.elapsed())) {
+                self.show(&trials[run.trial]);
+            } else if !contenders(trials).iter().enumerate().any(has_hope) {
                 pool = RunPool::new(&self.folder, &self.signals)?;
-                for (trial, killed) in trials.iter_mut().zip(&mut running) {
-                    trial.misses += std::mem::take(killed);
+                for position in 0..contenders(trials).len() {
+                    if running[position] > 0 {
+                        trials[position].misses += running[position];
+                        self.show(&trials[position]);
+                    }
                 }
-                last_end = Instant::now();
+                running.fill(0);
             }
         }
         Ok(())
     }
 
-    /// Returns whether to give up on a run. A variant that never starts or recovers would wait for minutes.
-    fn is_overdue(&self, trial: &Trial, waited: Duration) -> bool {
-        trial.is_reduction() && waited > trial.candidate.time + self.measured.length * 2
+    /// Shows the outcome of a trial that is decided, or its runs so far after a long silence.
+    fn show(&mut self, trial: &Trial) {
+        let is_decided = trial.missing_runs() == 0;
+        if is_decided || self.shown.elapsed() > LONGEST_SILENCE {
+            self.shown = Instant::now();
+            let left = duration::short(self.time_left(Goal::Confirm));
+            let text = format!("{}: {} · {left} left", trial.name(), trial.outcome());
+            announce(self.args.output.quiet, if is_decided { "Tried" } else { "Trying" }, &text);
+        }
     }
 
-    /// Writes the schedule of a trial, checks that it can run, and announces it.
+    /// Returns whether to give up on a run. A variant that never starts or recovers would wait for minutes.
+    fn is_overdue(&self, trial: &Trial, waited: Duration) -> bool {
+        trial.is_reduction() && waited > trial.candidate.time + self.measured.length
+    }
+
+    /// Writes the schedule of a trial, and checks that it can run.
     fn prepare(&mut self, trial: &mut Trial, position: usize) -> Result<(), Failure> {
         let quiet = self.args.output.quiet;
         let schedule = self.schedule(position);
         write_unmasked(&schedule, &trial.candidate.schedule_text())?;
-        let name = if trial.change.is_empty() { describe(trial) } else { trial.change.clone() };
-        match (trial.candidate.command(&schedule).resolve(&mut self.known), trial.goal) {
-            (Err(failure), _) => {
-                trial.is_refused = true;
-                announce(quiet, "Skipping", &format!("{name}: {failure}"));
-            }
-            (_, Goal::Confirm) => announce(quiet, "Confirming", &name),
-            (_, Goal::Control) => announce(quiet, "Comparing", &name),
-            _ => announce(quiet, "Trying", &name),
+        let candidate = &trial.candidate;
+        if let Err(failure) = candidate.command(&schedule).resolve(&mut self.known) {
+            trial.is_refused = true;
+            announce(quiet, "Skipping", &format!("{}: {failure}", trial.name()));
+        } else if trial.goal == Goal::Confirm {
+            let text =
+                format!("{}, rate {}, in {CONFIRMATIONS} runs", candidate.size(), candidate.rate);
+            announce(quiet, "Confirming", &text);
         }
         Ok(())
     }
@@ -209,11 +261,15 @@ impl<'a> RealTrials<'a> {
         let setup = TrialSetup::of(&command, &trial.candidate.schedule_text());
         self.log.keep(self.run, self.wanted, &setup, &folder, outcome);
         trial.has_halted |= found.iter().any(|other| other.halts_faults() && Some(other) != seen);
+        let is_cut_short = run.fails_fast && !found.is_empty() && outcome == TrialOutcome::Untested;
         if let Some(seen) = seen {
             trial.hits += 1;
             if !trial.candidate.scripts.is_empty() {
                 trial.difference = requests::difference(&folder, seen);
             }
+            let (mut receipts, _) = judging::read_cluster_events(&folder);
+            receipts.retain(|receipt| seen.time.is_none_or(|sign| receipt.injected <= sign));
+            trial.most_faults = trial.most_faults.max(receipts.len());
             // The time of a sign includes the start of the cluster, so both values are upper bounds.
             let work = Duration::from_secs_f64(document.seconds.work);
             let delay = seen.time.map_or(work, |time| work.min(Duration::from_nanos(time.0)));
@@ -223,25 +279,16 @@ impl<'a> RealTrials<'a> {
                 trial.slowest = delay;
                 trial.example = Some(document);
             }
-        } else if run.fails_fast && !found.is_empty() && !trial.is_reduction() {
-            // Another failure has ended the run, perhaps before the wanted one could appear.
+        } else if is_cut_short && !trial.is_reduction() {
+            // Another failure has ended the run before the wanted one had all its chances.
             trial.cut_short += 1;
             // Further short runs are cheaper than full ones, unless the other failure mostly comes first.
             if trial.cut_short > 2 * trial.hits + 1 {
                 trial.candidate.fixed.flags.remove("fail-fast");
             }
-            return;
         } else {
             trial.misses += 1;
             trial.passes += usize::from(outcome == TrialOutcome::Passed);
-        }
-        let quiet = self.args.output.quiet;
-        if trial.goal == Goal::Confirm {
-            let progress = format!("{}/{CONFIRMATIONS}", trial.runs());
-            announce(quiet, &progress, &format!("{} failed so far", trial.hits));
-        } else if trial.is_accepted() {
-            let text = format!("in {} of {}: {}", trial.hits, trial.runs(), describe(trial));
-            announce(quiet, "Failed", &text);
         }
     }
 
@@ -260,15 +307,7 @@ impl<'a> RealTrials<'a> {
 /// Returns the position of the trial that gets the next run. `running` counts the runs in progress of each trial.
 fn next_trial(trials: &[Trial], running: &[usize]) -> Option<usize> {
     let wants_run = |at: &usize| running[*at] < trials[*at].missing_runs();
-    let contenders = trials.iter().position(Trial::is_accepted).unwrap_or(trials.len());
-    (0..contenders).filter(wants_run).min_by_key(|at| Reverse(trials[*at].hits))
-}
-
-fn describe(Trial { candidate, .. }: &Trial) -> String {
-    let time = duration::text(candidate.time);
-    let text = format!("{}, rate {}, runs of up to {time}", candidate.size(), candidate.rate);
-    let classes = Vec::from_iter(candidate.classes()).join(", ");
-    if classes.is_empty() { text } else { format!("{text} ({classes})") }
+    (0..contenders(trials).len()).filter(wants_run).min_by_key(|at| Reverse(trials[*at].hits))
 }
 
 /// Removes the trials of `run`, except the `examples` and those of measured causes and rates. A folder that is still in
@@ -287,25 +326,19 @@ pub(super) fn tidy(run: &RunFolder, examples: &[String]) {
 impl Trials for RealTrials<'_> {
     fn race(&mut self, trials: &mut [Trial]) -> Result<(), Failure> {
         let Some(goal) = trials.first().map(|trial| trial.goal) else { return Ok(()) };
-        if goal == Goal::Confirm && !self.has_time() {
-            let text = "the search has used its part of the `--budget`, so the result may not be the smallest";
-            announce(self.args.output.quiet, "Warning", text);
-        }
         let result = self.execute(trials, goal);
         if let [Trial { goal: Goal::Confirm, example: Some(example), .. }] = trials {
             self.examples.push(example.run.clone());
         }
         tidy(self.run, &self.examples);
-        // After an interruption, the hint names one of the schedules.
-        result?;
         for position in 0..trials.len() {
             let _ = Confined::entry(&self.schedule(position)).remove();
         }
-        Ok(())
-    }
-
-    fn has_time(&self) -> bool {
-        !self.time_left(Goal::Search).is_zero()
+        if !is_over(trials) && self.ending() == Ending::Finished && result.is_ok() {
+            let text = "the search, to keep the rest of the `--budget` for the confirmation";
+            announce(self.args.output.quiet, "Ending", text);
+        }
+        result
     }
 
     fn longest_confirmation(&self) -> Duration {

@@ -27,7 +27,7 @@ mod tests;
 use crate::args::ShrinkArgs;
 use crate::batch::{Jobs, TrialLog, choose_failure};
 use candidate::Candidate;
-use execution::RealTrials;
+use execution::{Ending, RealTrials};
 use publish::FailedRun;
 use reader::output::terminal::announce;
 use reader::verdicts::failures::{DistinctFailure, Gravity};
@@ -37,7 +37,7 @@ use records::values::exit::{Exit, Failure};
 use records::values::text::shell_path;
 use runner::plans::Plan;
 
-/// How many of the likeliest schedules are first tried in a coarse form, before a run without faults.
+/// How many of the likeliest schedules are first tried in a coarse form.
 const LIKELIEST_STARTS: usize = 4;
 
 /// Shrinks a failure of the run in `folder`, and writes the result there. `typed` is the value of `--failure`.
@@ -58,21 +58,25 @@ pub(crate) fn shrink(
     if wanted.is_of_crash_state() {
         return crash_state::measure(folder, wanted, args);
     }
-    let mut trials = RealTrials::new(
-        folder,
-        wanted,
-        Jobs::for_repeats(args.jobs, plan),
-        TrialLog::new(plan),
-        args,
-    )?;
-    let shrunk = search::shrink(&starts(&run), &mut trials)?.ok_or_else(|| {
-        let failure = Failure::usage(
-            "none of the schedules that were tried within the `--budget` failed in the same way",
-        )
-        .hint("a larger `--budget` or more `--jobs` allow more runs");
-        Failure { exit: Exit::Unknown, ..failure }
-    })?;
-    publish::publish(&shrunk, &run, args.output.json)
+    let jobs = Jobs::for_repeats(args.jobs, plan);
+    let mut trials = RealTrials::new(folder, wanted, jobs, TrialLog::new(plan), args)?;
+    let search = || search::shrink(&starts(&run), &mut trials);
+    let shrunk = plan.system().own_classes().sync_scope(search)?;
+    let ending = trials.ending();
+    let Some(shrunk) = shrunk else { return Err(not_repeated(ending, args)) };
+    publish::publish(&shrunk, &run, ending, args.output.json)
+}
+
+/// Returns the error of a search in which no run had the failure.
+fn not_repeated(ending: Ending, args: &ShrinkArgs) -> Failure {
+    let failure = ending.failure("none of the schedules that were tried failed in the same way");
+    if ending != Ending::Finished {
+        return failure;
+    }
+    let run = shell_path(&args.run.to_string_lossy());
+    failure.hint(format!(
+        "`harness run --replay {run} --count 10` says how often the whole plan fails"
+    ))
 }
 
 /// Returns the candidates with which the search begins, the most likely first.
@@ -81,30 +85,35 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
     if let Some(first_sign) = wanted.time {
         receipts.retain(|receipt| receipt.injected <= first_sign);
     }
+    receipts.sort_by_key(episodes::due);
     let mut calm = Candidate::from_plan(plan);
     // With fewer keys, a lost value is soon overwritten, and the loss looks like a stale read.
     if wanted.gravity == Gravity::DataLoss {
         calm.least_keys = calm.keys;
     }
-    if plan.workload == workloads::api::NAME
-        && let Some(difference) = requests::difference(folder, wanted)
-    {
-        calm = requests::repeating(&calm, difference);
+    if plan.workload == workloads::api::NAME {
+        calm = requests::of_failure(&calm, folder, wanted);
     }
-    let schedules = episodes::schedules(plan, receipts, &wanted.suspects, &observations);
+    let schedules = episodes::schedules(plan, &receipts, &wanted.suspects, &observations);
     let exact = Vec::from_iter(schedules.iter().map(|entries| calm.with_entries(entries)));
-    let coarse = exact.iter().take(LIKELIEST_STARTS).map(|start| start.coarsened(plan));
-    let mut starts = Vec::from_iter(coarse);
-    for start in exact {
+    let mut coarse = exact.iter().take(LIKELIEST_STARTS).map(|start| start.coarsened(plan));
+    let outages = episodes::outages(plan, &receipts, &observations);
+    let mut outages = outages.iter().map(|entries| calm.with_entries(entries).hurried());
+
+    let mut ranked = Vec::new();
+    // Requests alone often make replicas differ or a node crash, and a script shows that in the shortest run.
+    if !calm.scripts.is_empty() && (calm.nodes > 1 || wanted.halts_faults()) {
+        ranked.push(calm.clone());
+    }
+    ranked.extend(coarse.by_ref().take(LIKELIEST_STARTS / 2));
+    ranked.extend(outages.next());
+    ranked.push(calm.clone());
+    ranked.extend(coarse.chain(outages).chain(calm.stretch(plan)));
+    let mut starts = Vec::new();
+    for start in ranked.iter().chain(&exact).map(|start| start.lasting(calm.time)) {
         if !starts.contains(&start) {
             starts.push(start);
         }
-    }
-    let position = starts.len().min(LIKELIEST_STARTS);
-    starts.splice(position..position, [calm.clone()].into_iter().chain(calm.stretch(plan)));
-    // Replicas often differ without any fault, and a script shows that in the shortest run.
-    if !calm.scripts.is_empty() && calm.nodes > 1 {
-        starts.sort_by_key(|start| *start != calm);
     }
     starts
 }

@@ -1,7 +1,7 @@
 //! Writes the result of shrinking into the run folder, and prints it.
 
 use super::candidate::Candidate;
-use super::execution::tidy;
+use super::execution::{Ending, tidy};
 use super::search::Shrunk;
 use super::steps::steps;
 use super::trial::{CONTROL_RUNS, Trial};
@@ -27,23 +27,22 @@ pub(super) struct FailedRun {
 }
 
 /// Says how the confirmation went. Fails if an unconfirmed result would replace an earlier `schedule`.
-pub(super) fn result(confirmation: &Trial, schedule: &Path) -> Result<String, Failure> {
+pub(super) fn result(
+    confirmation: &Trial,
+    schedule: &Path,
+    ending: Ending,
+) -> Result<String, Failure> {
     let size = confirmation.candidate.size();
     let others = match confirmation.cut_short {
         0 => String::new(),
         runs => format!("; another failure ended {runs} more"),
     };
     match confirmation.runs() {
-        0 if schedule.exists() => {
-            let text = format!(
-                "the result was not confirmed, so the earlier {} is kept",
-                schedule.display()
-            );
-            let failure =
-                Failure::usage(text).hint("a larger `--budget` or more `--jobs` allow more runs");
-            Err(Failure { exit: Exit::Unknown, ..failure })
-        }
-        0 => Ok(format!("Not confirmed: no run with {size} ended within the budget")),
+        0 if schedule.exists() => Err(ending.failure(format!(
+            "the result was not confirmed, so the earlier {} is kept",
+            schedule.display()
+        ))),
+        0 => Ok(format!("Not confirmed: no time was left for runs with {size}")),
         runs => Ok(format!("Failed in {} of {runs} runs with {size}{others}", confirmation.hits)),
     }
 }
@@ -82,14 +81,19 @@ fn steps_to(example: &VerdictDocument, candidate: &Candidate, run: &FailedRun) -
 }
 
 /// Writes the shrunk schedule, its steps and the cause into the run folder, and prints them.
-pub(super) fn publish(shrunk: &Shrunk, run: &FailedRun, is_json: bool) -> Result<Exit, Failure> {
+pub(super) fn publish(
+    shrunk: &Shrunk,
+    run: &FailedRun,
+    ending: Ending,
+    is_json: bool,
+) -> Result<Exit, Failure> {
     let confirmation = &shrunk.confirmation;
     let candidate = &confirmation.candidate;
     let path = &run.schedule;
     let here = std::env::current_dir().unwrap_or_default();
     let shown = path.strip_prefix(here).unwrap_or(path);
     let command = candidate.command(shown).to_string();
-    let result = result(confirmation, shown)?;
+    let result = result(confirmation, shown, ending)?;
     let schedule = candidate.schedule_text();
     write_unmasked(path, &format!("# {result}:\n# {command}\n{schedule}"))?;
     let example = confirmation.example.as_ref().unwrap_or(&run.document);
@@ -106,14 +110,27 @@ pub(super) fn publish(shrunk: &Shrunk, run: &FailedRun, is_json: bool) -> Result
         let document = serde_json::json!({
             "format": 1, "runs": confirmation.runs(), "failures": confirmation.hits, "faults": candidate.faults.len(),
             "schedule": path.to_string_lossy(), "command": command, "steps": steps, "example": example.run,
-            "id": run.wanted.id(), "cause": cause, "commands": candidate.commands,
+            "id": run.wanted.id(), "cause": cause, "commands": candidate.commands.concat(),
             "settings": Vec::from_iter(shrunk.settings.iter().map(|setting| &setting.word)),
         });
         format!("{document:#}\n")
     } else {
         terminal_text(shrunk, cause, &steps, &result, &shown.with_extension("md"), &command)
+            + &hint(shrunk, ending)
     };
-    Ok(terminal::print(&text, if shrunk.is_complete() { Exit::Valid } else { Exit::Unknown }))
+    let exit = if shrunk.is_complete() { Exit::Valid } else { Exit::Unknown };
+    Ok(terminal::print(&text, ending.exit(exit)))
+}
+
+/// Returns a line with what may improve an unfinished result, if anything may.
+fn hint(shrunk: &Shrunk, ending: Ending) -> String {
+    let is_rare = shrunk.confirmation.hits > 0 && !shrunk.confirmation.is_reliable();
+    let hint = match ending {
+        Ending::OutOfBudget if !shrunk.is_complete() => Ending::BUDGET_HINT,
+        Ending::Finished if is_rare => "a longer `--time` gives the failure more chances in a run",
+        _ => return String::new(),
+    };
+    Style::stdout().labelled("hint:", hint) + "\n"
 }
 
 /// Lists the commands of a script. They are not wrapped, so that they can be pasted.
@@ -121,8 +138,10 @@ fn commands_text(candidate: &Candidate) -> String {
     if candidate.commands.is_empty() {
         return String::new();
     }
-    let lines = candidate.commands.iter().map(|command| format!("    {}\n", printable(command)));
-    format!("\nThe commands for one object:\n\n{}", String::from_iter(lines))
+    let commands = candidate.commands.iter().flatten();
+    let lines = String::from_iter(commands.map(|command| format!("    {}\n", printable(command))));
+    let objects = if candidate.commands.len() == 1 { "one object" } else { "each object" };
+    format!("\nThe commands for {objects}:\n\n{lines}")
 }
 
 /// Formats the numbered steps for the terminal, followed by the result and the command that repeats the failure.
@@ -148,8 +167,5 @@ fn terminal_text(
     }
     lines.push(style.labelled("Steps", &style.path(&steps_file.to_string_lossy())));
     lines.push(style.command("Repeat", command));
-    if !shrunk.is_complete() {
-        lines.push(style.labelled("hint:", "a larger `--budget` allows more trials"));
-    }
     lines.join("\n") + "\n"
 }

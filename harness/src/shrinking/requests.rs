@@ -1,22 +1,31 @@
 //! Leaves out requests of the workload `api`.
 //!
-//! Objects are independent, so one run tries many parts of a script side by side. Its proof names the shortest part that
-//! failed, from which the next run starts. The whole script is played last, so its failure shows that the parts had
-//! their chance.
+//! Objects are independent, so one run tries many parts of a script side by side. The proof of a difference names the
+//! shortest part that failed, from which the next run starts. The whole script is played last, so its failure shows that
+//! the parts had their chance.
+//!
+//! Any other failure, such as a crash, names no object. Its search starts with all objects, and needs a run for each
+//! attempt to leave out some objects or requests.
 
-use super::candidate::Candidate;
+use super::candidate::{Candidate, Variant, removals};
 use faults::Random;
+use history::{Nanos, Operation, Outcome};
 use reader::verdicts::failures::DistinctFailure;
 use reader::verdicts::judging::CheckInput;
 use records::RunFolder;
+use serde::Deserialize;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::time::Duration;
-use workloads::api::{self, Difference, Script};
+use workloads::api::{self, Difference, Script, Step};
 
 /// The most random parts that are drawn for a run, and the chances in percent with which they keep a request.
 const DRAWS: usize = 400;
 const KEPT_PERCENT: [u64; 5] = [30, 50, 30, 70, 85];
 /// No further part is drawn once the parts have so many requests.
 const MOST_REQUESTS: usize = 1000;
+/// No earlier object of the failed run is repeated once the later ones have so many requests.
+const MOST_RECORDED_REQUESTS: usize = 5000;
 /// A script of at most this length is also tried without each single request.
 const SHORT_SCRIPT: usize = 16;
 /// How often a run has time to play each part. A part is wasted if a fault interrupts it.
@@ -30,12 +39,86 @@ pub(super) fn difference(run: &RunFolder, wanted: &DistinctFailure) -> Option<Di
     api::differences(&history).into_iter().find(|found| found.signature == wanted.signature.detail)
 }
 
+/// Returns a copy of `candidate` whose objects get the requests that led to the `wanted` failure of `run`.
+pub(super) fn of_failure(
+    candidate: &Candidate,
+    run: &RunFolder,
+    wanted: &DistinctFailure,
+) -> Candidate {
+    // This workload ignores the keys, so there are none to shrink.
+    let candidate = Candidate { keys: 1, least_keys: 1, ..candidate.clone() };
+    if let Some(difference) = difference(run, wanted) {
+        return repeating(&candidate, difference);
+    }
+    let Ok(recorded) = CheckInput::from_folder(run) else { return candidate };
+    replaying(&candidate, &recorded.history.operations, wanted.time)
+}
+
 /// Returns a copy of `candidate` in which every object gets the requests of `difference`.
 pub(super) fn repeating(candidate: &Candidate, difference: Difference) -> Candidate {
-    let commands = difference.commands.into_iter().chain(difference.show).collect();
+    let commands = vec![difference.commands.into_iter().chain(difference.show).collect()];
     let time = candidate.time.max(LEAST_TIME);
-    // This workload ignores the keys, so there are none to shrink.
-    Candidate { scripts: vec![difference.script], commands, keys: 1, time, ..candidate.clone() }
+    Candidate { scripts: vec![difference.script], commands, time, ..candidate.clone() }
+}
+
+/// Returns a copy of `candidate` with a script for each object that got requests until `end`, the latest object first.
+/// Requests that the server rejected are kept, because they may change its state too.
+pub(super) fn replaying(
+    candidate: &Candidate,
+    operations: &[Operation],
+    end: Option<Nanos>,
+) -> Candidate {
+    let mut objects = BTreeMap::<_, Vec<_>>::new();
+    for operation in operations.iter().filter(|operation| operation.f == api::REQUEST) {
+        let may_be_served = !matches!(operation.outcome, Outcome::Fail { .. });
+        if may_be_served
+            && end.is_none_or(|end| operation.invoked <= end)
+            && let Some(key) = &operation.key
+            && let Ok(step) = Step::deserialize(&operation.input)
+        {
+            objects.entry(key.as_str()).or_default().push((operation, step));
+        }
+    }
+    let mut objects = Vec::from_iter(objects.into_values());
+    objects.sort_by_key(|requests| Reverse(requests.last().map(|(request, _)| request.index)));
+    let workload = workloads::by_name(api::NAME);
+    let mut replay = Candidate { scripts: Vec::new(), commands: Vec::new(), ..candidate.clone() };
+    for object in objects {
+        if request_count(&replay.scripts) >= MOST_RECORDED_REQUESTS {
+            break;
+        }
+        let (requests, steps): (Vec<&Operation>, Vec<Step>) = object.into_iter().unzip();
+        let kind = requests[0].input["kind"].as_str().unwrap_or_default().to_owned();
+        replay.scripts.push(Script { kind, steps });
+        let commands = requests.iter().filter_map(|request| Some(workload?.describe(request)));
+        replay.commands.push(commands.collect());
+    }
+    replay
+}
+
+/// Returns variants of a [replay](replaying) without some objects, or without some requests of its only object.
+pub(super) fn fewer(replay: &Candidate) -> Vec<Variant> {
+    let mut variants = Vec::new();
+    let objects = replay.commands.len();
+    for (removed, change) in removals(objects, "object") {
+        // The earliest objects are the least likely, and come last.
+        let removed = objects - removed.end..objects - removed.start;
+        let mut variant = replay.clone();
+        variant.scripts.drain(removed.clone());
+        variant.commands.drain(removed);
+        variants.push(variant.described(change));
+    }
+    if let ([script], [commands]) = (&replay.scripts[..], &replay.commands[..])
+        && script.steps.len() == commands.len()
+    {
+        for (removed, change) in removals(commands.len(), "request") {
+            let mut variant = replay.clone();
+            variant.scripts[0].steps.drain(removed.clone());
+            variant.commands[0].drain(removed);
+            variants.push(variant.described(change));
+        }
+    }
+    replay.distinct(variants)
 }
 
 /// Returns a variant whose objects play parts of the candidate's script, or `None` if nothing can be left out.

@@ -1,6 +1,6 @@
 //! Searches for a small candidate that fails reliably, even though individual runs are nondeterministic.
 //!
-//! The variants of a candidate race each other in runs that are just long enough, and the first to fail twice wins. Luck
+//! The variants of a candidate race each other in runs that are just long enough, and the smallest that fails wins. Luck
 //! lets some weak variants through, so the result is confirmed by ten new and longer runs. If too few of them fail, the
 //! search backtracks. Finally, control runs leave out each class of faults and each drawn setting, to measure whether
 //! the failure needs it.
@@ -8,22 +8,28 @@
 use super::candidate::{Candidate, Variant};
 use super::requests;
 use super::settings::DrawnSetting;
-use super::trial::{CONTROL_RUNS, Goal, Trial, Trials};
+use super::trial::{CONTROL_RUNS, Goal, LONG_RUN, Trial, Trials};
 use records::values::exit::Failure;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How many times longer a run is than the failure has lately taken to show.
-const TRIAL_MARGIN: u32 = 2;
-const CONFIRMATION_MARGIN: u32 = 4;
+const TRIAL_MARGIN: f64 = 1.5;
+const CONFIRMATION_MARGIN: u32 = 3;
 /// How many times longer than a trial the runs are after a confirmation has failed. A rate of 50 % becomes 98 %.
 const RETRY_FACTOR: u32 = 6;
 /// The cap when lengthening a run.
 const LONGEST_RUN: Duration = Duration::from_secs(240);
 /// The maximum number of faults that fit in a twenty-line schedule file.
 const MOST_FAULTS: usize = 16;
-/// Successive multipliers for the run length, tried until a candidate fails.
-const TIME_FACTORS: [u32; 4] = [1, 3, 9, 27];
+/// A rare failure keeps this many faults, because each attempt to remove one takes minutes.
+const FEW_FAULTS: usize = 4;
+/// The length of a run in which a rare failure has many chances. Its cost falls mostly on the starts that never fail.
+const PATIENT_RUN: Duration = Duration::from_secs(60);
+/// How many of the likeliest starts also get the longest run.
+const LIKELY_STARTS: u32 = 4;
+/// What a run costs apart from its work phase. This is generous, so that many short runs do not put off a long one.
+const OVERHEAD: Duration = Duration::from_secs(15);
 
 /// The result of a search.
 #[derive(Debug)]
@@ -49,7 +55,7 @@ pub(super) fn shrink(
 ) -> Result<Option<Shrunk>, Failure> {
     let mut search = Search { trials, sufficient: BTreeSet::new(), has_halted: false };
     let Some(start) = search.reproduce(starts)? else { return Ok(None) };
-    let start = search.reduce_requests(start)?;
+    let start = if start.difference.is_some() { search.reduce_requests(start)? } else { start };
     let accepted = search.reduce(start)?;
     let confirmation = search.confirm(&accepted)?;
     search.measure_needs(confirmation).map(Some)
@@ -82,16 +88,19 @@ impl Search<'_> {
     fn reproduce(&mut self, starts: &[Candidate]) -> Result<Option<Trial>, Failure> {
         let mut queue = Vec::new();
         for (rank, start) in (1_u32..).zip(starts) {
-            queue.extend(TIME_FACTORS.map(|factor| (rank, longer(start, factor))));
+            let longest = if rank <= LIKELY_STARTS { LONGEST_RUN } else { PATIENT_RUN };
+            let lengths = [start.time, PATIENT_RUN, longest].map(|time| time.max(start.time));
+            queue.extend(lengths.map(|time| (rank, start.lasting(time))));
         }
+        queue.dedup();
         // A likely start gets its longer runs before an unlikely one gets any.
-        queue.sort_by_key(|(rank, candidate)| candidate.time * *rank);
+        queue.sort_by_key(|(rank, candidate)| (candidate.time + OVERHEAD) * *rank);
         let variants = queue.into_iter().map(|(_, candidate)| candidate.into());
         let failed = self.race(Goal::Search, variants)?.into_iter().filter(|trial| trial.hits > 0);
         Ok(failed.rev().max_by_key(|trial| (trial.is_accepted(), trial.hits)))
     }
 
-    /// Shortens the script of `start`, if it has one, for as long as some part of it fails.
+    /// Shortens the script that proves a difference, for as long as some part of it fails.
     fn reduce_requests(&mut self, mut start: Trial) -> Result<Trial, Failure> {
         while let Some(parts) = requests::with_parts(&start.candidate) {
             // If not even the whole script fails, the run was too short for its parts.
@@ -110,36 +119,43 @@ impl Search<'_> {
 
     /// Returns `start` and the trials of ever smaller variants that fail often.
     fn reduce(&mut self, start: Trial) -> Result<Vec<Trial>, Failure> {
-        let longest = longer(&start.candidate, TRIAL_MARGIN).time;
+        let longest = longer(&start.candidate, 2).time;
+        let has_shortest_script = start.difference.is_some();
         let mut best = start.candidate.clone();
         let mut accepted = vec![start];
-        let mut rejected = BTreeSet::new();
-        while self.trials.has_time() {
-            let time = longest.min(recent_delay(&accepted) * TRIAL_MARGIN);
-            let mut variants = best.fewer_faults();
-            // A cluster that dies cannot make up for a lighter load by more rounds.
-            if !self.has_halted {
+        let mut tried = BTreeSet::new();
+        loop {
+            let delay = recent_delay(&accepted);
+            let is_rare = delay > LONG_RUN && !accepted[accepted.len() - 1].fails_at_once();
+            let mut variants = Vec::new();
+            if !is_rare || best.faults.len() > FEW_FAULTS {
+                variants.extend(best.fewer_faults());
+            }
+            if !has_shortest_script {
+                variants.extend(requests::fewer(&best));
+            }
+            // A lighter load takes more rounds to fail. A cluster that dies has no more, and a rare failure needs too many.
+            if !self.has_halted && !is_rare {
                 variants.extend(best.plainer());
             }
-            variants.retain(|variant| !rejected.contains(&variant.change));
+            variants.retain(|variant| !tried.contains(&variant.change));
+            let time = longest.min(delay.mul_f64(TRIAL_MARGIN));
             for variant in &mut variants {
                 variant.candidate = variant.candidate.lasting(time);
             }
             let trials = self.race(Goal::Search, variants)?;
-            let Some(position) = trials.iter().position(Trial::is_accepted) else { break };
-            for (rank, trial) in trials.iter().enumerate() {
-                // A variant that the winner has overtaken fails rarely or slowly.
-                if rank <= position || trial.missing_runs() == 0 && !trial.is_accepted() {
-                    rejected.insert(trial.change.clone());
-                }
-            }
-            best = trials[position].candidate.clone();
-            accepted.push(trials[position].clone());
+            let decided = trials.iter().filter(|trial| trial.missing_runs() == 0);
+            // A variant that has failed too, but is a smaller step than the winner, may be combined with the winner.
+            let rejected = decided.filter(|trial| !trial.is_accepted());
+            tried.extend(rejected.map(|trial| trial.change.clone()));
+            let Some(winner) = winner(trials) else { return Ok(accepted) };
+            tried.insert(winner.change.clone());
+            best = winner.candidate.clone();
+            accepted.push(winner);
         }
-        Ok(accepted)
     }
 
-    /// Measures how often the last of the `accepted` candidates fails. While that is too rare and time is left,
+    /// Measures how often the last of the `accepted` candidates fails. While that is too rare,
     /// lengthens the runs, and then backtracks. Returns the trial that failed most often, and the first in a tie.
     fn confirm(&mut self, mut accepted: &[Trial]) -> Result<Trial, Failure> {
         let smallest = &accepted[accepted.len() - 1].candidate;
@@ -147,7 +163,6 @@ impl Search<'_> {
         let mut best = self.count_failures(smallest, time)?;
         while let Some(Trial { candidate, .. }) = accepted.last()
             && !best.is_reliable()
-            && self.trials.has_time()
         {
             let next = self.count_failures(candidate, longer(candidate, RETRY_FACTOR).time)?;
             if next.hits > best.hits {
@@ -172,7 +187,8 @@ impl Search<'_> {
             return Ok(Shrunk { confirmation, needs: Vec::new(), settings: Vec::new() });
         }
         let candidate = &confirmation.candidate;
-        let shortened = candidate.lasting(candidate.time.min(confirmation.slowest * TRIAL_MARGIN));
+        let time = candidate.time.min(confirmation.slowest.mul_f64(TRIAL_MARGIN));
+        let shortened = candidate.lasting(time);
         let mut classes = candidate.classes();
         // A change of the load would go with its fault, and the failure may need only that load.
         for entry in candidate.faults.iter().filter(|entry| entry.load.is_some()) {

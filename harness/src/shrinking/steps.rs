@@ -27,7 +27,12 @@ pub(super) fn steps(
         steps.extend([cluster_step, clients_step]);
         steps.push(format!("Go on for up to {time}. No fault is needed."));
     } else {
-        if workloads::by_name(&plan.workload).is_some_and(|workload| workload.is_key_value()) {
+        // Only a system whose elections the harness times gets this further client.
+        let follows_handovers =
+            plan.system().profile().nodes.takes_settings && plan.tuning().follows_handovers;
+        if follows_handovers
+            && workloads::by_name(&plan.workload).is_some_and(|workload| workload.is_key_value())
+        {
             clients_step += " After each election, also write a new key through the new leader, and read it through the old one.";
         }
         if plan.shards.is_some() {

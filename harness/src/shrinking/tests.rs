@@ -1,16 +1,20 @@
 //! Tests the search against a simulated probabilistic bug, and the descriptions of faults.
 
 use super::candidate::{Candidate, Variant};
-use super::execution::MeasuredRun;
+use super::execution::{Ending, MeasuredRun};
 use super::search::{Shrunk, shrink};
 use super::settings::DrawnSetting;
 use super::steps::{fault, steps};
-use super::trial::{Goal, Trial, Trials, is_won};
+use super::trial::{Goal, Trial, Trials, is_over};
 use crate::batch::RunCommand;
 use faults::{Entry, Random, Target, Trigger};
 use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
 use records::values::exit::Failure;
 use std::time::Duration;
+
+fn calm_plan() -> runner::plans::Plan {
+    RunCommand::default().with("faults", "none").resolve(&mut Default::default()).unwrap()
+}
 
 fn start(classes: &[&str]) -> Candidate {
     let entry = |(id, class): (u64, &&str)| Entry {
@@ -25,9 +29,8 @@ fn start(classes: &[&str]) -> Candidate {
         how: serde_json::Value::Null,
         seed: 0,
     };
-    let plan =
-        RunCommand::default().with("faults", "none").resolve(&mut Default::default()).unwrap();
-    Candidate::from_plan(&plan).with_entries(&Vec::from_iter((1..).zip(classes).map(entry)))
+    let calm = Candidate { nodes: 3, ..Candidate::from_plan(&calm_plan()) };
+    calm.with_entries(&Vec::from_iter((1..).zip(classes).map(entry)))
 }
 
 /// A bug that needs a kill, a pause, 5 clients and 3 nodes, and no `sync=on`. Given those, it triggers with a fixed
@@ -38,12 +41,23 @@ struct SimulatedBug {
     /// Whether a run without the failure could have shown it.
     is_tested: bool,
     longest_confirmation: Duration,
+    /// The first second of a run in which the bug can show.
+    earliest: u64,
+    /// For how many seconds all runs have worked.
+    spent: u64,
 }
 
 impl SimulatedBug {
     fn new(seed: u64, percent: u64) -> Self {
         let random = Random::new(seed, 0);
-        Self { random, percent, is_tested: true, longest_confirmation: Duration::MAX }
+        Self {
+            random,
+            percent,
+            is_tested: true,
+            longest_confirmation: Duration::MAX,
+            earliest: 4,
+            spent: 0,
+        }
     }
 
     fn shrunk(mut self) -> Shrunk {
@@ -59,11 +73,15 @@ impl SimulatedBug {
             && candidate.clients >= 5
             && candidate.nodes >= 3
             && !is_safe;
-        let mut seconds = 4..=candidate.time.as_secs();
+        let mut seconds = self.earliest..=candidate.time.as_secs();
         if can_fail && let Some(second) = seconds.find(|_| self.random.chance(self.percent)) {
+            self.spent += second;
+            let rounds = second as usize - 3;
+            trial.most_faults = trial.most_faults.max(rounds * candidate.faults.len());
             trial.hits += 1;
             trial.slowest = trial.slowest.max(Duration::from_secs(second));
         } else {
+            self.spent += candidate.time.as_secs();
             trial.misses += 1;
             trial.passes += usize::from(self.is_tested);
         }
@@ -72,16 +90,12 @@ impl SimulatedBug {
 
 impl Trials for SimulatedBug {
     fn race(&mut self, trials: &mut [Trial]) -> Result<(), Failure> {
-        while !trials.iter().any(Trial::is_accepted)
+        while !is_over(trials)
             && let Some(trial) = trials.iter_mut().find(|trial| trial.missing_runs() > 0)
         {
             self.run(trial);
         }
         Ok(())
-    }
-
-    fn has_time(&self) -> bool {
-        true
     }
 
     fn longest_confirmation(&self) -> Duration {
@@ -100,7 +114,7 @@ fn starts() -> [Candidate; 3] {
 #[test]
 fn exactly_what_a_certain_bug_needs_remains() {
     let Shrunk { confirmation, needs, .. } = SimulatedBug::new(0, 100).shrunk();
-    assert_eq!(confirmation.candidate.size(), "2 faults, 5 clients, 1 key, 3 nodes");
+    assert_eq!(confirmation.candidate.size(), "2 faults, 5 clients, 2 keys, 3 nodes");
     assert_eq!(confirmation.hits, 10);
     assert_eq!(needs, ["kill", "pause"]);
     assert!(shrink(&starts()[..2], &mut SimulatedBug::new(0, 100)).unwrap().is_none());
@@ -157,7 +171,7 @@ fn each_part_of_a_load_is_dropped_by_itself() {
     let parts = |variant: &Variant| {
         variant.candidate.faults[0].load.map(|load| (load.rest_ms, load.cold_keys))
     };
-    let left = Vec::from_iter(candidate.plainer().iter().skip(1).take(3).map(parts));
+    let left = Vec::from_iter(candidate.plainer().iter().skip(3).take(3).map(parts));
     assert_eq!(left, [None, Some((Some(5), None)), Some((None, Some(9)))]);
 }
 
@@ -168,12 +182,125 @@ fn a_confirmation_ends_when_it_cannot_succeed() {
 }
 
 #[test]
-fn a_race_waits_for_a_larger_step_that_fails_as_quickly() {
-    let new = Trial::new(Goal::Search, start(&[]).into());
-    let trial =
-        |hits, seconds| Trial { hits, slowest: Duration::from_secs(seconds), ..new.clone() };
-    let earlier = [trial(1, 5), trial(1, 8), trial(0, 0)];
-    assert_eq!(earlier.map(|first| is_won(&[first, trial(2, 4)])), [false, true, true]);
+fn a_race_waits_for_a_larger_reduction_but_not_for_a_likelier_start() {
+    let is_over = |earlier_misses, variant: &dyn Fn() -> Variant| {
+        let trial = |hits, misses| Trial { hits, misses, ..Trial::new(Goal::Search, variant()) };
+        is_over(&[trial(0, earlier_misses), trial(2, 0), trial(0, 0)])
+    };
+    let reduction = || start(&["kill"]).without_class("kill");
+    assert_eq!([0, 1].map(|misses| is_over(misses, &reduction)), [false, true]);
+    assert!(is_over(0, &|| start(&[]).into()));
+}
+
+#[test]
+fn one_failure_is_enough_in_the_first_round_or_in_a_long_run_of_a_start() {
+    for (change, time, most_faults, expected) in
+        [("", 8, 1, true), ("", 8, 2, false), ("", 30, 9, true), ("without pause", 30, 9, false)]
+    {
+        let variant = start(&["kill"]).lasting(Duration::from_secs(time)).described(change);
+        let trial = Trial { hits: 1, most_faults, ..Trial::new(Goal::Search, variant) };
+        assert_eq!(trial.is_accepted(), expected, "{change} {time} {most_faults}");
+    }
+}
+
+#[test]
+fn a_failure_that_shows_at_once_is_shrunk_in_few_short_runs() {
+    let mut bug = SimulatedBug::new(0, 100);
+    let shrunk = shrink(&[start(&["kill", "pause"])], &mut bug).unwrap().unwrap();
+    assert!(shrunk.is_complete() && bug.spent <= 110, "{} s", bug.spent);
+}
+
+#[test]
+fn a_late_failure_gets_long_runs_and_keeps_its_load() {
+    let mut bug = SimulatedBug { earliest: 40, ..SimulatedBug::new(0, 100) };
+    let start = start(&["kill", "pause"]);
+    let shrunk = shrink(std::slice::from_ref(&start), &mut bug).unwrap().unwrap();
+    assert_eq!(shrunk.confirmation.candidate.size(), start.size());
+    // A short run, a long one, the confirmation, and three runs without each class.
+    assert_eq!(bug.spent, 8 + 40 + 10 * 40 + 6 * 60);
+}
+
+#[test]
+fn a_round_has_no_idle_time_that_its_faults_do_not_need() {
+    let starts = |candidate: Candidate| {
+        Vec::from_iter(candidate.faults.iter().map(|entry| entry.trigger.earliest().as_millis()))
+    };
+    let mut spread = start(&["pause", "slow", "pause"]);
+    for (entry, time) in spread.faults.iter_mut().zip([300, 3450, 6550]) {
+        entry.trigger = Trigger::At { time: Duration::from_millis(time) };
+    }
+    assert_eq!(starts(spread.without_class("slow").candidate), [300, 3450]);
+    assert_eq!(starts(spread.hurried()), [300, 1450, 2550]);
+
+    let downtime = |target| {
+        let mut crash = start(&["kill"]);
+        crash.faults[0].target = target;
+        crash.faults[0].duration = Duration::from_secs(2);
+        crash.hurried().faults[0].duration.as_millis()
+    };
+    assert_eq!([Target::All, Target::Leader].map(downtime), [100, 2000]);
+}
+
+#[test]
+fn the_search_widens_to_the_earlier_faults_that_stopped_or_cut_off_a_node() {
+    let classes = ["kill", "pause", "slow", "partition", "kill", "packet-loss", "pause"];
+    let receipt = |(id, class): (u64, &str)| {
+        let cut = Vec::from_iter((class == "partition").then_some(["n1", "n2"]));
+        let receipt = serde_json::json!({"id": id, "fault": class, "target": "n1", "nodes": ["n1"], "cut": cut,
+            "injected": id * 3_000_000_000, "effective": true, "reason": "", "evidence": null});
+        serde_json::from_value::<faults::Receipt>(receipt).unwrap()
+    };
+    let receipts = Vec::from_iter((1..).zip(classes).map(receipt));
+    let ids = |entries: &Vec<Entry>| Vec::from_iter(entries.iter().map(|entry| entry.id));
+    let widened = super::episodes::outages(&calm_plan(), &receipts, &[]);
+    assert_eq!(Vec::from_iter(widened.iter().map(ids)), [&[2, 4, 5, 7][..], &[1, 2, 4, 5, 7]]);
+}
+
+#[test]
+fn a_crash_is_cut_to_the_requests_of_one_object() {
+    let requests = [
+        ("o1", "create", "ok"),
+        ("o1", "push", "fail"),
+        ("o1", "push", "ok"),
+        ("o2", "create", "ok"),
+        ("o1", "limit", "ok"),
+        ("o1", "drop", "info"),
+        ("o3", "create", "ok"),
+        ("o4", "create", "ok"),
+    ];
+    let mut text = r#"{"history":1,"workload":"api","initial":null}"#.to_owned() + "\n";
+    for (time, (key, name, outcome)) in (0_u64..).zip(requests) {
+        let value =
+            serde_json::json!({"kind": "list", "name": name, "command": format!("{name} {key}")});
+        for (index, kind) in [(2 * time, "invoke"), (2 * time + 1, outcome)] {
+            let event = serde_json::json!({"index": index, "time": index, "process": time, "type": kind,
+                "f": "request", "key": key, "value": value});
+            text += &format!("{event}\n");
+        }
+    }
+    let history = history::read_jsonl(text.as_bytes()).unwrap();
+    let crash = Some(history::Nanos(13));
+    let mut replay = super::requests::replaying(&start(&[]), &history.operations, crash);
+    assert_eq!(
+        Vec::from_iter(replay.commands.iter().map(|own| &own[0])),
+        ["create o3", "create o1", "create o2"]
+    );
+    let crashes = |variant: &Variant| {
+        variant.candidate.scripts.iter().any(|script| {
+            let has = |name: &str| script.steps.iter().any(|step| step.name == name);
+            has("create") && has("push") && has("drop")
+        })
+    };
+    while let Some(smaller) = super::requests::fewer(&replay).into_iter().find(crashes) {
+        replay = smaller.candidate;
+    }
+    assert_eq!(replay.commands, [["create o1", "push o1", "drop o1"]]);
+}
+
+#[test]
+fn only_a_spent_budget_is_called_too_small() {
+    let hints = |ending: Ending| ending.failure("").hints.len();
+    assert_eq!([Ending::Finished, Ending::OutOfBudget, Ending::Interrupted].map(hints), [0, 1, 0]);
 }
 
 #[test]
@@ -218,8 +345,7 @@ fn steps_name_the_shards_and_the_peers_of_a_partial_partition() {
 
 #[test]
 fn trials_on_hosts_keep_the_timeouts_of_the_failed_run() {
-    let mut plan =
-        RunCommand::default().with("faults", "none").resolve(&mut Default::default()).unwrap();
+    let mut plan = calm_plan();
     assert_eq!(Candidate::from_plan(&plan).fixed.value("election"), None);
     plan.hosts = vec!["a".to_owned()];
     assert_eq!(Candidate::from_plan(&plan).fixed.value("election"), Some("300ms"));
@@ -242,7 +368,7 @@ fn confirming_runs_are_shortened_to_fit_but_not_below_the_trials() {
         let shrunk = SimulatedBug { longest_confirmation, ..SimulatedBug::new(0, 100) }.shrunk();
         shrunk.confirmation.candidate.time.as_secs()
     };
-    assert_eq!([100, 11, 0].map(seconds), [16, 11, 8]);
+    assert_eq!([100, 11, 0].map(seconds), [12, 11, 6]);
 }
 
 #[test]
@@ -250,7 +376,7 @@ fn an_unconfirmed_result_says_so_and_replaces_no_schedule() {
     let earlier = tempfile::NamedTempFile::new().unwrap();
     let result = |runs, path: &std::path::Path| {
         let trial = Trial { hits: runs, ..Trial::new(Goal::Confirm, start(&[]).into()) };
-        super::publish::result(&trial, path)
+        super::publish::result(&trial, path, Ending::OutOfBudget)
     };
     let absent = earlier.path().with_extension("toml");
     assert!(result(0, &absent).unwrap().starts_with("Not confirmed"));

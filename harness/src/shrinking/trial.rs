@@ -1,7 +1,9 @@
 //! The runs of one candidate, and the rules that say when they are enough.
 
 use super::candidate::{Candidate, Variant};
+use reader::output::terminal::status::count;
 use reader::verdicts::VerdictDocument;
+use records::values::duration;
 use records::values::exit::Failure;
 use std::time::Duration;
 use workloads::api::Difference;
@@ -11,6 +13,8 @@ pub(super) const CONFIRMATIONS: usize = 10;
 const RELIABLE: usize = 9;
 /// By how many the hits of an accepted variant outnumber its misses.
 const LEAD: usize = 2;
+/// A run of this length is too costly to be repeated during the search.
+pub(super) const LONG_RUN: Duration = Duration::from_secs(20);
 /// How many runs without a class must pass to show that the class is needed.
 pub(super) const CONTROL_RUNS: usize = 3;
 
@@ -47,6 +51,8 @@ pub(super) struct Trial {
     pub(super) slowest: Duration,
     /// The verdict of that slowest run.
     pub(super) example: Option<VerdictDocument>,
+    /// The most faults that a run had injected when the failure showed.
+    pub(super) most_faults: usize,
     /// The proof with the fewest requests, if the candidate has scripts.
     pub(super) difference: Option<Difference>,
     /// Whether the candidate cannot run. For example, its faults may exceed the budget of a smaller cluster.
@@ -66,6 +72,7 @@ impl Trial {
             has_halted: false,
             slowest: Duration::ZERO,
             example: None,
+            most_faults: 0,
             difference: None,
             is_refused: false,
         }
@@ -73,6 +80,29 @@ impl Trial {
 
     pub(super) fn runs(&self) -> usize {
         self.hits + self.misses
+    }
+
+    /// Says what is tried: a change such as `without pause`, or else the faults and the length of a run.
+    pub(super) fn name(&self) -> String {
+        if !self.change.is_empty() {
+            return self.change.clone();
+        }
+        let classes = Vec::from_iter(self.candidate.classes()).join(", ");
+        let faults = match self.candidate.faults.len() {
+            0 => "no fault".to_owned(),
+            1 => classes,
+            faults => format!("{faults} faults ({classes})"),
+        };
+        format!("{faults} for {}", duration::text(self.candidate.time))
+    }
+
+    /// Says how the runs have ended so far.
+    pub(super) fn outcome(&self) -> String {
+        let rate = format!("failed in {} of {}", self.hits, count(self.runs() as u64, "run"));
+        match self.cut_short {
+            0 => rate,
+            runs => format!("{rate}; another failure ended {runs} more"),
+        }
     }
 
     /// Returns whether the candidate is a smaller variant of one that fails. The search can do without it.
@@ -88,9 +118,24 @@ impl Trial {
     pub(super) fn is_accepted(&self) -> bool {
         match self.goal {
             Goal::Scripts => self.hits > 0,
+            Goal::Search if self.hits > 0 && self.misses == 0 && self.is_one_hit_enough() => true,
             Goal::Search | Goal::Control => self.hits >= self.misses + LEAD,
             Goal::Confirm => false,
         }
+    }
+
+    /// Returns whether no hit needed a second round, or without faults more than the shortest run.
+    pub(super) fn fails_at_once(&self) -> bool {
+        match self.candidate.faults.len() {
+            0 => self.slowest.min(self.candidate.time) <= self.candidate.least_time(),
+            round => self.most_faults <= round,
+        }
+    }
+
+    /// A failure in the first round says as much as two in runs with several rounds. A long run is not repeated to choose
+    /// a start, because the confirmation can make a rare failure reliable with yet more rounds.
+    fn is_one_hit_enough(&self) -> bool {
+        self.fails_at_once() || (!self.is_reduction() && self.candidate.time >= LONG_RUN)
     }
 
     /// Returns how many more runs are certainly needed. The trial is decided if there are none.
@@ -100,6 +145,7 @@ impl Trial {
         }
         match self.goal {
             Goal::Confirm if self.hits > 0 && self.misses > CONFIRMATIONS - RELIABLE => 0,
+            Goal::Confirm if self.misses >= CONFIRMATIONS / 2 => 0,
             Goal::Confirm => CONFIRMATIONS.saturating_sub(self.runs()),
             Goal::Control if self.hits == 0 && self.misses - self.passes < CONTROL_RUNS => {
                 CONTROL_RUNS.saturating_sub(self.passes)
@@ -110,22 +156,22 @@ impl Trial {
     }
 }
 
-/// Returns whether a race is won. An earlier trial is a larger step, so it is awaited if it fails about as quickly.
-pub(super) fn is_won(trials: &[Trial]) -> bool {
-    let Some(position) = trials.iter().position(Trial::is_accepted) else { return false };
-    let limit = trials[position].slowest * 3 / 2;
-    let is_close = |trial: &Trial| trial.hits > trial.misses && trial.slowest <= limit;
-    !trials[..position].iter().any(is_close)
+/// Returns the trials that may still win a race: those before the first one that is accepted.
+pub(super) fn contenders(trials: &[Trial]) -> &[Trial] {
+    &trials[..trials.iter().position(Trial::is_accepted).unwrap_or(trials.len())]
+}
+
+/// Returns whether a race is over. Among reductions, an earlier trial is a larger step, so its outcome is awaited.
+pub(super) fn is_over(trials: &[Trial]) -> bool {
+    let has_winner = trials.iter().any(|trial| trial.is_accepted() && !trial.is_reduction());
+    has_winner || contenders(trials).iter().all(|trial| trial.missing_runs() == 0)
 }
 
 /// Runs candidates.
 pub(super) trait Trials {
-    /// Adds runs to the trials, preferring the first ones, until the race is won, all are decided, or the budget is
+    /// Adds runs to the trials, preferring the first ones, until the race [is over](is_over) or the budget is
     /// spent. May change a candidate's flags to expose the failure.
     fn race(&mut self, trials: &mut [Trial]) -> Result<(), Failure>;
-
-    /// Returns whether the time budget allows another trial, and the confirmation after it.
-    fn has_time(&self) -> bool;
 
     /// Returns the longest work phase with which the confirmation fits into the budget.
     fn longest_confirmation(&self) -> Duration;
