@@ -20,7 +20,7 @@ copy_files() {
   done
 }
 
-copy_files moments.json
+copy_files moments.json series.html
 # The names of runs and nights begin with the year.
 copy_files 2*/{journal.jsonl,night.json,index.html,summary.md,junit.xml}
 for run in 2* 2*/runs/2*; do

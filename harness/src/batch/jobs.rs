@@ -1,7 +1,7 @@
 //! How many runs a series, a night, `shrink` or `retest` executes at a time.
 
 use super::Throttle;
-use reader::output::terminal::{announce, status::count};
+use reader::output::terminal::{Terminal, announce, status::count};
 use reader::verdicts::judging;
 use runner::plans::Plan;
 use runner::recording::stall::{Stalls, WaitMeter};
@@ -46,8 +46,8 @@ impl Jobs {
         }
     }
 
-    /// Measures the load of the `running` runs, and says so if the limit falls. Call this at least once in
-    /// [`Throttle::INTERVAL`].
+    /// Measures the load of the `running` runs, and with `--verbose` says so if the limit falls. Call this at least
+    /// once in [`Throttle::INTERVAL`].
     pub(crate) fn adjust(&mut self, running: usize, is_quiet: bool) {
         let Self::Measured { throttle, meter, sampled } = self else { return };
         if sampled.elapsed() < Throttle::INTERVAL {
@@ -57,7 +57,7 @@ impl Jobs {
         if throttle.measure(lost, sampled.elapsed(), running) {
             let runs = count(throttle.limit() as u64, "run");
             let text = format!("to {runs} at a time, because nodes wait for the machine");
-            announce(is_quiet, "Slowing", &text);
+            announce(is_quiet || !Terminal::is_verbose(), "Slowing", &text);
         }
         *sampled = Instant::now();
     }

@@ -21,9 +21,6 @@ pub(super) struct NightCounts<'a> {
     /// The runs that tested for the failure, and did not have it.
     pub(super) passed: usize,
     pub(super) runs: usize,
-    /// The other runs of the same system.
-    #[serde(skip)]
-    pub(super) unlike: usize,
 }
 
 impl NightCounts<'_> {
@@ -77,29 +74,38 @@ pub(super) fn count_runs<'a>(
         }
     }
     let system = &group.example().run.system;
-    let mut sought =
-        SoughtFailure::new(group.failure.clone(), group.example().run.distinct_failures());
-    sought.needs.extend(group.cause.iter().flat_map(|measured| measured.cause.needs.clone()));
+    let sought = sought(group);
     let mut counts = Vec::new();
     for (&night, occurrences) in journals.iter().zip(&group.nights) {
         let runs = night.runs.iter().filter(|run| run.system == *system);
-        let (alike, unlike): (Vec<_>, Vec<_>) = runs.partition(|run| {
+        let alike = Vec::from_iter(runs.filter(|run| {
             failed_with.iter().any(|failed| RunSettings::of(night, run).includes(failed))
-        });
+        }));
         counts.push(NightCounts {
             started: &night.header.started,
             commit: night.header.commit.as_deref(),
             failed: occurrences.len(),
             passed: alike.iter().filter(|run| has_passed(run, group, &sought)).count(),
             runs: alike.len(),
-            unlike: unlike.len(),
         });
     }
     counts
 }
 
+/// Returns the failure of a group, as other runs are judged by it.
+pub(super) fn sought(group: &FailureGroup<'_>) -> SoughtFailure {
+    let mut sought =
+        SoughtFailure::new(group.failure.clone(), group.example().run.distinct_failures());
+    sought.needs.extend(group.cause.iter().flat_map(|measured| measured.cause.needs.clone()));
+    sought
+}
+
 /// Returns whether a run tested for the failure, and did not have it.
-fn has_passed(run: &RunRecord, group: &FailureGroup<'_>, sought: &SoughtFailure) -> bool {
+pub(super) fn has_passed(
+    run: &RunRecord,
+    group: &FailureGroup<'_>,
+    sought: &SoughtFailure,
+) -> bool {
     let example = group.example();
     let failure = &group.failure;
     let is_of_whole_check =

@@ -1,6 +1,5 @@
 //! The summary of a night for a terminal, for the page of a CI job (Markdown), and for test dashboards (JUnit XML).
 
-use super::journal::RUNS;
 use super::record::RecordedFailure;
 use super::rows::{FailureRow, FailureStatus};
 use super::summary::{CombinationRuns, NightSummary, TREND_COLUMNS};
@@ -14,13 +13,16 @@ use records::values::text::printable;
 /// How many failures the terminal and Markdown show. GitHub refuses a job summary above 1 MiB.
 const SHOWN: usize = 100;
 
+/// Introduces the entry that would accept a failure.
+const TO_ACCEPT: &str = "To accept this failure, add to the plan:";
+
 fn omitted(summary: &NightSummary<'_>) -> Option<String> {
     let rows = summary.rows().count();
     (rows > SHOWN).then(|| format!("The page has {} more rows.", rows - SHOWN))
 }
 
 /// Returns the labelled lines under the title of a failure.
-fn details(row: &FailureRow<'_>) -> Vec<(&'static str, String)> {
+pub(super) fn details(row: &FailureRow<'_>) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
     if matches!(row.status, FailureStatus::New | FailureStatus::Back | FailureStatus::Old) {
         let RecordedFailure { failure, proof, .. } = row.group.example().recorded;
@@ -33,7 +35,7 @@ fn details(row: &FailureRow<'_>) -> Vec<(&'static str, String)> {
     }
     lines.extend(row.notes());
     if row.nights.len() > 1 {
-        let nights = row.nights.iter().map(|night| format!("{}/{} ", night.failed, night.runs));
+        let nights = row.rates().map(|(night, runs)| format!("{}/{runs} ", night.failed));
         lines.push(("Nights", nights.collect::<String>() + "(this night)"));
     }
     lines
@@ -57,7 +59,9 @@ pub(super) fn terminal(summary: &NightSummary<'_>, page: &str, style: &Style) ->
     lines.extend(summary.notes().map(|(label, text)| style.labelled(label, &printable(&text))));
     lines.push(style.labelled(&style.verdict(summary.verdict), &summary.headline()));
     lines.push(style.labelled("", &printable(&summary.counts())));
-    lines.push(style.labelled("Page", &style.path(&summary.folder.join(page).to_string_lossy())));
+    lines.push(
+        style.labelled("Page", &style.path(&summary.journal.folder.join(page).to_string_lossy())),
+    );
     lines.join("\n") + "\n"
 }
 
@@ -81,6 +85,9 @@ pub(super) fn markdown(summary: &NightSummary<'_>) -> String {
             summary.commands(row).iter().map(|(_, command)| escaped(command) + "\n").collect();
         if !commands.is_empty() {
             blocks.push(format!("```sh\n{commands}```"));
+        }
+        if let Some(entry) = row.entry_to_paste() {
+            blocks.push(format!("{TO_ACCEPT}\n\n```toml\n{entry}```"));
         }
     }
     let notes = summary.notes().take(SHOWN).map(|(label, text)| format!("{label}: {text}."));
@@ -133,7 +140,7 @@ fn case(
         }
         case.lines.extend_from_slice(proof);
         case.lines.extend(row.notes().iter().map(|(label, text)| format!("{label}: {text}")));
-        case.lines.extend(own.map(|seen| format!("{RUNS}/{}", seen.run.folder)));
+        case.lines.extend(own.map(|seen| seen.night.relative_folder(seen.run)));
     }
     case
 }

@@ -195,10 +195,12 @@ pub(super) fn group<'a>(
     // The newest night goes first, so that a failure in an old journal can join the one that continues it.
     for (index, night) in journals.iter().enumerate().rev() {
         let mut occurrences = Occurrence::all_in(night);
-        // A missed write needs its neighbours in place. A short run with few classes of faults is the easiest to read.
+        // A missed write needs its neighbours in place. A report proves only the first failure of its run, and a short
+        // run with few classes of faults is the easiest to read.
         occurrences.sort_by(|a, b| {
-            let rank = |Occurrence { failure, .. }: &Occurrence<'_>| {
-                (!failure.neighbours().is_empty(), failure.faults_before.len())
+            let rank = |Occurrence { failure, run, .. }: &Occurrence<'_>| {
+                let position = run.failures.iter().position(|own| own.failure == **failure);
+                (!failure.neighbours().is_empty(), position, failure.faults_before.len())
             };
             let by_length = a.run.seconds.total_cmp(&b.run.seconds);
             rank(a).cmp(&rank(b)).then(by_length).then(a.run.id.cmp(&b.run.id))

@@ -1,12 +1,12 @@
-//! The page of a night. It needs no script, and links only to the run folders beside it.
+//! The page of a night or a series. It needs no script, and links only to the run folders beside it.
 
 use super::counts::NightCounts;
-use super::journal::RUNS;
+use super::journal::NightJournal;
 use super::record::RecordedFailure;
 use super::record::RunRecord;
 use super::rows::FailureRow;
 use super::summary::{NightSummary, TREND_COLUMNS};
-use maud::{Markup, PreEscaped, Render, html};
+use maud::{Markup, PreEscaped, html};
 use reader::output::report::markup::{badge, document, paragraphs, sign, table};
 use reader::output::terminal::status::count;
 use reader::output::terminal::style::escaped;
@@ -15,17 +15,17 @@ use records::values::text::printable;
 
 pub(super) fn page(summary: &NightSummary<'_>) -> String {
     let (violations, undecided) = summary.split_failures();
-    let about_failures = html! {
-        "To accept a failure, list its id in the plan: "
-        code { "harness help ci" }
-    };
+    let about_failures =
+        "The faults before a failure need not be its cause. Shrinking measures that.";
     let about_undecided = "These runs are neither failures nor passes.";
     let about_gone =
         "A rare bug can skip nights, so a failure is gone only when chance is unlikely.";
     let about_trend =
         "Recovery is the time from the last fault of a run until every node serves clients.";
     let about_runs = "Each seed links to its report: ✗ invalid, ? unknown, ! error.";
-    let about_moments = "The counts include earlier nights. Once they stop growing, more runs reach no new moments.";
+    let trend_title = if summary.journal.is_series { "Totals" } else { "Night by night" };
+    let about_moments =
+        "The counts include earlier runs. Once they stop growing, more runs reach no new moments.";
     let body = html! {
         style { (PreEscaped(include_str!("night.css"))) }
         main class="night" {
@@ -38,19 +38,19 @@ pub(super) fn page(summary: &NightSummary<'_>) -> String {
                 p { (printable(&summary.counts())) }
                 (paragraphs("gap", summary.notes().map(|(label, text)| format!("{label}: {text}."))))
             }
-            (section("Failures", &about_failures, failures(summary, violations.iter())))
-            (section("Runs without a decision", &about_undecided, failures(summary, undecided.iter())))
-            (section("Not in this night", &about_gone, failures(summary, summary.rows().filter(|row| !row.occurs()))))
-            (section("Night by night", &about_trend, trend(summary)))
-            (section("Moments", &about_moments, moments(summary)))
-            (section("All runs", &about_runs, all_runs(summary)))
+            (section("Failures", about_failures, failures(summary, violations.iter())))
+            (section("Runs without a decision", about_undecided, failures(summary, undecided.iter())))
+            (section("Not in this night", about_gone, failures(summary, summary.rows().filter(|row| !row.occurs()))))
+            (section(trend_title, about_trend, trend(summary)))
+            (section("Moments", about_moments, moments(summary)))
+            (section("All runs", about_runs, all_runs(summary)))
         }
     };
     document(&format!("{} · {}", summary.headline(), summary.name), body, None, "")
 }
 
 /// Renders a section, or nothing if its table is empty. A wide table can be scrolled, including by keyboard.
-fn section(title: &str, note: &dyn Render, table: Markup) -> Markup {
+fn section(title: &str, note: &str, table: Markup) -> Markup {
     html! {
         @if !table.0.is_empty() {
             section tabindex="0" aria-label=(title) { h2 { (title) } p class="note" { (note) } (table) }
@@ -75,20 +75,26 @@ fn failure(summary: &NightSummary<'_>, row: &FailureRow<'_>) -> Markup {
         }
         dl {
             @if row.occurs() {
-                dt { "Example" } dd { (link(row.runs[0], &failure.headline)) (paragraphs("note", proof)) }
+                dt { "Example" } dd { (link(summary.journal, row.runs[0], &failure.headline)) (paragraphs("note", proof)) }
                 @if !promise.is_empty() { dt { "Promise" } dd { (printable(promise)) } }
-                @for kind in &row.also { dt { "Also" } dd { (printable(kind)) } }
+                // One check can leave runs undecided for several reasons. Other failures have rows of their own.
+                @if row.verdict != Verdict::Invalid {
+                    @for reason in &row.also { dt { "Also" } dd { (printable(reason)) } }
+                }
             }
             @for (label, text) in row.notes() { dt { (label) } dd { (paragraphs("origin", [text])) } }
-            dt { "Nights" } dd class="strip" { @for night in &row.nights { (strip_cell(night)) } }
+            @if row.nights.len() > 1 {
+                dt { "Nights" } dd class="strip" { @for (night, runs) in row.rates() { (strip_cell(night, runs)) } }
+            }
             @for (label, command) in summary.commands(row) { dt { (label) } dd { code { (escaped(&command)) } } }
+            @if let Some(entry) = row.entry_to_paste() { dt { "To accept" } dd { p class="note" { (entry) } } }
         }
-        @if row.occurs() { (seeds(&row.runs)) }
+        @if row.occurs() { (seeds(summary.journal, &row.runs)) }
     }
 }
 
-/// Renders how many runs of one night had a failure, with the date.
-fn strip_cell(night: &NightCounts<'_>) -> Markup {
+/// Renders how many of the `runs` of one night had a failure, with the date.
+fn strip_cell(night: &NightCounts<'_>, runs: usize) -> Markup {
     let colour = match night {
         NightCounts { failed: 1.., .. } => "invalid",
         NightCounts { passed: 1.., .. } => "valid",
@@ -97,7 +103,7 @@ fn strip_cell(night: &NightCounts<'_>) -> Markup {
     let month_and_day = night.day().get("YYYY-".len()..).unwrap_or_default();
     html! {
         span class=(colour) title=(printable(&night.label())) {
-            (night.failed) "/" (night.runs) small { (printable(month_and_day)) }
+            (night.failed) "/" (runs) small { (printable(month_and_day)) }
         }
     }
 }
@@ -159,7 +165,7 @@ fn all_runs(summary: &NightSummary<'_>) -> Markup {
                 // A command is for pasting, so it is neither shortened nor given direction marks.
                 td { code { (escaped(&combination.command)) } }
                 td { (combination.runs.iter().filter(|run| run.verdict == Verdict::Valid).count()) }
-                td { (seeds(&combination.runs)) }
+                td { (seeds(summary.journal, &combination.runs)) }
             }
         }
     };
@@ -167,27 +173,29 @@ fn all_runs(summary: &NightSummary<'_>) -> Markup {
 }
 
 /// Renders the run count as a `<details>` element that expands to a link for each run.
-fn seeds(runs: &[&RunRecord]) -> Markup {
+fn seeds(journal: &NightJournal, runs: &[&RunRecord]) -> Markup {
     let label = |run: &RunRecord| match run.verdict {
         Verdict::Valid => run.seed.to_string(),
         verdict => format!("{}{}", sign(verdict), run.seed),
     };
     html! {
-        details {
+        details open[journal.is_series] {
             summary { (count(runs.len() as u64, "run")) }
-            @for run in runs { (link(run, &label(run))) " " }
+            @for run in runs { (link(journal, run, &label(run))) " " }
         }
     }
 }
 
-fn link(run: &RunRecord, text: &str) -> Markup {
+fn link(journal: &NightJournal, run: &RunRecord, text: &str) -> Markup {
     // A run that ended with an error may have no report.
     let file = if run.verdict == Verdict::Error { "" } else { "report.html" };
+    let steered =
+        run.faults.as_ref().map(|faults| printable(&format!("steered to --faults {faults}")));
     html! {
         @if run.folder.is_empty() {
             (printable(text))
         } @else {
-            a href={ (RUNS) "/" (printable(&run.folder)) "/" (file) } { (printable(text)) }
+            a href={ (printable(&journal.relative_folder(run))) "/" (file) } title=[steered] { (printable(text)) }
         }
     }
 }

@@ -100,6 +100,8 @@ pub(crate) struct NightJournal {
     pub(crate) spent: Duration,
     pub(crate) gaps: BTreeSet<String>,
     pub(crate) has_ended: bool,
+    /// Whether these are the runs of a series. Their folders lie directly in `folder`, and the journal is never written.
+    pub(super) is_series: bool,
 }
 
 impl NightJournal {
@@ -111,6 +113,7 @@ impl NightJournal {
             spent: Duration::ZERO,
             gaps: BTreeSet::new(),
             has_ended: false,
+            is_series: false,
         }
     }
 
@@ -120,7 +123,17 @@ impl NightJournal {
     }
 
     pub(super) fn run_folder(&self, run: &RunRecord) -> RunFolder {
-        RunFolder::at(&self.folder.join(RUNS).join(&run.folder))
+        RunFolder::at(&self.folder.join(self.relative_folder(run)))
+    }
+
+    /// Returns the path from the page to the folder of a run.
+    pub(super) fn relative_folder(&self, run: &RunRecord) -> String {
+        if self.is_series { run.folder.clone() } else { format!("{RUNS}/{}", run.folder) }
+    }
+
+    /// Returns whether advice about `[[known]]` is sound. A series has no plan, and a shard lacks the other shards' runs.
+    pub(super) fn can_advise(&self) -> bool {
+        !self.is_series && self.header.shard == Shard::SINGLE
     }
 
     /// Adds the causes that have been measured in the runs of this night to `all`. Of equal causes, the latest is kept.

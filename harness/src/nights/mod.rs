@@ -3,9 +3,10 @@
 //! `plan_file` reads a plan, and `plan` distributes its runs across the shards. `execution` executes the runs of one shard
 //! and appends a `record` of each to a `journal`, from which a killed night resumes. `merge` joins the journals of
 //! several shards. `summary` is computed from journals alone: `groups` collects the runs of each failure, `counts` and
-//! `known` say how often it occurred and whether the plan lists it, `rows` gives it a status, and `classes` says which
-//! faults were tested. `html` and `formats` render the summary. `released` keeps the ids of earlier releases working.
-//! `hunt` is a night that looks for the seeded bugs.
+//! `known` say how often it occurred and whether the plan lists it, `shared` what its runs have in common, `rows` gives
+//! it a status, and `classes` says which faults were tested. `html` and `formats` render the summary. `released` keeps
+//! the ids of earlier releases working. `hunt` is a night that looks for the seeded bugs, and `series` summarizes the
+//! runs of `--count` as a night of one command.
 //!
 //! Nothing here talks to another machine: a CI service starts the shards and collects their folders.
 
@@ -25,6 +26,8 @@ pub(crate) mod plan_file;
 pub(crate) mod record;
 mod released;
 mod rows;
+pub(crate) mod series;
+mod shared;
 mod summary;
 
 #[cfg(test)]

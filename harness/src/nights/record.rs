@@ -3,10 +3,11 @@
 use super::plan::{RunId, system};
 use super::released::{FailureFields, RunFields};
 use crate::batch::RunCommand;
+use faults::Receipt;
 use reader::output::exhibits::plain_lines;
 use reader::verdicts::ClassTests;
 use reader::verdicts::failures::{DistinctFailure, FailureKind, Reach, failures};
-use reader::verdicts::judging::read_plan;
+use reader::verdicts::judging::{read_cluster_events, read_plan};
 use reader::verdicts::{Check, CheckName, Verdict, VerdictDocument, Violation, explanation};
 use records::RunFolder;
 use records::values::text::label;
@@ -27,6 +28,9 @@ pub(crate) struct RecordedFailure {
     /// The promise that was broken. Empty if the failure is not proven.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(super) promise: String,
+    /// The classes of the failure's suspects, which are the likeliest faults in or before its window.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) suspect_classes: BTreeSet<String>,
     #[serde(flatten)]
     pub(super) released: FailureFields,
 }
@@ -97,7 +101,12 @@ impl RunRecord {
         runs: &Path,
     ) -> Self {
         let folder = RunFolder::open(&runs.join(&document.run)).ok();
-        // The folder is needed only to describe a violation.
+        let found = failures(document);
+        let receipts = match &folder {
+            Some(folder) if !found.is_empty() => read_cluster_events(folder).0,
+            _ => Vec::new(),
+        };
+        // The plan is needed only to describe a violation.
         let failed_folder = if document.verdict == Verdict::Invalid { folder } else { None };
         let plan = failed_folder.as_ref().and_then(|folder| read_plan(folder).ok());
         let recovery = document.checks.iter().find(|check| check.is(CheckName::Recovery));
@@ -105,7 +114,6 @@ impl RunRecord {
             document.coverage.faults.iter().filter(|(_, class)| class.effective > 0),
         );
         let workload = plan.as_ref().map_or("", |plan| &plan.workload);
-        let found = failures(document);
         let is_undecided =
             |check: &&Check| matches!(check.verdict, Verdict::Unknown | Verdict::Error);
         let undecided = Vec::from_iter(document.checks.iter().filter(is_undecided));
@@ -117,7 +125,7 @@ impl RunRecord {
             verdict: document.verdict,
             headline: explanation::headline(document),
             faults: None,
-            failures: recorded_failures(&found, document, workload),
+            failures: recorded_failures(&found, document, workload, &receipts),
             obstacle: obstacle(&found, document),
             reach: Some(Reach::of(document)),
             classes: document.class_tests(),
@@ -154,6 +162,7 @@ fn recorded_failures(
     found: &[DistinctFailure],
     document: &VerdictDocument,
     workload: &str,
+    receipts: &[Receipt],
 ) -> Vec<RecordedFailure> {
     let mut recorded = Vec::new();
     for failure in found {
@@ -162,10 +171,12 @@ fn recorded_failures(
         // The exhibits of a check show only its first failure.
         let exhibits = if of_check[0] == failure { std::slice::from_ref(check) } else { &[] };
         let headline = label(&failure.headline, LINE_LIMIT);
+        let suspects = receipts.iter().filter(|receipt| failure.suspects.contains(&receipt.id));
         recorded.push(RecordedFailure {
             failure: DistinctFailure { headline, ..failure.clone() },
             proof: short_proof(failure.violation_in(document), exhibits),
             promise: broken_promise(failure, check, workload),
+            suspect_classes: suspects.map(|receipt| receipt.fault.clone()).collect(),
             released: FailureFields::new(failure, &of_check, check, workload),
         });
     }
@@ -184,6 +195,7 @@ fn obstacle(found: &[DistinctFailure], document: &VerdictDocument) -> Option<Rec
     Some(RecordedFailure {
         proof: short_proof(check.violations.first(), std::slice::from_ref(check)),
         promise: String::new(),
+        suspect_classes: BTreeSet::new(),
         released: FailureFields::new(&failure, &[], check, ""),
         failure,
     })

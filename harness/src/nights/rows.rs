@@ -9,10 +9,12 @@ use super::journal::{EARLIER_NIGHTS, Measurement, NightJournal};
 use super::known::Listing;
 use super::record::RunRecord;
 use super::released::RowFields;
+use super::shared;
 use crate::batch::{FailureRate, undecided_note};
 use reader::output::terminal::status::count;
 use reader::verdicts::Verdict;
-use reader::verdicts::failures::Signature;
+use reader::verdicts::failures::{FailureKind, Signature};
+use records::values::text::printable;
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -57,7 +59,7 @@ pub(super) struct FailureRow<'a> {
     /// The runs, never empty. The first is the example.
     pub(super) runs: Vec<&'a RunRecord>,
     /// How many of the runs have only a missed write, which is counted under this failure.
-    undecided_runs: usize,
+    pub(super) undecided_runs: usize,
     pub(super) status: FailureStatus,
     /// The reason with which the plan lists the failure.
     pub(super) known: Option<&'a String>,
@@ -75,6 +77,9 @@ pub(super) struct FailureRow<'a> {
     pub(super) group: FailureGroup<'a>,
     #[serde(skip)]
     pub(super) listing: Listing<'a>,
+    /// The nights to which `nights` belong.
+    #[serde(skip)]
+    journals: Vec<&'a NightJournal>,
 }
 
 /// The nights from the appearance or return of a failure to its last occurrence, as indexes.
@@ -172,11 +177,15 @@ impl<'a> FailureRow<'a> {
             Some(_) if example.is_converted() => listing.ids[0].to_owned(),
             _ => group.id_in(&journals[tonight].header.plan),
         };
+        let title = match journals[tonight].is_series {
+            true => group.failure.title.clone(),
+            false => format!("{}: {}", group.subject, group.failure.title),
+        };
         Self {
             id,
             verdict: example.failure.verdict,
             system: &example.run.system,
-            title: format!("{}: {}", group.subject, group.failure.title),
+            title,
             signature: (!example.is_converted()).then(|| group.failure.signature.clone()),
             released: example.recorded.released.in_row(),
             cause,
@@ -194,11 +203,30 @@ impl<'a> FailureRow<'a> {
             episode,
             group,
             listing,
+            journals: journals.to_vec(),
         }
     }
 
     pub(super) fn occurs(&self) -> bool {
         self.status < FailureStatus::Gone
+    }
+
+    fn tonight(&self) -> &NightJournal {
+        self.journals[self.journals.len() - 1]
+    }
+
+    /// Returns the counts of each night, with the number of all its runs. Every rate that is shown has that denominator.
+    pub(super) fn rates(&self) -> impl Iterator<Item = (&NightCounts<'a>, usize)> {
+        self.nights.iter().zip(self.journals.iter().map(|night| night.runs.len()))
+    }
+
+    /// Returns the entry of a plan that would accept the failure, unless the plan has one.
+    pub(super) fn entry_to_paste(&self) -> Option<String> {
+        let is_unlisted = self.occurs() && self.verdict == Verdict::Invalid && self.known.is_none();
+        // A string of JSON is a string of TOML too.
+        let id = serde_json::Value::from(printable(&self.id));
+        (is_unlisted && self.signature.is_some() && self.tonight().can_advise())
+            .then(|| format!("[[known]]\nid = {id}\nreason = \"why it may stay for now\"\n"))
     }
 
     fn has_just_gone(&self) -> bool {
@@ -216,6 +244,7 @@ impl<'a> FailureRow<'a> {
         match (self.verdict, self.status) {
             (Verdict::Unknown, _) => ("UNKNOWN", Verdict::Unknown),
             (Verdict::Error, _) => ("ERROR", Verdict::Error),
+            _ if self.tonight().is_series => ("INVALID", Verdict::Invalid),
             (_, FailureStatus::New) => ("NEW", Verdict::Invalid),
             (_, FailureStatus::Back) => ("BACK", Verdict::Invalid),
             (_, FailureStatus::Old) => ("OLD", Verdict::Invalid),
@@ -228,6 +257,12 @@ impl<'a> FailureRow<'a> {
     /// Returns the labelled sentences that every format shows.
     pub(super) fn notes(&self) -> Vec<(&'static str, String)> {
         let mut notes = vec![("Runs", self.frequency())];
+        if self.occurs() {
+            let is_failure = self.group.failure.signature.kind != FailureKind::Undecided;
+            let faults = if is_failure { shared::faults(&self.group) } else { None };
+            let seen = faults.into_iter().chain(shared::combination(&self.group));
+            notes.extend(seen.map(|text| ("Seen", text)));
+        }
         notes.extend(self.cause_note().map(|text| ("Cause", text)));
         if self.verdict != Verdict::Invalid {
             return notes;
@@ -235,12 +270,16 @@ impl<'a> FailureRow<'a> {
         if self.occurs() {
             notes
                 .extend(undecided_note(self.undecided_runs as u64).map(|text| ("Undecided", text)));
-            let good = self.last_good.map_or("unknown".to_owned(), |night| night.label());
-            notes
-                .push(("Since", format!("last good {good}, first bad {}", self.first_bad.label())));
+            if self.nights.len() > 1 {
+                let good = self.last_good.map_or("unknown".to_owned(), |night| night.label());
+                let bad = self.first_bad.label();
+                notes.push(("Since", format!("last good {good}, first bad {bad}")));
+            }
             notes.extend(self.episode.novelty.map(|text| ("Differs", text.to_owned())));
         }
+        let can_advise = self.tonight().can_advise();
         let advice = match self.status {
+            _ if !can_advise => "",
             FailureStatus::Gone => " · remove this `[[known]]` from the plan",
             FailureStatus::New | FailureStatus::Back | FailureStatus::Old => {
                 " · listed before its return; change the `reason` to accept it again"
@@ -248,7 +287,7 @@ impl<'a> FailureRow<'a> {
             _ => "",
         };
         notes.extend(self.known.map(|reason| ("Listed", format!("{reason}{advice}"))));
-        if self.status != FailureStatus::Gone {
+        if can_advise && self.status != FailureStatus::Gone {
             notes.extend(self.listing.advice.clone().map(|text| ("Plan", text)));
         }
         notes.extend(self.hidden_failure_warning().map(|text| ("Warning", text)));
@@ -279,32 +318,21 @@ impl<'a> FailureRow<'a> {
         Some(format!("{runs} may have missed another failure: {why}"))
     }
 
-    /// Says how many runs had the failure tonight or, if none did, how many had it earlier and how many have passed
-    /// since.
+    /// Says how many runs had the failure tonight or, if none did, how many have passed since it was last seen.
     fn frequency(&self) -> String {
-        let last = &self.nights[self.episode.last];
         if self.occurs() {
-            let earlier = count(self.earlier_nights as u64, "earlier night");
-            return format!("{} of {}; seen in {earlier}", last.failed, last.runs);
-        }
-        let FailureRate { failures, runs } = self.episode.rate(&self.nights);
-        let since = &self.nights[self.episode.last + 1..];
-        let until = last.label();
-        let mut text =
-            format!("{failures} of {runs} failed until {until}; {} passed since", passed(since));
-        if self.episode.gone.is_some() {
+            let mut text = format!("{} of {}", self.runs.len(), self.tonight().runs.len());
+            if self.earlier_nights > 0 {
+                text +=
+                    &format!("; seen in {}", count(self.earlier_nights as u64, "earlier night"));
+            }
             return text;
         }
-        text += ", too few to call it gone";
-        let unlike: usize = since.iter().map(|night| night.unlike).sum();
-        let untested: usize = since.iter().map(|night| night.runs - night.passed).sum();
-        for (runs, why) in [(unlike, "had other flags or faults"), (untested, "may have missed it")]
-        {
-            if runs > 0 {
-                text += &format!("; {} {why}", count(runs as u64, "more run"));
-            }
-        }
-        text
+        let last = self.nights[self.episode.last].label();
+        let since = &self.nights[self.episode.last + 1..];
+        let passes = count(passed(since) as u64, "run");
+        let text = format!("last seen in {last}; since then, {passes} tested for it and passed");
+        if self.episode.gone.is_some() { text } else { text + ", which may be luck" }
     }
 }
 
@@ -343,7 +371,8 @@ pub(super) fn rows<'a>(
     let mut rows: Vec<_> = rows.filter(FailureRow::is_shown).collect();
     rows.sort_by_key(|row| {
         let check = &row.group.example().failure.check;
-        (Reverse(row.verdict), row.status, Reverse(row.group.failure.gravity), row.system, check)
+        let gravity = Reverse(row.group.failure.gravity);
+        (Reverse(row.verdict), row.status, gravity, row.system, Reverse(row.runs.len()), check)
     });
     rows
 }

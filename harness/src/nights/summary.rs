@@ -2,7 +2,7 @@
 
 use super::classes::{self, TestedClasses};
 use super::commit;
-use super::journal::{FORMAT, NightJournal, RUNS};
+use super::journal::{FORMAT, NightJournal};
 use super::plan::RunId;
 use super::record::RunRecord;
 use super::rows::{FailureRow, FailureStatus, rows};
@@ -13,7 +13,6 @@ use reader::verdicts::Verdict;
 use records::values::text::shell_path;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
 #[derive(Serialize)]
 pub(super) struct NightSummary<'a> {
@@ -41,7 +40,7 @@ pub(super) struct NightSummary<'a> {
     /// The ids that the plan lists, but that neither this nor an earlier night had.
     unseen_known: Vec<&'a String>,
     #[serde(skip)]
-    pub(super) folder: &'a Path,
+    pub(super) journal: &'a NightJournal,
     /// The earlier nights, the newest first.
     pub(super) earlier: Vec<NightTotals<'a>>,
     pub(super) combinations: Vec<CombinationRuns<'a>>,
@@ -155,7 +154,7 @@ impl<'a> NightSummary<'a> {
             gone,
             absent,
             unseen_known,
-            folder: &journal.folder,
+            journal,
             earlier: earlier.iter().map(NightTotals::new).collect(),
             combinations,
         }
@@ -176,7 +175,9 @@ impl<'a> NightSummary<'a> {
         let gaps = self.gaps.iter().map(|gap| ("Not tested", gap.clone()));
         let missed = self.missed_bugs.iter().map(|bug| ("Not found", bug.clone()));
         let nights = count(self.earlier.len() as u64 + 1, "night");
-        let unseen = self.unseen_known.iter().map(move |id| {
+        // The runs that did not take place might have had the failure.
+        let is_complete = self.journal.can_advise() && self.gaps.is_empty();
+        let unseen = self.unseen_known.iter().filter(move |_| is_complete).map(move |id| {
             ("Not seen", format!("the known failure {id}, in {nights}; check its id, or remove it"))
         });
         let warnings = self.warnings.iter().map(|text| ("Warning", text.clone()));
@@ -189,7 +190,7 @@ impl<'a> NightSummary<'a> {
         if !row.occurs() || example.folder.is_empty() {
             return Vec::new();
         }
-        let run = shell_path(&self.folder.join(RUNS).join(&example.folder).to_string_lossy());
+        let run = shell_path(&self.journal.run_folder(example).root().to_string_lossy());
         let occurrence = row.group.example();
         let failure = occurrence.failure;
         if example.obstacle.as_ref() == Some(occurrence.recorded) {
@@ -222,6 +223,7 @@ impl<'a> NightSummary<'a> {
             _ => format!("Only known failures were found ({})", violations.len()),
         };
         match self.verdict {
+            Verdict::Invalid if self.journal.is_series => failures,
             Verdict::Invalid => {
                 let mut text = format!("{failures}, {} new", with(FailureStatus::New));
                 for (status, word) in
@@ -234,8 +236,10 @@ impl<'a> NightSummary<'a> {
                 text
             }
             Verdict::Valid => finding,
-            Verdict::Unknown => finding + ", but not everything was tested",
-            Verdict::Error => "No run could be judged".to_owned(),
+            Verdict::Error if self.totals.error == self.totals.runs() => {
+                "No run could be judged".to_owned()
+            }
+            Verdict::Unknown | Verdict::Error => finding + ", but not everything was tested",
         }
     }
 
@@ -376,7 +380,7 @@ fn missed_bugs(journal: &NightJournal) -> Vec<String> {
 
 /// The headings of [`NightSummary::trend`].
 pub(super) const TREND_COLUMNS: [&str; 10] = [
-    "night (UTC)",
+    "start (UTC)",
     "commit",
     "runs",
     "invalid",

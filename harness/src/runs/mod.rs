@@ -1,14 +1,13 @@
 //! Executes the runs of one command line, and shows them in the terminal.
 //!
 //! `planning` makes the plan. `single` gives one run its folder and hands it to the engine or the emulator. `series`
-//! repeats that with further seeds, and counts the failures in a `tally`.
+//! repeats that with further seeds, and is summarized like a night.
 //! `retest` replays a failed run until it can say whether the failure is fixed.
 
 mod planning;
 mod retest;
 mod series;
 mod single;
-mod tally;
 
 pub(crate) use planning::first_plan;
 pub(crate) use retest::{PlaySettings, measure_rate, retest};

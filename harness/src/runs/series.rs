@@ -3,24 +3,26 @@
 //! Each run has its own folder and the next seed. The worst exit code wins, so a violation is never hidden by a later
 //! run. An interruption ends the series, even if it arrives between two runs. With `--until-failure`, the first run
 //! that is invalid or could not be judged ends the series too. After a failure, some runs leave out classes of faults
-//! ([`Steering`]), and the series ends with a table of its distinct failures.
+//! ([`Steering`]), and the series ends with the failures and the page of a night ([`SeriesJournal`]).
 
-use super::single::{announce, context, execute_one};
-use super::tally::FailureTally;
+use super::single::{announce, announce_settings, context, execute_one};
 use crate::args::RunArgs;
 use crate::batch::{Jobs, RunCommand, RunEnd, RunPool, SeriesTrials, Steering};
 use crate::engine::{RunResult, Signals};
 use crate::exact;
+use crate::nights::series::{SeriesCounts, SeriesJournal};
 use history::shell_word;
 use reader::output::terminal::style::Style;
 use reader::output::terminal::{self, Terminal, status, summary};
-use reader::verdicts::failures::{Gravity, failures};
-use reader::verdicts::{Verdict, VerdictDocument};
+use reader::verdicts::VerdictDocument;
+use reader::verdicts::failures::failures;
+use reader::verdicts::judging;
 use records::values::exit::{Exit, Failure};
 use records::values::seed::Seed;
 use records::{RunFolder, point_latest};
 use runner::plans::Plan;
 use serde::Serialize;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How soon a series passes a signal on to its child processes.
@@ -32,34 +34,33 @@ pub(crate) fn run_series(args: &RunArgs, first: &Plan, signals: &Signals) -> Res
     let original = args.replay.as_deref().map(RunFolder::open).transpose()?;
     let steering =
         if original.is_some() { Steering::default() } else { Steering::new(&args.request, first) };
+    // The page only shows the command, so arguments that a child process could not get are no error.
+    let command = RunCommand::of_series(std::env::args_os()).unwrap_or_default();
     let mut series = Series {
         args,
         first,
         signals,
         worst: Exit::Valid,
-        verdicts: Vec::new(),
+        screen: Arc::new(Terminal::for_series(args.output.quiet)),
         steering,
-        tally: FailureTally::default(),
+        has_steered: false,
+        journal: SeriesJournal::new(first.system().name(), &command, first.seed, &args.results),
         trials: SeriesTrials::new(original.as_ref()),
-        conclusion: None,
     };
+    announce(first, &series.screen);
+    series.screen.release_warnings(true);
     if args.jobs > 1 {
         series.run_in_parallel()?
     } else {
         series.run_in_turn()?
     }
-    let Series { worst, verdicts, tally, conclusion, .. } = series;
-    let worst = if signals.any() { worst.worse(Exit::Interrupted) } else { worst };
-    if args.output.json {
-        return Ok(worst);
+    let Series { mut worst, mut journal, .. } = series;
+    if signals.any() {
+        worst = worst.worse(Exit::Interrupted);
+        journal.interrupt(args.count);
     }
-    let mut text = summary::series_totals(&verdicts, args.count, &Style::stdout());
-    if args.replay.is_some() {
-        text.push_str(&summary::recurrence(&verdicts, &Style::stdout()));
-    }
-    text.push_str(&tally.table(&Style::stdout()));
-    text.extend(conclusion.map(|(_, text)| text));
-    Ok(terminal::print(&text, worst))
+    let text = journal.publish(&Style::stdout());
+    Ok(if args.output.json { worst } else { terminal::print(&text, worst) })
 }
 
 /// One run of a series.
@@ -72,12 +73,12 @@ struct SeriesRun {
     settings: Vec<String>,
 }
 
-/// A line of `--json`. Readers expect a verdict in every line, so the tally has no line of its own.
+/// A line of `--json`. Readers expect a verdict in every line, so the counts have no line of their own.
 #[derive(Serialize)]
 struct JsonLine<'a> {
     #[serde(flatten)]
     document: &'a VerdictDocument,
-    series: &'a FailureTally,
+    series: SeriesCounts,
 }
 
 /// A series in progress.
@@ -86,12 +87,11 @@ struct Series<'a> {
     first: &'a Plan,
     signals: &'a Signals,
     worst: Exit,
-    verdicts: Vec<Verdict>,
+    screen: Arc<Terminal>,
     steering: Steering,
-    tally: FailureTally,
+    has_steered: bool,
+    journal: SeriesJournal,
     trials: SeriesTrials,
-    /// What is printed at the end about the first run with the gravest failure.
-    conclusion: Option<(Gravity, String)>,
 }
 
 impl Series<'_> {
@@ -105,14 +105,13 @@ impl Series<'_> {
     }
 
     /// Counts a run, and returns whether it ends the series.
-    fn count(&mut self, verdict: Verdict, exit: Exit) -> bool {
+    fn count(&mut self, exit: Exit) -> bool {
         self.worst = self.worst.worse(exit);
-        self.verdicts.push(verdict);
         exit == Exit::Usage
             || self.args.until_failure && matches!(exit, Exit::Invalid | Exit::Error)
     }
 
-    /// Chooses the faults and settings of run `number`, and announces those that the command line does not have.
+    /// Chooses the faults and settings of run `number`, and announces the first run that is steered.
     fn steer(&mut self, number: u64) -> SeriesRun {
         let detour = self.steering.next_run();
         let others =
@@ -124,7 +123,8 @@ impl Series<'_> {
             Vec::from_iter(detour.faults.iter().map(|faults| format!("--faults {faults}")));
         words.extend((!settings.is_empty()).then(|| "--".to_owned()));
         words.extend(settings.iter().map(|word| shell_word(word)));
-        if !words.is_empty() {
+        if !words.is_empty() && (!self.has_steered || Terminal::is_verbose()) {
+            self.has_steered = true;
             let text = format!(
                 "run {} has `{}`, to find other failures",
                 self.label(number),
@@ -139,31 +139,31 @@ impl Series<'_> {
     fn add(&mut self, run: SeriesRun, document: &VerdictDocument, plan: &Plan, folder: &RunFolder) {
         let found = failures(document);
         self.steering.add(folder, &found);
-        self.tally.add(&folder.root().to_string_lossy(), &found, run.faults.is_some());
-        self.show_line(run.number, document, folder);
+        self.journal.add(run.number, self.seed(run.number), run.faults.clone(), document);
+        self.show_line(&run, document, folder);
+        // A warning may limit a pass. Beside a failure, it mostly tells of a consequence.
+        self.screen.release_warnings(found.is_empty());
         self.trials.add(plan, (run.faults, run.settings), folder, document);
-        let Some(gravest) = found.first() else { return };
-        let is_graver = self.conclusion.as_ref().is_none_or(|(shown, _)| gravest.gravity > *shown);
-        if is_graver && !self.args.output.json {
-            let style = Style::stdout();
-            let seed = Some(self.seed(run.number).to_string());
-            let context = summary::Context { seed, ..context(plan, folder) };
-            terminal::print(&summary::first_failure(document, &context, &style), Exit::Invalid);
-            let text = summary::series_conclusion(document, &context, &style);
-            self.conclusion = Some((gravest.gravity, text));
+        if !found.is_empty() && Terminal::is_verbose() && !self.args.output.json {
+            let proof = summary::first_failure(document, &context(plan, folder), &Style::stdout());
+            terminal::print(&proof, Exit::Invalid);
         }
     }
 
-    fn show_line(&self, number: u64, document: &VerdictDocument, folder: &RunFolder) {
+    fn show_line(&self, run: &SeriesRun, document: &VerdictDocument, folder: &RunFolder) {
         exact::show_comparison(folder, self.args.output.quiet);
         let line = if self.args.output.json {
-            serde_json::to_string(&JsonLine { document, series: &self.tally })
+            serde_json::to_string(&JsonLine { document, series: self.journal.counts() })
                 .map(|text| text + "\n")
                 .map_err(|error| Failure::environment(format!("cannot write the verdict: {error}")))
         } else {
-            let seed = self.seed(number).to_string();
+            let mut label = self.label(run.number);
+            if run.faults.is_some() || !run.settings.is_empty() {
+                label += " · steered";
+            }
+            let seed = self.seed(run.number).to_string();
             let place = folder.root().to_string_lossy();
-            Ok(summary::one_line(document, &self.label(number), &seed, &place, &Style::stdout()))
+            Ok(summary::one_line(document, &label, &seed, &place, &Style::stdout()))
         };
         // A violation counts even if its line cannot be printed.
         if let Err(failure) = line.and_then(|line| terminal::to_stdout(&line)) {
@@ -174,12 +174,15 @@ impl Series<'_> {
     fn run_in_turn(&mut self) -> Result<(), Failure> {
         for number in 0..self.args.count.unwrap_or(u64::MAX) {
             let is_last = match self.run_here(number) {
-                Ok(RunResult { verdict, exit }) => self.count(verdict.verdict, exit),
+                Ok(RunResult { exit, .. }) => self.count(exit),
                 // The first run had invalid arguments, so every run would fail.
                 Err(failure) if number == 0 && failure.exit == Exit::Usage => return Err(failure),
                 Err(failure) => {
+                    self.screen.release_warnings(true);
                     terminal::failure(&failure);
-                    self.count(Verdict::Error, failure.exit)
+                    let document = judging::error_document("", &failure);
+                    self.journal.add(number, self.seed(number), None, &document);
+                    self.count(failure.exit)
                 }
             };
             if is_last || self.signals.any() {
@@ -205,7 +208,13 @@ impl Series<'_> {
             request.arguments.splice(..0, run.settings.clone());
             Plan::resolve_for(&request, seed, first.subject.clone())?
         };
-        let (finished, folder) = execute_one(args, &plan, self.signals)?;
+        if Terminal::is_verbose() {
+            if number > 0 {
+                announce(&plan, &self.screen);
+            }
+            announce_settings(&plan, args.output.quiet);
+        }
+        let (finished, folder) = execute_one(args, &plan, &self.screen, self.signals)?;
         self.add(run, &finished.verdict, &plan, &folder);
         Ok(finished)
     }
@@ -215,7 +224,6 @@ impl Series<'_> {
         let args = self.args;
         let quiet = self.args.output.quiet;
         let command = child_command(self.args)?;
-        announce(self.first, &Terminal::new(quiet));
         let mut pool = RunPool::new(&args.results, self.signals)?;
         let mut jobs = Jobs::at_most(args.jobs.into());
         // The numbers of the runs that have not started yet.
@@ -263,11 +271,11 @@ impl Series<'_> {
         Ok(())
     }
 
-    /// Announces and starts run `number`. A replay takes its seed from the original run.
+    /// Starts run `number`. A replay takes its seed from the original run.
     fn start_child(&mut self, pool: &mut RunPool<SeriesRun>, number: u64, mut command: RunCommand) {
         let seed = self.seed(number);
         let text = format!("run {} with seed {seed}", self.label(number));
-        terminal::announce(self.args.output.quiet, "Starting", &text);
+        terminal::announce(self.args.output.quiet || !Terminal::is_verbose(), "Starting", &text);
         if self.args.replay.is_none() {
             command = command.with("seed", seed);
         }
@@ -290,7 +298,7 @@ impl Series<'_> {
         if matches!(exit, Exit::Usage | Exit::Error) {
             terminal::to_stderr(errors);
         }
-        self.count(document.verdict, *exit)
+        self.count(*exit)
     }
 }
 

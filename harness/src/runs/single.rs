@@ -22,7 +22,10 @@ const FURTHER_RUNS: u32 = 8;
 
 /// Executes the only run of a command, and prints its summary.
 pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Result<Exit, Failure> {
-    let (finished, folder) = execute_one(args, plan, signals)?;
+    let screen = Arc::new(Terminal::new(args.output.quiet));
+    announce(plan, &screen);
+    announce_settings(plan, args.output.quiet);
+    let (finished, folder) = execute_one(args, plan, &screen, signals)?;
     exact::show_comparison(&folder, args.output.quiet);
     let style = Style::stdout();
     let text = if args.output.json {
@@ -81,13 +84,9 @@ pub(super) fn context(plan: &Plan, folder: &RunFolder) -> summary::Context {
 pub(super) fn execute_one(
     args: &RunArgs,
     plan: &Plan,
+    screen: &Arc<Terminal>,
     signals: &Signals,
 ) -> Result<(RunResult, RunFolder), Failure> {
-    let screen = Arc::new(Terminal::new(args.output.quiet));
-    announce(plan, screen.as_ref());
-    if !plan.drawn_arguments.is_empty() {
-        terminal::announce(args.output.quiet, "Choosing", &plan.drawn_arguments.join(" "));
-    }
     let folder = create_folder(args, plan).inspect_err(|failure| {
         show_failed(args, &judging::error_document("", failure));
     })?;
@@ -108,9 +107,9 @@ pub(super) fn execute_one(
         work_limit: args.work_limit(),
         ..engine::Options::default()
     };
-    let sink: Arc<dyn Sink> = Arc::clone(&screen) as Arc<dyn Sink>;
+    let sink: Arc<dyn Sink> = Arc::clone(screen) as Arc<dyn Sink>;
     let ended = if args.exact.is_on {
-        let screen = exact::Screen::new(&screen, args.output.quiet);
+        let screen = exact::Screen::new(screen, args.output.quiet);
         exact::execute(&args.exact, plan, &folder, &screen, signals)
     } else {
         engine::execute_plan(plan, &folder, &options, sink, signals)
@@ -175,6 +174,13 @@ pub(super) fn announce(plan: &Plan, screen: &Terminal) {
         screen.emit(Duration::ZERO, Event::Warning(warning.clone()));
     }
     announce_omissions(plan, screen);
+}
+
+/// Shows the settings that the seed has drawn for the nodes.
+pub(super) fn announce_settings(plan: &Plan, is_quiet: bool) {
+    if !plan.drawn_arguments.is_empty() {
+        terminal::announce(is_quiet, "Choosing", &plan.drawn_arguments.join(" "));
+    }
 }
 
 /// Shows the operations that the system lacks, and then the omitted faults.

@@ -1,6 +1,6 @@
 //! The first page of the server: the nights, the shrunk runs and the runs of a folder.
 
-use crate::nights::{self, journal::NightJournal, journal::RUNS};
+use crate::nights::{self, journal::NightJournal, journal::RUNS, series};
 use maud::{Markup, PreEscaped, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reader::output::report::markup;
@@ -34,6 +34,9 @@ pub(super) fn page(name: &Path, results: &Path, runs: &[RunFolder], nights: &[Pa
         main {
             section id="runs" {
                 h1 { (printable(&title)) }
+                @if results.join(series::PAGE).is_file() {
+                    p { a href=(series::PAGE) { "The failures of the latest series" } }
+                }
                 (PreEscaped(include_str!("filter.html")))
                 @if !nights.is_empty() {
                     h2 { "Nights" }

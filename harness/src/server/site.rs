@@ -4,7 +4,7 @@
 //! Reports are rendered on request, so runs of older versions and runs without a report get the current page.
 
 use super::index;
-use crate::nights::{self, journal::NightJournal, journal::RUNS, journal::subfolders};
+use crate::nights::{self, journal::NightJournal, journal::RUNS, journal::subfolders, series};
 use hyper::StatusCode;
 use percent_encoding::percent_decode_str;
 use reader::output::report;
@@ -48,6 +48,12 @@ pub(super) fn get(given: &Path, path: &str) -> Reply {
     }
     let has_slash = path.ends_with('/');
     let path = results.join(percent_decode_str(path).decode_utf8_lossy().trim_start_matches('/'));
+    if path == results.join(series::PAGE)
+        && !path.is_symlink()
+        && let Ok(page) = fs::read_to_string(&path)
+    {
+        return Reply::html(page);
+    }
     // Without a slash at its end, the page of a folder would have broken links.
     if has_slash || !path.is_dir() {
         if let Some(reply) = of_run(&runs, &path) {

@@ -185,7 +185,7 @@ fn the_cluster_runs_from_a_system_file_and_its_failover_is_measured() {
          --min-time 3s --seed 1",
         env!("CARGO_BIN_EXE_harness")
     ));
-    assert!(left.stdout.contains("Passed linearizable"), "{left:?}");
+    assert!(left.stdout.contains("Passed checks: linearizable"), "{left:?}");
     let receipts = place.read("results/latest/faults.jsonl");
     assert!(receipts.contains("\"failover_ms\":"), "{receipts}");
 }

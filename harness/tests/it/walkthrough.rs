@@ -66,7 +66,7 @@ impl Step {
         let planning = "Planning kv on chain · 3 nodes";
         self.assert_shows(
             left,
-            &[planning, "Passed linearizable, no unexpected exit, recovery", " VALID kv"],
+            &[planning, "Passed checks: linearizable, crashes, recovery", " VALID kv"],
         );
     }
 }

@@ -15,6 +15,7 @@ use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signatur
 use reader::verdicts::{Check, Verdict, VerdictDocument};
 use records::RunFolder;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use symptom::Symptom;
 
 /// The released fields of a run in a journal.
@@ -125,6 +126,7 @@ impl RunRecord {
             failure,
             proof: proof.to_vec(),
             promise: symptom.promise.clone(),
+            suspect_classes: BTreeSet::new(),
             released: FailureFields { symptoms: vec![symptom.clone()] },
         }
     }

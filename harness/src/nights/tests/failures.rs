@@ -222,7 +222,7 @@ fn a_listed_failure_without_its_measured_faults_is_another_one() {
 fn a_pass_counts_only_with_at_least_the_rate_and_the_faults() {
     let earlier = [planned("rate = 60", OLD_ID, six_runs(&[STALE]))];
     let pass = || run(&[], "partition");
-    let unlike = "6 more runs had other flags or faults";
+    let unlike = "since then, 0 runs tested for it";
     for (flags, run, part) in [
         ("rate = 70", pass(), "GONE"),
         ("rate = 50", pass(), unlike),
@@ -232,6 +232,86 @@ fn a_pass_counts_only_with_at_least_the_rate_and_the_faults() {
         let text = text(&planned(flags, OLD_ID, vec![run; 6]), &earlier);
         assert!(text.contains(part), "{text}");
     }
+}
+
+#[test]
+fn a_failure_names_what_its_runs_share() {
+    let after = |suspects: &[&str], earlier: &[&str]| {
+        let mut run = run(&[STALE], "kill");
+        run.failures[0].suspect_classes = suspects.iter().map(|&class| class.to_owned()).collect();
+        run.failures[0].failure.faults_before =
+            earlier.iter().map(|&class| class.to_owned()).collect();
+        run
+    };
+    let all = ["flap", "kill", "pause"];
+    let mut simulated = after(&[], &[]);
+    simulated.failures[0].failure.check = "states".to_owned();
+    let undecided = recorded(vec![Check::new("power", Verdict::Unknown, "too short")]);
+    let others = [run(&[], "pause"), run(&[], "kill"), undecided];
+    for (runs, expected) in [
+        (
+            vec![after(&["kill", "flap"], &all), after(&["kill", "pause"], &all)],
+            "each time after kill; not in 1 run without kill",
+        ),
+        (
+            vec![after(&["flap"], &all), after(&["pause"], &all[1..])],
+            "each time after kill, pause; not in 1 run without kill, or in 1 run without pause",
+        ),
+        (
+            vec![after(&["flap"], &["flap"]), after(&["kill"], &["kill"])],
+            "after different faults; these runs share no class",
+        ),
+        (
+            vec![after(&["kill"], &all), after(&[], &[])],
+            "in 1 of these runs before any fault had an effect",
+        ),
+        (vec![after(&[], &[])], "before any fault had an effect"),
+        (vec![simulated], "on a copy of the files after a simulated power loss"),
+    ] {
+        let text = text(&night(1, [&runs[..], &others].concat()), &[]);
+        assert!(text.contains(&format!("- Seen: {expected}\n")), "{expected}: {text}");
+    }
+}
+
+#[test]
+fn a_rate_counts_all_runs_of_the_night() {
+    let mut runs = vec![run(&[], "pause"), run(&[], "pause"), run(&[STALE], "kill")];
+    runs[2].id.combination = 1;
+    let night = planned("faults = ['pause', 'kill']", "none", runs);
+    let text = text(&night, std::slice::from_ref(&night)).replace('\\', "");
+    let parts = ["Runs: 1 of 3;", "Nights: 1/3 1/3", "only with `harness run --faults=kill`"];
+    assert!(parts.iter().all(|part| text.contains(part)), "{text}");
+}
+
+#[test]
+fn the_entry_in_the_summary_accepts_its_failure() {
+    let plan = "[[runs]]\nworkload = ['kv', 'register']\n";
+    let mut night = night(1, six_runs(&[STALE]));
+    night.header.plan = parse("plan", plan).unwrap();
+    let markdown = text(&night, &[]);
+    let entry = markdown.split("```").find_map(|block| block.strip_prefix("toml")).unwrap();
+    night.header.plan = parse("plan", &format!("{plan}{entry}")).unwrap();
+    assert!(judged(&night, &[]).ends_with("known"));
+    assert!(!text(&night, &[]).contains("```toml"));
+}
+
+#[test]
+fn only_a_whole_night_gives_advice_about_listed_failures() {
+    let earlier = [planned("", &id(STALE), six_runs(&[STALE]))];
+    for (known, kinds, earlier, advice) in [
+        (id(STALE), &[][..], &[][..], "remove it"),
+        (id(STALE), &[], &earlier, "remove this"),
+        (OLD_ID.to_owned(), &[STALE], &[], "replace"),
+        (id(LOSS), &[STALE], &[], "To accept"),
+    ] {
+        let mut night = planned("", &known, six_runs(kinds));
+        assert!(text(&night, earlier).contains(advice), "{advice}");
+        night.header.shard = Shard { number: 1, count: 2 };
+        assert!(!text(&night, earlier).contains(advice), "{advice}");
+    }
+    let mut night = planned("", &id(STALE), six_runs(&[]));
+    night.gaps.insert("shard 2/2 is missing".to_owned());
+    assert!(!text(&night, &[]).contains("remove it"));
 }
 
 #[test]

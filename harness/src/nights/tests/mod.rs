@@ -1,6 +1,7 @@
 //! Tests plans, journals and pages with synthetic records. `tests/it/nightly.rs` starts real runs.
 
 mod failures;
+mod series;
 
 use super::journal::{FORMAT, JournalLine, JournalWriter, NightHeader, NightJournal};
 use super::plan::RunId;
@@ -95,10 +96,15 @@ fn six_nights_have_the_right_verdicts_words_and_commits() {
     let bug = vec![failed("lost", &["kill"]); 4];
     let other = vec![failed("stuck", &["kill"])];
     let nights = [
-        (&bug, Invalid, "<failure", ["NEW ID", "last good unknown, first bad c1"]),
+        (&bug, Invalid, "<failure", ["NEW ID", "Runs: 4 of 12\n"]),
         (&bug, Valid, "<skipped", ["KNOWN ID", "Listed: bug 7"]),
-        (&vec![], Valid, "<system-out", ["ABSENT ID", "12 passed since, too few"]),
-        (&vec![], Valid, "<system-out", ["GONE ID", "8 of 24 failed until c2"]),
+        (
+            &vec![],
+            Valid,
+            "<system-out",
+            ["ABSENT ID", "12 runs tested for it and passed, which may be luck"],
+        ),
+        (&vec![], Valid, "<system-out", ["GONE ID", "last seen in c2"]),
         (&other, Invalid, "<failure", ["GONE ID", "1 distinct failure, 1 new"]),
         (&bug, Invalid, "<failure", ["BACK ID", "last good c4 (2026-01-04), first bad c6"]),
         (&bug, Invalid, "<failure", ["BACK ID", "4/12 4/12 0/12 0/12 0/12 4/12 4/12"]),

@@ -16,6 +16,7 @@ mod output;
 #[doc(hidden)]
 pub mod program;
 pub mod progress;
+mod released;
 pub mod status;
 pub mod style;
 pub mod summary;
@@ -32,6 +33,7 @@ use records::values::characters::Lookalike;
 use records::values::exit::{Exit, Failure};
 use records::values::secrets::Secrets;
 use std::backtrace::Backtrace;
+use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::time::Duration;
 use style::Style;
@@ -55,6 +57,8 @@ pub struct Terminal {
     live: bool,
     quiet: bool,
     verbose: bool,
+    /// Whether the runs of a series share this terminal.
+    is_for_series: bool,
     state: Mutex<ScreenState>,
 }
 
@@ -66,6 +70,19 @@ struct ScreenState {
     last_progress: Option<Duration>,
     /// How many faults have been injected.
     faults: u64,
+    /// The lines that a series has printed, so that it repeats none.
+    printed: BTreeSet<String>,
+    /// The warnings that a series has neither printed nor dropped yet.
+    held_warnings: Vec<String>,
+}
+
+impl ScreenState {
+    /// Forgets the held warnings, and returns those to print.
+    fn release_warnings(&mut self, are_wanted: bool) -> Vec<String> {
+        let mut lines = std::mem::take(&mut self.held_warnings);
+        lines.retain(|line| are_wanted && self.printed.insert(line.clone()));
+        lines
+    }
 }
 
 /// The times that decide whether a progress event gets a line when the terminal cannot redraw.
@@ -98,7 +115,23 @@ impl Terminal {
     pub fn new(quiet: bool) -> Self {
         let style = Style::stderr();
         let live = std::io::stderr().is_terminal() && !style.dumb;
-        Self { style, live, quiet, verbose: log::is_verbose(), state: Mutex::default() }
+        let verbose = log::is_verbose();
+        Self { style, live, quiet, verbose, is_for_series: false, state: Mutex::default() }
+    }
+
+    /// Creates a terminal for all runs of a series. Without `--verbose`, it keeps no progress lines, repeats no line, and
+    /// holds back warnings.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_series(quiet: bool) -> Self {
+        Self { is_for_series: true, ..Self::new(quiet) }
+    }
+
+    /// Returns whether `--verbose` was given.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_verbose() -> bool {
+        log::is_verbose()
     }
 
     /// Returns the text for an event at time `at`, or `None` if it is not shown. Progress events are rate-limited.
@@ -127,6 +160,13 @@ impl Terminal {
         }
         let line = if self.verbose {
             status::line(event, at)?
+        } else if self.is_for_series {
+            let line = status::of_series(event, at)?;
+            if let Event::Warning(_) = event {
+                state.held_warnings.push(line);
+                return None;
+            }
+            state.printed.insert(line.clone()).then_some(line)?
         } else {
             status::brief(event, at, state.faults)?
         };
@@ -142,9 +182,19 @@ impl Terminal {
         }
     }
 
+    /// Prints the warnings that were held back if they `are_wanted`, and otherwise drops them.
+    #[doc(hidden)]
+    pub fn release_warnings(&self, are_wanted: bool) {
+        for line in self.state.lock().release_warnings(are_wanted) {
+            to_stderr(&(self.style.status(&line) + "\n"));
+        }
+    }
+
     /// Removes the live line, so that further output starts on an empty line.
     pub fn finish(&self) {
         let mut state = self.state.lock();
+        // The times of the next run start at zero.
+        state.last_progress = None;
         if std::mem::take(&mut state.drawn) {
             output::overwrite_line("");
         }

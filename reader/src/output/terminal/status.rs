@@ -3,6 +3,7 @@
 
 use crate::verdicts::checks::coverage::classes::{fits_system, machine_warning, omitted_by_reason};
 use history::NodeId;
+use records::LEFT_TO_OTHER_SEEDS;
 use records::event::{Event, Phase, WorkProgress};
 use records::plan::PlanRecord;
 use records::values::duration::short;
@@ -123,6 +124,21 @@ pub(super) fn brief(event: &Event, at: Duration, faults: u64) -> Option<String> 
         _ => return line(event, at),
     };
     Some(format!("{:>12} {text}", "Working"))
+}
+
+/// Like [`line`], but only for the events that concern a whole series.
+pub(super) fn of_series(event: &Event, at: Duration) -> Option<String> {
+    match event {
+        Event::Omitted { reason, .. } if reason.ends_with(LEFT_TO_OTHER_SEEDS) => None,
+        Event::Planned { .. }
+        | Event::SeededBug(_)
+        | Event::SharedNetwork(_)
+        | Event::NodeNames(_)
+        | Event::Omitted { .. }
+        | Event::Warning(_)
+        | Event::Stopping => line(event, at),
+        _ => None,
+    }
 }
 
 fn timed_line(word: &str, facts: &str, time: Duration) -> String {

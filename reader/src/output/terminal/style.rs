@@ -51,7 +51,9 @@ impl Style {
     }
 
     /// Returns a style that does not wrap lines in pipes and files, for output that is often searched with `grep`.
-    pub(super) fn unbroken_in_pipes(&self) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unbroken_in_pipes(&self) -> Self {
         Self { columns: self.columns.or(Some(usize::MAX)), ..*self }
     }
 

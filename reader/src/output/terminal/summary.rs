@@ -10,6 +10,7 @@ use super::{levels, log, wrap};
 use crate::output::drawing::LONGEST_RUN_NANOS;
 use crate::output::next_steps;
 use crate::verdicts::explanation::ShownChecks;
+use crate::verdicts::failures::{DistinctFailure, failures};
 use crate::verdicts::judging::model_flag;
 use crate::verdicts::{
     Check, CheckName, Reason, UnknownKey, Verdict, VerdictDocument, explanation, fact,
@@ -19,6 +20,10 @@ use records::values::exit::Failure;
 use records::values::text::shell_path;
 use records::values::text::{label, printable};
 use std::time::Duration;
+
+#[doc(hidden)]
+pub use super::released::series_conclusion;
+pub use super::released::{recurrence, series_totals};
 
 /// The maximum number of undecided keys to list. The rest are only counted.
 const MAX_UNDECIDED: usize = 3;
@@ -86,7 +91,7 @@ pub fn findings(document: &VerdictDocument, style: &Style) -> Vec<String> {
 /// Passed checks share one line, unless they have something to report. Undecided checks get a row each, and so do all
 /// checks if `is_verbose`. Skipped checks and warnings follow.
 fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<String> {
-    let shown = ShownChecks::new(&document.checks);
+    let mut shown = ShownChecks::new(&document.checks);
     let has_row = |check: &&Check| is_verbose || needs_row(check, &shown, document);
     let (with_row, without_row): (Vec<&Check>, Vec<&Check>) = shown.rows.iter().partition(has_row);
     let mut lines = vec!["────────────".to_owned()];
@@ -103,6 +108,10 @@ fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<St
         lines.extend(shown.rows.iter().flat_map(|check| left_out(check, style, is_verbose)));
     }
     lines.extend(shown.skipped.iter().map(|line| style.hanging("  ", &style.dim(line))));
+    // Advice on how to test more is only noise beside a violation.
+    if document.verdict == Verdict::Invalid && !is_verbose {
+        shown.drop_warnings_of_time();
+    }
     lines.extend(warnings(&shown, style));
     if is_verbose {
         lines.extend(document.checks.iter().flat_map(|check| levels::table(check, style)));
@@ -132,7 +141,7 @@ fn passed_lines(checks: &[&Check], document: &VerdictDocument, style: &Style) ->
     let mut lines = Vec::new();
     let names = Vec::from_iter(passed.clone().map(Check::title)).join(", ");
     if !names.is_empty() {
-        lines.push(style.labelled(&style.good("      Passed"), &names));
+        lines.push(style.labelled(&style.good("      Passed"), &format!("checks: {names}")));
     }
     for check in passed.filter(|check| check.is(CheckName::Coverage)) {
         lines.push(style.labelled("Tested", &printable(&check.message)));
@@ -205,7 +214,7 @@ pub fn joined(mut lines: Vec<String>, style: &Style) -> String {
     style.plain(&lines.join("\n")) + "\n"
 }
 
-/// Renders the counterexample and report path of the first failed run in a series.
+/// Renders the counterexample and the report path of a failed run, for a series with `--verbose`.
 #[doc(hidden)]
 pub fn first_failure(document: &VerdictDocument, context: &Context, style: &Style) -> String {
     let mut lines = counterexample::lines(document, true, style);
@@ -213,15 +222,7 @@ pub fn first_failure(document: &VerdictDocument, context: &Context, style: &Styl
     joined(lines, style)
 }
 
-/// Renders the conclusion of a failed series: the headline of the first failed run, and the next steps.
-#[doc(hidden)]
-pub fn series_conclusion(document: &VerdictDocument, context: &Context, style: &Style) -> String {
-    let mut lines = vec![style.labelled("Failure", &explanation::headline(document))];
-    lines.extend(next(document, context, style, log::is_verbose()));
-    joined(lines, style)
-}
-
-/// Returns the line of one run of a series: its number, its verdict and its folder.
+/// Returns the line of one run of a series: its number, its verdict, its faults, its failures and its folder.
 #[must_use]
 pub fn one_line(
     document: &VerdictDocument,
@@ -231,38 +232,24 @@ pub fn one_line(
     style: &Style,
 ) -> String {
     let word = style.verdict(document.verdict);
-    let operations = count(document.totals().total(), "operation");
-    let reason = match document.deciding_check() {
-        Some(check) if document.verdict != Verdict::Valid => {
-            format!(" · {}: {}", check.title(), printable(check.headline()))
-        }
-        _ => document.tested_classes().map(|text| format!(" · {text}")).unwrap_or_default(),
-    };
-    let line = format!("{of} · seed {seed} · {operations}{reason} · {}", style.path(place));
-    style.unbroken_in_pipes().labelled(&word, &line) + "\n"
-}
-
-/// Renders the last line of a series. `asked` is `None` if the series ran until a failure.
-#[must_use]
-pub fn series_totals(verdicts: &[Verdict], asked: Option<u64>, style: &Style) -> String {
-    let parts: Vec<String> = [Verdict::Valid, Verdict::Invalid, Verdict::Unknown, Verdict::Error]
-        .into_iter()
-        .map(|wanted| (wanted, verdicts.iter().filter(|verdict| **verdict == wanted).count()))
-        .filter(|(_, number)| *number > 0)
-        .map(|(wanted, number)| format!("{number} {wanted}"))
-        .collect();
-    let done = verdicts.len() as u64;
-    let of = asked.filter(|asked| *asked != done).map_or(String::new(), |all| format!(" of {all}"));
-    let runs = count(done, "run");
-    style.plain(&format!("────────────\n{:>12} {runs}{of}: {}\n", "Summary", parts.join(", ")))
-}
-
-/// Reports how many replays of a plan failed.
-#[must_use]
-pub fn recurrence(verdicts: &[Verdict], style: &Style) -> String {
-    let invalid = verdicts.iter().filter(|verdict| **verdict == Verdict::Invalid).count();
-    let runs = count(verdicts.len() as u64, "run");
-    style.plain(&format!("{:>12} {invalid} of {runs} invalid\n", "Recurrence"))
+    let mut parts = vec![of.to_owned(), format!("seed {seed}")];
+    match document.coverage.faults.values().map(|class| class.injected).sum() {
+        // An error may have left no record of the faults.
+        0 if document.verdict == Verdict::Error => {}
+        0 => parts.push("no fault was injected".to_owned()),
+        injected => parts.push(count(injected, "fault")),
+    }
+    let ids = Vec::from_iter(failures(document).iter().map(DistinctFailure::id));
+    if !ids.is_empty() {
+        parts.push(printable(&ids.join(", ")));
+    } else if document.verdict == Verdict::Valid {
+        parts.push(count(document.totals().total(), "operation"));
+        parts.extend(document.tested_classes());
+    } else if let Some(check) = document.deciding_check() {
+        parts.push(format!("{}: {}", check.title(), printable(check.headline())));
+    }
+    parts.push(style.path(place));
+    style.unbroken_in_pipes().labelled(&word, &parts.join(" · ")) + "\n"
 }
 
 /// Returns the verdict document as JSON, for programs.
@@ -394,7 +381,7 @@ fn level_that_holds(document: &VerdictDocument) -> Option<String> {
 }
 
 /// Returns the report and the next command.
-fn next(
+pub(super) fn next(
     document: &VerdictDocument,
     context: &Context,
     style: &Style,

@@ -388,3 +388,38 @@ fn a_check_that_passed_has_a_row_if_its_facts_limit_the_pass() {
         assert_eq!(text.contains("its message"), has_row, "{fact} {count}: {text}");
     }
 }
+
+#[test]
+fn a_series_keeps_no_progress_and_repeats_no_line() {
+    let terminal = Terminal { live: false, verbose: false, ..Terminal::for_series(false) };
+    let mut state = ScreenState::default();
+    let reason = records::LEFT_TO_OTHER_SEEDS.to_owned();
+    let left_to_others = Event::Omitted { fault: "flap".to_owned(), reason };
+    let mut words = Vec::new();
+    for event in [events(), vec![left_to_others], events()].concat() {
+        let line = terminal.show(&mut state, Duration::ZERO, &event).unwrap_or_default();
+        words.extend(line.split_whitespace().next().map(str::to_owned));
+    }
+    assert_eq!(words, ["Planning", "Seeding", "Naming", "Omitting", "Stopping"]);
+    assert_eq!(state.release_warnings(true), ["     Warning n3 did not answer for 4 s"]);
+    terminal.show(&mut state, Duration::ZERO, &Event::Warning("beside a failure".to_owned()));
+    assert!(state.release_warnings(false).is_empty() && state.release_warnings(true).is_empty());
+}
+
+#[test]
+fn only_a_violation_hides_the_advice_to_run_longer() {
+    for (verdict, is_verbose, is_shown) in [
+        (Verdict::Valid, false, true),
+        (Verdict::Invalid, false, false),
+        (Verdict::Invalid, true, true),
+    ] {
+        let mut coverage = Check::new("coverage", Verdict::Valid, "");
+        coverage.warn_of_time("no time to test starve".to_owned());
+        coverage.warnings.push("n1 was slow".to_owned());
+        let checks = vec![Check::new("crashes", verdict, "n1 exited"), coverage];
+        let document = VerdictDocument::of("run", checks);
+        let text = summary::render_with(&document, &context(), &Style::default(), is_verbose);
+        assert_eq!(text.contains("no time to test"), is_shown, "{text}");
+        assert!(text.contains("n1 was slow"), "{text}");
+    }
+}

@@ -159,7 +159,7 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
         return Err(warnings);
     }
     let data = match read {
-        0 => "their data was not judged, which takes one node and final reads that do not depend on the time".to_owned(),
+        0 => "their data was not judged".to_owned(),
         _ => format!("the data of {read} was read and is right"),
     };
     let message =

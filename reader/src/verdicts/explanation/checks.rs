@@ -41,6 +41,13 @@ impl ShownChecks {
         shown
     }
 
+    /// Drops the warnings that only ask for a longer run.
+    pub(crate) fn drop_warnings_of_time(&mut self) {
+        for check in &mut self.rows {
+            check.warnings = check.other_warnings().cloned().collect();
+        }
+    }
+
     /// Returns the warnings of all checks.
     pub(crate) fn all_warnings(&self) -> impl Iterator<Item = &String> {
         self.rows.iter().flat_map(|check| &check.warnings).chain(&self.warnings)
@@ -58,19 +65,11 @@ impl Check {
     }
 
     /// Returns the name that the terminal and the report show. Programs find the check by `name`.
-    ///
-    /// A check that passed is listed without its message, so its title says what held.
     pub(crate) fn title(&self) -> &str {
-        let has_passed = self.verdict == Verdict::Valid;
         match self.known_name() {
             _ if self.weaker_promise().is_some() => "consistency",
             Some(CheckName::Coverage) => "fault coverage",
-            Some(CheckName::Power) if has_passed => "enough successful operations",
             Some(CheckName::Power) => "enough answers",
-            Some(CheckName::Crashes) if has_passed => "no unexpected exit",
-            Some(CheckName::Replicas) if has_passed => "equal replicas",
-            Some(CheckName::Clients) if has_passed => "every answer understood",
-            Some(CheckName::States) if has_passed => "simulated crashes",
             _ => &self.name,
         }
     }

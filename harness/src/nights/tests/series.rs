@@ -1,0 +1,85 @@
+//! Summarizes series of synthetic runs.
+
+use super::*;
+use crate::nights::series::{SeriesJournal, screen};
+use reader::output::terminal::style::Style;
+use reader::verdicts::failures::DistinctFailure;
+use serde_json::json;
+
+/// Returns a run in the folder `name` with wrong answers of these kinds, after a kill.
+fn document(name: &str, kinds: &[&str]) -> VerdictDocument {
+    let verdict = if kinds.is_empty() { Verdict::Valid } else { Verdict::Invalid };
+    let mut check = Check::new("linearizable", verdict, "");
+    check.set_failures(kinds.iter().map(|&kind| DistinctFailure {
+        headline: format!("{kind} in {name}"),
+        faults_before: ["kill".to_owned()].into(),
+        ..DistinctFailure::of_answer_kind(kind.to_owned().into())
+    }));
+    VerdictDocument::of(name, vec![check, Check::new("coverage", Verdict::Valid, "")])
+}
+
+fn series(documents: &[VerdictDocument]) -> SeriesJournal {
+    let mut series =
+        SeriesJournal::new("store", &RunCommand::default(), Seed(1), Path::new("results"));
+    for (number, document) in (0..).zip(documents) {
+        series.add(number, Seed(number), None, document);
+    }
+    series
+}
+
+fn text(series: &SeriesJournal) -> String {
+    screen(&series.summary(), &Style::default()).join("\n")
+}
+
+#[test]
+fn the_gravest_failure_comes_first_and_an_example_proves_its_failure() {
+    let mut series = series(&[
+        document("a", &[]),
+        document("b", &["lost-write", "stale-read"]),
+        document("c", &["stale-read"]),
+    ]);
+    series.add(3, Seed(3), Some("kill".to_owned()), &document("d", &["missed-write"]));
+    let expected = "\
+────────────
+ 2 of 4 runs lost-write-2aaf48 · an acknowledged write is lost
+     Example lost-write in b
+        Seen each time after kill; not in 2 runs without kill
+   Undecided 1 of these runs only missed a write, which may be another failure
+      Shrink harness shrink results/b
+
+ 2 of 4 runs stale-read-d50ebf · a read returned a stale value
+     Example stale-read in c
+        Seen each time after kill; not in 1 run without kill
+      Shrink harness shrink results/c
+
+     INVALID 2 distinct failures · 4 runs · 1 valid · 3 invalid";
+    assert_eq!(text(&series), expected);
+
+    let counts = json!(series.counts());
+    assert_eq!((&counts["runs"], &counts["steered_runs"]), (&json!(4), &json!(1)));
+    let loss = json!({
+        "id": "lost-write-2aaf48", "title": "an acknowledged write is lost", "gravity": "data-loss",
+        "runs": 2, "undecided_runs": 1, "example": "results/b",
+    });
+    assert_eq!(counts["failures"][0], loss);
+
+    let page = html::page(&series.summary());
+    assert!(page.contains(r#"href="b/report.html""#) && !page.contains("[[known]]"), "{page}");
+}
+
+#[test]
+fn a_series_has_the_verdict_of_its_worst_run_and_no_pass_if_interrupted() {
+    let valid = document("a", &[]);
+    let error = VerdictDocument::of("", vec![Check::new("run", Verdict::Error, "no disk")]);
+    let mut interrupted = series(std::slice::from_ref(&valid));
+    interrupted.interrupt(Some(3));
+    for (series, verdict, counts) in [
+        (series(std::slice::from_ref(&valid)), Verdict::Valid, "found · 1 run · 1 valid"),
+        (series(&[valid, error]), Verdict::Error, "tested · 2 runs · 1 valid · 1 with an error"),
+        (interrupted, Verdict::Unknown, "tested · 1 run · 1 valid · 2 not run"),
+    ] {
+        assert_eq!(series.summary().verdict, verdict);
+        assert!(text(&series).ends_with(counts), "{}", text(&series));
+        assert_eq!(json!(series.counts())["failures"], json!([]));
+    }
+}
