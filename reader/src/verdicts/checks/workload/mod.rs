@@ -111,7 +111,9 @@ fn classify(
     proofs::improve(&mut check.violations, &mut advice, workload, facts, options, &recording);
     explain(check, &Recording { advice: &advice, ..recording });
     explanation::date_by_first_misses(check, &answers);
-    answers.iter().any(|answer| answer.is_loss() || answer.kind == AnswerKind::MissedWrite)
+    // A history file has no cluster to ask, so its misses are no sign of a loss.
+    let may_be_lost = |kind| kind == AnswerKind::MissedWrite && facts.nodes > 0;
+    answers.iter().any(|answer| answer.is_loss() || may_be_lost(answer.kind))
 }
 
 /// Judges a history, so that the way in which it was recorded neither causes nor hides a violation.
