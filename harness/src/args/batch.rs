@@ -128,7 +128,8 @@ pub struct HuntArgs {
 #[command(
     before_help = "Examples:\n  harness shrink results/latest --failure crash",
     after_help = "Writes shrunk.toml, shrunk.md and causes.json into the run folder.\n\
-        Exit codes: 0 the schedule failed in at least 9 of 10 runs, 2 it did not, 254 the run cannot be shrunk.",
+        Exit codes: 0 the schedule failed in at least 9 of 10 runs, 2 it did not, 254 the run cannot be shrunk.\n\
+        A failure on a crash state needs no schedule: only its rate is measured, and 0 means that it recurred.",
     help_template = text::TEMPLATE,
 )]
 pub struct ShrinkArgs {

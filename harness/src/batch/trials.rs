@@ -20,6 +20,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 const FILE: &str = "trials.jsonl";
 const FORMAT: u32 = 1;
@@ -32,14 +33,28 @@ pub(crate) struct TrialSetup {
     command: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     schedule: String,
+    /// The length of the work phase, if the setup has its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    seconds: Option<u64>,
 }
 
 impl TrialSetup {
     /// `schedule` is the text of the file that the command names.
     pub(crate) fn of(command: &RunCommand, schedule: &str) -> Self {
         let mut command = command.clone();
-        command.flags.retain(|flag, _| !["seed", "fail-fast", "schedule"].contains(&flag.as_str()));
-        Self { command: masked(&command.to_string()), schedule: masked(schedule) }
+        let others = ["seed", "fail-fast", "schedule", "time"];
+        command.flags.retain(|flag, _| !others.contains(&flag.as_str()));
+        Self { command: masked(&command.to_string()), schedule: masked(schedule), seconds: None }
+    }
+
+    pub(crate) fn lasting(self, time: Duration) -> Self {
+        Self { seconds: Some(time.as_secs()), ..self }
+    }
+
+    fn is_longer_than(&self, other: &Self) -> bool {
+        self.command == other.command
+            && self.schedule == other.schedule
+            && self.seconds > other.seconds
     }
 
     pub(crate) fn is_own_plan(&self) -> bool {
@@ -57,6 +72,9 @@ pub(crate) struct KeptTrial {
     pub(crate) version: String,
     /// The folder of the trial, relative to that of the failed run. It may have been deleted.
     pub(crate) run: PathBuf,
+    /// Whether the run was killed after one that started later had failed. Failing runs end sooner, so the rate counts it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_overtaken: bool,
     #[serde(flatten)]
     pub(crate) setup: TrialSetup,
 }
@@ -81,16 +99,28 @@ impl TrialLog {
         outcome: TrialOutcome,
     ) {
         let beside = Path::new("..").join(trial.name());
-        let trial = KeptTrial {
+        let run = trial.root().strip_prefix(failed.root()).unwrap_or(&beside).to_owned();
+        write(failed, &KeptTrial { outcome, run, ..self.untested(failure, setup) });
+    }
+
+    /// Notes a run that [was overtaken](KeptTrial::is_overtaken).
+    pub(crate) fn keep_overtaken(
+        &self,
+        failed: &RunFolder,
+        failure: &DistinctFailure,
+        setup: &TrialSetup,
+    ) {
+        write(failed, &KeptTrial { is_overtaken: true, ..self.untested(failure, setup) });
+    }
+
+    fn untested(&self, failure: &DistinctFailure, setup: &TrialSetup) -> KeptTrial {
+        KeptTrial {
             failure: failure.id(),
-            outcome,
+            outcome: TrialOutcome::Untested,
             version: self.version.clone(),
-            run: trial.root().strip_prefix(failed.root()).unwrap_or(&beside).to_owned(),
+            run: PathBuf::new(),
+            is_overtaken: false,
             setup: setup.clone(),
-        };
-        let path = failed.root().join(FILE);
-        if let Err(error) = append(&path, &trial) {
-            announce(false, "Warning", &format!("cannot write {}: {error}", path.display()));
         }
     }
 
@@ -103,6 +133,13 @@ impl TrialLog {
             names.extend(setups.filter_map(|setup| Some(trials.slowest(setup)?.name())));
         }
         names
+    }
+}
+
+fn write(failed: &RunFolder, trial: &KeptTrial) {
+    let path = failed.root().join(FILE);
+    if let Err(error) = append(&path, trial) {
+        announce(false, "Warning", &format!("cannot write {}: {error}", path.display()));
     }
 }
 
@@ -122,6 +159,10 @@ pub(crate) struct KeptTrials {
     failed: RunFolder,
     failure: DistinctFailure,
     trials: Vec<KeptTrial>,
+    /// How many trials played the run's own plan, on any version.
+    pub(crate) replay_count: usize,
+    /// Whether `shrink` has tried a schedule, on any version.
+    pub(crate) has_schedules: bool,
 }
 
 impl KeptTrials {
@@ -135,10 +176,18 @@ impl KeptTrials {
         let kept = read_json_lines::<KeptTrial>(&failed.root().join(FILE), "trials", FORMAT);
         trials.extend(kept.present().unwrap_or_default());
         trials.retain(|trial| failure.has_id(&trial.failure));
+        let replay_count = trials.iter().filter(|trial| trial.setup.is_own_plan()).count();
+        let has_schedules = replay_count < trials.len();
         let with_failure = trials.iter().filter(|trial| trial.outcome == TrialOutcome::Failed);
         let failing = BTreeSet::from_iter(with_failure.map(|trial| trial.version.clone()));
         trials.retain(|trial| failing.contains(&trial.version));
-        Self { failed: failed.clone(), failure: failure.clone(), trials }
+        Self {
+            failed: failed.clone(),
+            failure: failure.clone(),
+            trials,
+            replay_count,
+            has_schedules,
+        }
     }
 
     pub(crate) fn setups(&self) -> BTreeSet<&TrialSetup> {
@@ -149,8 +198,20 @@ impl KeptTrials {
         self.trials.iter().filter(|trial| trial.setup == *setup).collect()
     }
 
+    /// Returns whether the failure has shown on the version that `log` is for.
+    pub(crate) fn has_failed_on(&self, log: &TrialLog) -> bool {
+        self.trials.iter().any(|trial| trial.version == log.version)
+    }
+
+    /// A search keeps the setups that were lucky. So a longer run that passed counts too, because it was a shorter one first.
     pub(crate) fn rate(&self, setup: &TrialSetup) -> FailureRate {
-        FailureRate::of(self.with_setup(setup).iter().map(|trial| trial.outcome))
+        let mut rate = FailureRate::of(self.with_setup(setup).iter().map(|trial| trial.outcome));
+        let lowers_rate = |trial: &&KeptTrial| {
+            trial.is_overtaken && trial.setup == *setup
+                || trial.outcome == TrialOutcome::Passed && trial.setup.is_longer_than(setup)
+        };
+        rate.runs += self.trials.iter().filter(lowers_rate).count();
+        rate
     }
 
     /// Returns the rate on the last version that was tried with `setup`. A partial fix may have lowered it.
@@ -191,6 +252,8 @@ pub(crate) struct SeriesTrials {
     /// Made at the first failure, because hashing the files takes a moment.
     log: Option<TrialLog>,
     groups: BTreeMap<Steered, RunGroup>,
+    /// Whether `--time` ends the replays before the end of their plan.
+    is_cut_short: bool,
 }
 
 #[derive(Default)]
@@ -211,8 +274,8 @@ impl RunGroup {
 
 impl SeriesTrials {
     /// `original` is the run that the series replays.
-    pub(crate) fn new(original: Option<&RunFolder>) -> Self {
-        let mut trials = Self::default();
+    pub(crate) fn new(original: Option<&RunFolder>, is_cut_short: bool) -> Self {
+        let mut trials = Self { is_cut_short, ..Self::default() };
         if let Some(folder) = original {
             let group = trials.groups.entry(Steered::default()).or_default();
             group.seek(folder, &judging::read_failures(folder));
@@ -229,7 +292,9 @@ impl SeriesTrials {
         document: &VerdictDocument,
     ) {
         let group = self.groups.entry(steered).or_default();
-        group.runs.push((folder.clone(), Reach::of(document)));
+        let reach = Reach::of(document);
+        let reach = if self.is_cut_short { reach.cut_short() } else { reach };
+        group.runs.push((folder.clone(), reach));
         group.seek(folder, &failures(document));
         for (failed, sought, told) in &mut group.sought {
             let log = self.log.get_or_insert_with(|| TrialLog::new(plan));
@@ -278,6 +343,25 @@ mod tests {
         let kept = KeptTrials::read(&failed, &crash("sought"), Vec::new());
         assert_eq!(kept.rate(&setup(0, "kill")), FailureRate { failures: 2, runs: 3 });
         assert_eq!(kept.latest_rate(&setup(0, "kill")), FailureRate { failures: 0, runs: 1 });
+    }
+
+    #[test]
+    fn longer_passes_and_overtaken_runs_lower_the_rate_of_a_lucky_setup() {
+        let top = tempfile::tempdir().unwrap();
+        let failed = RunFolder::at(top.path());
+        let setup = |seconds| {
+            TrialSetup::of(&RunCommand::default().with("time", seconds), "kill")
+                .lasting(Duration::from_secs(seconds))
+        };
+        let log = TrialLog { version: String::new() };
+        for (seconds, outcome) in [(4, Failed), (4, Failed), (9, Failed), (9, Passed), (2, Passed)]
+        {
+            log.keep(&failed, &crash("sought"), &setup(seconds), &failed, outcome);
+        }
+        log.keep_overtaken(&failed, &crash("sought"), &setup(4));
+        let kept = KeptTrials::read(&failed, &crash("sought"), Vec::new());
+        assert_eq!(kept.rate(&setup(4)), FailureRate { failures: 2, runs: 4 });
+        assert_eq!(kept.rate(&setup(9)), FailureRate { failures: 1, runs: 2 });
     }
 
     #[test]

@@ -127,7 +127,9 @@ pub(crate) fn trials(folder: &RunFolder, sought: &SoughtFailure) -> Option<Vec<K
     let header = &own_night.header;
     let earlier =
         Vec::from_iter(own_night.earlier_nights(night_folder.parent()?).filter(|night| {
-            night.header.files == header.files && night.header.commit == header.commit
+            !header.files.is_empty()
+                && night.header.files == header.files
+                && night.header.commit == header.commit
         }));
     let mut trials = Vec::new();
     for night in earlier.iter().chain([&own_night]) {
@@ -141,13 +143,15 @@ pub(crate) fn trials(folder: &RunFolder, sought: &SoughtFailure) -> Option<Vec<K
                 None if sought.failure.among(&judging::read_failures(&run_folder)).is_some() => {
                     TrialOutcome::Failed
                 }
-                None => TrialOutcome::Passed,
+                None if run.has_passed(&sought.failure.check) => TrialOutcome::Passed,
+                None => TrialOutcome::Untested,
             };
             trials.push(KeptTrial {
                 failure: sought.failure.id(),
                 outcome,
                 version: header.files.clone(),
                 run: run_folder.root().to_owned(),
+                is_overtaken: false,
                 setup: TrialSetup::default(),
             });
         }

@@ -45,7 +45,7 @@ pub(crate) fn run_series(args: &RunArgs, first: &Plan, signals: &Signals) -> Res
         steering,
         has_steered: false,
         journal: SeriesJournal::new(first.system().name(), &command, first.seed, &args.results),
-        trials: SeriesTrials::new(original.as_ref()),
+        trials: SeriesTrials::new(original.as_ref(), args.work_limit().is_some()),
     };
     announce(first, &series.screen);
     series.screen.release_warnings(true);

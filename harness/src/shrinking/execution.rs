@@ -90,6 +90,8 @@ pub(super) struct RealTrials<'a> {
     run: &'a RunFolder,
     folder: PathBuf,
     wanted: &'a DistinctFailure,
+    /// All failures of the `run`.
+    beside: Vec<DistinctFailure>,
     args: &'a ShrinkArgs,
     jobs: Jobs,
     signals: Signals,
@@ -122,6 +124,7 @@ impl<'a> RealTrials<'a> {
             run,
             folder,
             wanted,
+            beside: judging::read_failures(run),
             args,
             jobs,
             signals,
@@ -163,11 +166,14 @@ impl<'a> RealTrials<'a> {
         self.args.budget.saturating_sub(self.start.elapsed() + reserve)
     }
 
-    /// Executes the runs of a race. Those still in progress at its end are killed, and not counted.
+    /// Executes the runs of a race. Those still in progress at its end are killed.
     fn execute(&mut self, trials: &mut [Trial], goal: Goal) -> Result<(), Failure> {
         let mut pool = RunPool::new(&self.folder, &self.signals)?;
         let mut running = vec![0; trials.len()];
         let mut last_start = vec![Instant::now(); trials.len()];
+        // The starts of the runs that have not ended, and the latest start of a failed run of each trial.
+        let mut unfinished = Vec::new();
+        let mut last_failed = vec![None; trials.len()];
         while !is_over(trials) && !self.time_left(goal).is_zero() {
             while pool.running() < self.jobs.limit()
                 && let Some(position) = next_trial(trials, &running)
@@ -179,7 +185,8 @@ impl<'a> RealTrials<'a> {
                 if !trial.is_refused {
                     running[position] += 1;
                     last_start[position] = Instant::now();
-                    self.start_run(&mut pool, trial, position);
+                    unfinished.push((position, last_start[position]));
+                    self.start_run(&mut pool, trial, position, last_start[position]);
                 }
             }
             self.jobs.adjust(pool.running(), self.args.output.quiet);
@@ -189,8 +196,11 @@ impl<'a> RealTrials<'a> {
             };
             if let Some((run, document)) = ended {
                 running[run.trial] -= 1;
+                unfinished.retain(|other| *other != (run.trial, run.began));
                 self.track_errors(&document)?;
-                self.count(&mut trials[run.trial], &run, document);
+                if self.count(&mut trials[run.trial], &run, document) == TrialOutcome::Failed {
+                    last_failed[run.trial] = last_failed[run.trial].max(Some(run.began));
+                }
                 self.show(&trials[run.trial]);
             } else if !contenders(trials).iter().enumerate().any(has_hope) {
                 pool = RunPool::new(&self.folder, &self.signals)?;
@@ -201,6 +211,12 @@ impl<'a> RealTrials<'a> {
                     }
                 }
                 running.fill(0);
+            }
+        }
+        for (position, began) in unfinished {
+            if last_failed[position] > Some(began) {
+                let setup = self.setup(&trials[position], position);
+                self.log.keep_overtaken(self.run, self.wanted, &setup);
             }
         }
         Ok(())
@@ -239,27 +255,42 @@ impl<'a> RealTrials<'a> {
         Ok(())
     }
 
-    fn start_run(&mut self, pool: &mut RunPool<StartedRun>, trial: &Trial, position: usize) {
+    fn start_run(
+        &mut self,
+        pool: &mut RunPool<StartedRun>,
+        trial: &Trial,
+        position: usize,
+        began: Instant,
+    ) {
         self.last_seed += 1;
         let command =
             trial.candidate.command(&self.schedule(position)).with("seed", self.last_seed);
         let fails_fast = command.flags.contains_key("fail-fast");
-        let run = StartedRun { trial: position, began: Instant::now(), fails_fast };
+        let run = StartedRun { trial: position, began, fails_fast };
         pool.add(run, command, trial.candidate.time);
     }
 
-    /// Adds the outcome of a run to its trial.
-    fn count(&mut self, trial: &mut Trial, run: &StartedRun, document: VerdictDocument) {
+    fn setup(&self, Trial { candidate, .. }: &Trial, position: usize) -> TrialSetup {
+        let command = candidate.command(&self.schedule(position));
+        TrialSetup::of(&command, &candidate.schedule_text()).lasting(candidate.time)
+    }
+
+    /// Adds the outcome of a run to its trial, and returns it.
+    fn count(
+        &mut self,
+        trial: &mut Trial,
+        run: &StartedRun,
+        document: VerdictDocument,
+    ) -> TrialOutcome {
         let found = failures(&document);
-        let seen = self.wanted.among(&found);
         let folder = RunFolder::at(&self.folder.join(&document.run));
         // The time of the original run says nothing about when this schedule fails.
         let faults_before = trial.candidate.classes();
         let expected = DistinctFailure { faults_before, time: None, ..self.wanted.clone() };
-        let outcome = SoughtFailure::new(expected, Vec::new()).outcome(&Reach::of(&document), None);
-        let command = trial.candidate.command(&self.schedule(run.trial));
-        let setup = TrialSetup::of(&command, &trial.candidate.schedule_text());
-        self.log.keep(self.run, self.wanted, &setup, &folder, outcome);
+        let sought = SoughtFailure::new(expected, self.beside.clone());
+        let outcome = sought.outcome(&Reach::of(&document), None);
+        let seen = self.wanted.among(&found).filter(|_| outcome == TrialOutcome::Failed);
+        self.log.keep(self.run, self.wanted, &self.setup(trial, run.trial), &folder, outcome);
         trial.has_halted |= found.iter().any(|other| other.halts_faults() && Some(other) != seen);
         let is_cut_short = run.fails_fast && !found.is_empty() && outcome == TrialOutcome::Untested;
         if let Some(seen) = seen {
@@ -290,6 +321,7 @@ impl<'a> RealTrials<'a> {
             trial.misses += 1;
             trial.passes += usize::from(outcome == TrialOutcome::Passed);
         }
+        outcome
     }
 
     /// Counts the consecutive runs that could not be judged, and fails at [`MAX_ERRORS`].

@@ -17,6 +17,9 @@ const MARGIN: Duration = Duration::from_secs(3);
 /// A crash state fails only some time after it was taken, when servers have started on it and on its controls.
 const CRASH_STATE_MARGIN: Duration = Duration::from_secs(8);
 
+/// The least `--count` that is advised for measuring a rare failure.
+const LEAST_COUNT: usize = 20;
+
 /// A run to replay, and what is known about one failure in such runs.
 pub(super) struct Baseline {
     /// The failed run itself, or a failed trial of `shrink`.
@@ -33,7 +36,7 @@ pub(super) struct Baseline {
 pub(super) struct Evidence<'a> {
     run: &'a RunFolder,
     sought: SoughtFailure,
-    trials: KeptTrials,
+    pub(super) trials: KeptTrials,
 }
 
 impl<'a> Evidence<'a> {
@@ -46,6 +49,23 @@ impl<'a> Evidence<'a> {
         let sought = SoughtFailure::new(failure.clone(), all.to_vec());
         let of_nights = crate::nights::trials(run, &sought).unwrap_or_default();
         Self { run, sought, trials: KeptTrials::read(run, failure, of_nights) }
+    }
+
+    /// Returns the command that measures the rate in a way that has not been tried. `is_alone` says that the run has no
+    /// other failure.
+    pub(super) fn measuring_command(&self, is_alone: bool) -> String {
+        let KeptTrials { replay_count, has_schedules, .. } = self.trials;
+        let failure = &self.sought.failure;
+        // For a crash state, `shrink` only replays the run.
+        let was_shrunk = has_schedules || failure.is_of_crash_state() && replay_count > 0;
+        let mut command = match was_shrunk {
+            true => format!("harness retest --count {}", LEAST_COUNT + 3 * replay_count),
+            false => "harness shrink".to_owned(),
+        };
+        if !is_alone {
+            command += &format!(" --failure {}", failure.id());
+        }
+        command
     }
 
     /// Returns the baseline that shows a fix in the least time. If none can, returns the one that failed most often.
@@ -156,5 +176,32 @@ impl Baseline {
         let plan = replay_plan(&args, root, needs_checkout)
             .map_err(|failure| Failure { exit: Exit::Unknown, ..failure })?;
         Ok((command, plan))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::batch::TrialLog;
+    use reader::verdicts::failures::{FailureKind, Gravity, Signature};
+    use reader::verdicts::trials::TrialOutcome;
+    use records::values::seed::Seed;
+
+    #[test]
+    fn the_remedy_has_not_been_tried() {
+        let top = tempfile::tempdir().unwrap();
+        let run = RunFolder::at(top.path());
+        let [tried, other] = ["tried", "other"].map(|error| {
+            DistinctFailure::new(Signature::new(FailureKind::Crash, error), Gravity::Crash, "")
+        });
+        let log =
+            TrialLog::new(&Plan::resolve(&runner::plans::Request::default(), Seed(1)).unwrap());
+        for setup in [TrialSetup::default(), TrialSetup::of(&RunCommand::default(), "kill")] {
+            log.keep(&run, &tried, &setup, &run, TrialOutcome::Passed);
+        }
+        let remedy =
+            |failure, is_alone| Evidence::read(&run, &[], failure).measuring_command(is_alone);
+        assert_eq!(remedy(&tried, true), "harness retest --count 23");
+        assert_eq!(remedy(&other, false), format!("harness shrink --failure {}", other.id()));
     }
 }

@@ -48,8 +48,10 @@ impl RunCounts {
         }
         let FailureRate { failures, runs } = self.latest;
         let latest_pass_chance = (runs - failures) as f64 / runs.max(1) as f64;
+        let is_lowered = self.latest.is_known() && failures < runs;
         (MIN_PASSES..=100_000).find(|passes| {
             latest_pass_chance.powf(*passes as f64) <= RISK
+                && (!is_lowered || self.latest.chance_of_passes(*passes) <= RISK)
                 && self.before.chance_of_passes(*passes) <= RISK
         })
     }
@@ -65,7 +67,9 @@ impl RunCounts {
             return false;
         }
         if self.failures > 0 {
-            let lacks_rate = self.before.failures + self.failures < FAILURES_FOR_RATE;
+            // This version needs a rate of its own, because a partial fix may have lowered it.
+            let lacks_rate =
+                !self.now().is_known() || self.before.failures + self.failures < FAILURES_FOR_RATE;
             return lacks_rate && runs + running < self.count.unwrap_or(MAX_RUNS);
         }
         let affordable = self.needed_passes().filter(|passes| *passes <= MAX_RUNS);
@@ -93,7 +97,7 @@ mod tests {
             (2, 2, "pass", (Exit::Valid, 13)),
             (5, 10, "pass", (Exit::Valid, 12)),
             (5, 10, "unknown pass", (Exit::Valid, 24)),
-            (5, 10, "pass unknown same", (Exit::Invalid, 3)),
+            (5, 10, "pass unknown same", (Exit::Invalid, 6)),
             (0, 0, "pass same", (Exit::Invalid, 8)),
             (1, 1, "pass", (Exit::Unknown, 6)),
             (2, 50, "pass", (Exit::Unknown, 6)),
@@ -122,6 +126,7 @@ mod tests {
             let before = FailureRate { failures: 10, runs: 10 } + latest;
             RunCounts { before, latest, ..RunCounts::default() }.needed_passes()
         };
-        assert_eq!([needed(1, 1), needed(1, 10), needed(0, 6)], [Some(6), Some(44), None]);
+        let passes = [needed(2, 2), needed(1, 10), needed(2, 10), needed(0, 6)];
+        assert_eq!(passes, [Some(6), Some(44), Some(86), None]);
     }
 }

@@ -53,21 +53,26 @@ pub(crate) fn retest(
     let described = Vec::from_iter(played.iter().map(Replays::describe)).join(" and ");
     announce(is_quiet, "Looking for", &format!("{}, with {described}", wanted.id()));
     let counts = played[0].counts();
-    // For a crash state, `shrink` only replays the run.
-    let was_shrunk =
-        folder.shrink_trials().exists() || wanted.is_of_crash_state() && counts.before.runs > 0;
+    let is_alone = all.len() == 1;
     if !counts.can_show_fix() {
-        let text = format!("FIXED is out of reach: {}", summary::remedy(counts, was_shrunk));
+        let remedy = summary::remedy(counts, &evidence.measuring_command(is_alone));
+        let text = format!("FIXED is out of reach: {remedy}");
         announce(is_quiet, "Warning", &text);
     }
     let stamp = stamp();
     let settings = PlaySettings { jobs: args.jobs, budget: Duration::MAX, is_quiet };
-    play(&mut played, &folder.retests().join(&stamp), &settings, &signals)?;
+    let log = TrialLog::new(&played[0].plan);
+    play(&mut played, &folder.retests().join(&stamp), &settings, &log, &signals)?;
+    let measuring = Evidence::read(folder, all, wanted).measuring_command(is_alone);
     let whole_text = played.last().map(Replays::describe).unwrap_or_default();
     let mut lists = played.into_iter().rev().map(|replays| replays.answers);
     let whole = lists.next().unwrap_or_default();
     let answers =
-        Answers { shrunk: lists.next().unwrap_or_default(), whole, whole_text, was_shrunk };
+        Answers { shrunk: lists.next().unwrap_or_default(), whole, whole_text, measuring };
+    if answers.exit() == Exit::Valid && evidence.trials.has_failed_on(&log) {
+        let text = "the tested files are the same as in failed runs; unless the fix lies elsewhere, the machine or luck explains the passes";
+        announce(is_quiet, "Warning", text);
+    }
     let runs = RunFolder::at(path).retests().join(stamp);
     let text = match args.json {
         true => summary::json(&answers, &runs),
@@ -88,7 +93,8 @@ pub(crate) fn measure_rate(
     let baseline = Evidence::read(folder, &all, wanted).whole();
     let mut played = [Replays::new(folder, &all, baseline, None, settings.is_quiet)?];
     announce(settings.is_quiet, "Replaying", &played[0].describe());
-    play(&mut played, &folder.retests().join(stamp()), settings, &signals)?;
+    let log = TrialLog::new(&played[0].plan);
+    play(&mut played, &folder.retests().join(stamp()), settings, &log, &signals)?;
     if signals.any() {
         let failure = Failure::usage("interrupted before the replays had ended");
         return Err(Failure { exit: Exit::Interrupted, ..failure });
@@ -114,10 +120,10 @@ fn play(
     played: &mut [Replays<'_>],
     results: &Path,
     settings: &PlaySettings,
+    log: &TrialLog,
     signals: &Signals,
 ) -> Result<(), Failure> {
     let start = Instant::now();
-    let log = TrialLog::new(&played[0].plan);
     let mut jobs = Jobs::for_repeats(settings.jobs, &played[0].plan);
     let mut pool = RunPool::new(results, signals)?;
     let mut ended = 0;
@@ -141,7 +147,7 @@ fn play(
         ended += 1;
         let run = RunFolder::at(&results.join(&document.run));
         let has_failure = !failures(&document).is_empty();
-        let outcome = match played[position].add(&command, &run, &document, &log) {
+        let outcome = match played[position].add(&command, &run, &document, log) {
             TrialOutcome::Failed => "failed",
             TrialOutcome::Passed if has_failure => "passed, apart from another failure",
             TrialOutcome::Passed => "passed",

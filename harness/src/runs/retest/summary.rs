@@ -10,9 +10,6 @@ use records::values::text::printable;
 use serde_json::json;
 use std::path::Path;
 
-/// The least `--count` that is advised for measuring a rare failure.
-const LEAST_COUNT: usize = 20;
-
 /// What the new runs say about one failure.
 pub(super) struct Answer {
     pub(super) sought: SoughtFailure,
@@ -63,8 +60,8 @@ pub(super) struct Answers {
     pub(super) whole: Vec<Answer>,
     /// How much of the whole plan was played.
     pub(super) whole_text: String,
-    /// Whether `shrink` has been tried on the run.
-    pub(super) was_shrunk: bool,
+    /// The command that measures the rate of the followed failure.
+    pub(super) measuring: String,
 }
 
 impl Answers {
@@ -125,13 +122,13 @@ pub(super) fn text(all: &Answers, folder: &Path, style: &Style) -> String {
     lines.extend(all.played().map(|played| style.labelled("Played", &played)));
     lines.push(style.labelled("Runs", &style.path(&folder.to_string_lossy())));
     lines.extend(
-        hint(&answers, all.was_shrunk).map(|hint| style.labelled("hint:", &printable(&hint))),
+        hint(&answers, &all.measuring).map(|hint| style.labelled("hint:", &printable(&hint))),
     );
     lines.join("\n") + "\n"
 }
 
 /// Says how to decide the first answer that is unknown.
-fn hint(answers: &[&Answer], was_shrunk: bool) -> Option<String> {
+fn hint(answers: &[&Answer], measuring: &str) -> Option<String> {
     let position = answers.iter().position(|answer| answer.counts.exit() == Exit::Unknown)?;
     let Answer { sought, counts, .. } = answers[position];
     if position > 0 {
@@ -141,19 +138,15 @@ fn hint(answers: &[&Answer], was_shrunk: bool) -> Option<String> {
         let hint = "another failure may hide this one; fix that first";
         return answers.iter().any(|other| other.counts.failures > 0).then(|| hint.to_owned());
     }
-    Some(remedy(counts, was_shrunk))
+    Some(remedy(counts, measuring))
 }
 
 /// Says why the `counts` cannot show a fix, and what has not been tried yet.
-pub(super) fn remedy(counts: &RunCounts, was_shrunk: bool) -> String {
+pub(super) fn remedy(counts: &RunCounts, measuring: &str) -> String {
     if let Some(runs) = counts.needed_passes() {
         return format!("at this rate, a fix takes {runs} passes (`--count {runs}`)");
     }
-    let command = match was_shrunk {
-        true => format!("`harness retest --count {}`", LEAST_COUNT + 3 * counts.before.runs),
-        false => "`harness shrink`".to_owned(),
-    };
-    format!("it is not known how often this fails; run {command} on the code without the fix")
+    format!("it is not known how often this fails; run `{measuring}` on the code without the fix")
 }
 
 /// Like [`text`], for programs.
@@ -192,13 +185,5 @@ mod tests {
         let exits = [answer(0, 1), answer(1, 1), answer(0, 0)]
             .map(|whole| Answers { shrunk: answer(0, 8), whole, ..Answers::default() }.exit());
         assert_eq!(exits, [Exit::Valid, Exit::Invalid, Exit::Unknown]);
-    }
-
-    #[test]
-    fn the_remedy_has_not_been_tried() {
-        let rate = FailureRate { failures: 1, runs: 30 };
-        let counts = RunCounts { before: rate, latest: rate, ..RunCounts::default() };
-        assert!(remedy(&counts, false).contains("`harness shrink`"));
-        assert!(remedy(&counts, true).contains("`harness retest --count 110`"));
     }
 }
