@@ -1,6 +1,7 @@
 //! What a run records of a crash, and what names it. These items are apart from `fatal_error`, which is released.
 
-use super::fatal_error::{FatalError, Source, find};
+use super::fatal_error::{FatalError, Source, find, is_rust_panic};
+use super::logged_error::{has_survived, until_next_record};
 use crate::released;
 use crate::values::exit_status::ExitStatus;
 
@@ -33,6 +34,7 @@ pub fn find_before(lines: &[String], signal: Option<i32>) -> Option<FatalError> 
 
 /// Returns the lines that a run records of a crash. They give the same error as all `lines`, also by the released rule.
 pub fn record<'a>(lines: &[&'a str]) -> Vec<&'a str> {
+    let lines = after_survived_panics(lines);
     let last_lines = lines.len().saturating_sub(CRASH_LINES)..lines.len();
     let report = find(lines).map_or(last_lines, |error| error.report);
     let released = released::crash::excerpt(lines);
@@ -44,4 +46,33 @@ pub fn record<'a>(lines: &[&'a str]) -> Vec<&'a str> {
             || released.iter().any(|kept| std::ptr::eq(*kept, **line))
     };
     lines.iter().enumerate().filter(is_kept).map(|(_, line)| *line).collect()
+}
+
+/// Leaves out the panics of Rust after which the process went on with its work. Each of them is a failure of its own.
+fn after_survived_panics<'a, 'b>(mut lines: &'a [&'b str]) -> &'a [&'b str] {
+    while let Some(panic) = lines.iter().position(|line| is_rust_panic(line)) {
+        let following = &lines[panic + 1..];
+        let next = following.iter().position(|line| is_rust_panic(line));
+        if !has_survived(&following[..next.unwrap_or(following.len())]) {
+            break;
+        }
+        lines = &lines[until_next_record(lines, panic).len()..];
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_survived_panic_does_not_name_a_later_one() {
+        for (records, expected) in [(2, "early"), (12, "fatal")] {
+            let mut lines = vec!["thread 'worker' panicked at src/a.rs:1:1:", "early"];
+            lines.extend(vec!["2026-01-01T10:00:00Z INFO served a request"; records]);
+            lines.extend(["thread 'main' panicked at src/b.rs:2:2:", "fatal"]);
+            let message = find(&record(&lines)).unwrap().message;
+            assert!(message.contains(expected), "{records}: {message}");
+        }
+    }
 }

@@ -239,8 +239,10 @@ fn traceback<'a>(lines: &[&'a str], first: usize) -> Option<Report<'a>> {
     frames.reverse();
     let statement = frames::own(&frames).first().map(|frame| lines[frame.line + 1]);
     let statement = statement.and_then(|line| line.strip_prefix("    ")).map(str::trim);
+    let has_own_words =
+        |statement: &str| statement.contains("raise ") || statement.starts_with("assert ");
     let is_foreign = frames.first().is_some_and(|frame| frame.origin == Origin::Library)
-        || statement.is_some_and(|statement| !statement.contains("raise "));
+        || statement.is_some_and(|statement| !has_own_words(statement));
     Some(Report {
         class: lines[last].split(": ").next().filter(|_| is_foreign),
         continuation: continuation(lines, last),

@@ -4,13 +4,14 @@
 use crate::engine::context::RunContext;
 use faults::packets::{CAPTURE_LIMIT_BYTES, PacketNetwork};
 use history::{Nanos, NodeId};
+use records::fatal_error::is_rust_panic;
 use records::logs::LogReader;
 use records::values::exit::Failure;
 use records::values::text::without_colours;
 use records::{ExitCause, Observed, write_text};
 use runner::deployment::launcher::FileKind;
 use runner::deployment::traffic::outside_advice;
-use runner::deployment::{Panic, ProtocolReport};
+use runner::deployment::{NodeExit, Panic, ProtocolReport};
 use runner::recording::network;
 use runner::recording::ring;
 use serde_json::json;
@@ -160,15 +161,21 @@ fn finish_capture(run: &RunContext<'_>, network: &PacketNetwork) {
 /// Records panics that did not end the process. If only one task of a node panics, the process continues, but this is
 /// still a crash.
 fn write_panics(run: &RunContext<'_>) {
-    let reported: BTreeSet<NodeId> = run
-        .deployment
-        .exits()
-        .into_iter()
-        .filter(|exit| exit.cause == ExitCause::Unexplained)
-        .map(|exit| exit.node)
-        .collect();
+    let mut exits = run.deployment.exits();
+    exits.retain(|exit| exit.cause == ExitCause::Unexplained);
+    // An exit stands for the reports of its node, except for the panics of Rust that came before its own.
+    let mut ended = BTreeSet::<NodeId>::new();
     let mut panics = run.deployment.panics();
-    panics.retain(|panic| !reported.contains(&panic.node));
+    panics.retain(|panic| {
+        let heading = panic.lines.first().map_or("", |line| line.trim());
+        let reports_it = |exit: &NodeExit| {
+            !is_rust_panic(heading) || exit.log.iter().any(|line| line.contains(heading))
+        };
+        if exits.iter().any(|exit| exit.node == panic.node && reports_it(exit)) {
+            ended.insert(panic.node);
+        }
+        !ended.contains(&panic.node)
+    });
     for of_node in panics.chunk_by(|a, b| a.node == b.node) {
         let node = of_node[0].node;
         let log = run.folder.logs().into_iter().find(|log| log.name == node.to_string());

@@ -12,6 +12,7 @@ use records::logs::crash::find_before;
 use records::logs::exit_kind::{ExitKind, ORDER_ADVICE, restart_advice};
 use records::plan::KindProfile;
 use records::recovery::Wait;
+use records::released;
 use records::values::exit_status::ExitStatus;
 use records::values::text::first_of;
 use records::{Crash, CrashKind, ExitCause, Observed, RecordedStatus};
@@ -55,6 +56,7 @@ const STORAGE_ERRORS: [&str; 14] = [
 pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     let Exits {
         failures,
+        unexplained,
         first_crashed,
         mut doubtful,
         permitted,
@@ -62,11 +64,11 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
         by_fault,
         restarts,
     } = Exits::new(facts);
-    let unexplained = Vec::from_iter(failures.iter().map(|failure| failure.headline.clone()));
+    let headlines = Vec::from_iter(failures.iter().map(|failure| failure.headline.clone()));
     doubtful.extend(left_down(facts));
     let was_any_ready =
         facts.observations.iter().any(|seen| matches!(seen.what, Observed::Ready { .. }));
-    let (verdict, message) = if let Some(message) = first_of(&unexplained) {
+    let (verdict, message) = if let Some(message) = first_of(&headlines) {
         (Verdict::Invalid, message)
     } else if let Some(first) = doubtful.first() {
         (Verdict::Unknown, first.clone())
@@ -96,6 +98,8 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
 struct Exits {
     /// A failure for each exit that nothing explains.
     failures: Vec<DistinctFailure>,
+    /// The same exits in the words of earlier releases, whose ids hash them.
+    unexplained: Vec<String>,
     /// The node of the first unexplained exit.
     first_crashed: Option<NodeId>,
     /// The exits that a fault or a busy machine may or may not explain.
@@ -155,12 +159,16 @@ impl Exits {
     }
 
     fn add_crash(&mut self, crash: Crash<'_>, facts: &Facts<'_>) {
-        let text = describe(crash);
+        let text = describe(crash, reason(crash));
         let is_late = matches!(crash.kind, CrashKind::NotReady | CrashKind::Loop(_));
         if is_late && is_excused(facts, crash.time) {
             self.doubtful.push(format!("{text}; but a machine of the run was starved"));
         } else {
             self.first_crashed.get_or_insert(crash.node);
+            let lines = Vec::from_iter(crash.log.iter().map(String::as_str));
+            let lines = released::crash::excerpt(&lines);
+            let last_line = lines.last().map(|line| (*line).to_owned());
+            self.unexplained.push(describe(crash, released::crash::message(&lines).or(last_line)));
             let failure = match crash.kind {
                 CrashKind::NotReady => DistinctFailure::not_ready(),
                 _ => DistinctFailure::of_crash(crash.log, crash.signal()).with_former_id_of(crash),
@@ -190,21 +198,22 @@ fn left_down(facts: &Facts<'_>) -> Option<String> {
 }
 
 /// Describes a crash. The ids of known failures hash these words, so they must not change.
-fn describe(crash: Crash<'_>) -> String {
+fn describe(crash: Crash<'_>, reason: Option<String>) -> String {
     let Crash { time, node, kind, log } = crash;
     let at = time.as_seconds();
     let ended = format!("{node} ended by itself at {at:.1} s");
+    let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
     match kind {
         CrashKind::NotReady => format!("{node} did not become ready after a restart, at {at:.1} s"),
         CrashKind::Loop(status) => {
             format!("{node} did not stay up: it ended again and again ({status}) until {at:.1} s")
         }
         _ if is_sanitizer_report(log) => {
-            with_reason(format!("{SANITIZER} in {node} at {at:.1} s"), crash)
+            format!("{SANITIZER} in {node} at {at:.1} s{reason}")
         }
-        CrashKind::Exit(status) => with_reason(format!("{ended} ({status})"), crash),
+        CrashKind::Exit(status) => format!("{ended} ({status}){reason}"),
         CrashKind::SurvivedPanic => {
-            with_reason(format!("{ended} (a panic that its process survived)"), crash)
+            format!("{ended} (a panic that its process survived){reason}")
         }
     }
 }
@@ -274,13 +283,12 @@ pub(crate) fn is_sanitizer_report(log: &[String]) -> bool {
     log.first().is_some_and(|line| records::logs::is_sanitizer_report(line))
 }
 
-fn with_reason(exit: String, crash: Crash<'_>) -> String {
+fn reason(crash: Crash<'_>) -> Option<String> {
     let error = find_before(crash.log, crash.signal()).map(|error| error.message);
     // The last line before a processor fault may be an error that the node has survived.
     let is_fault =
         crash.signal().is_some_and(|signal| ExitStatus::Signal(signal).is_processor_fault());
-    let reason = error.or_else(|| crash.log.last().filter(|_| !is_fault).cloned());
-    reason.map(|reason| format!("{exit}: {reason}")).unwrap_or(exit)
+    error.or_else(|| crash.log.last().filter(|_| !is_fault).cloned())
 }
 
 fn uncaught_error(log: &[String]) -> Option<String> {
