@@ -102,7 +102,7 @@ fn check_several(
     let style = Style::stdout();
     let mut endings = Vec::new();
     let mut worst = Exit::Valid;
-    for path in paths {
+    for path in paths.iter().filter(|path| !super::is_beside_runs(path)) {
         let name = path.display().to_string();
         let (ending, exit, text) = match judge(path, args, model) {
             Ok((CheckOutput { document, .. }, context)) => {

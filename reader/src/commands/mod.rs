@@ -71,6 +71,11 @@ pub fn guarded(
     std::panic::catch_unwind(program).unwrap_or(Ok(Exit::Error)).inspect_err(terminal::failure)
 }
 
+/// Returns whether `path` is one of the files beside the runs, which the glob `results/*` matches too.
+fn is_beside_runs(path: &Path) -> bool {
+    path.ends_with("series.html") || path.ends_with("moments.json")
+}
+
 /// Fails with advice if the typed command exists only in the whole program.
 fn refuse_absent_command() -> Result<(), Failure> {
     let mut words = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());

@@ -44,10 +44,9 @@ pub fn execute_with(
     // The glob `results/*` matches the newest run twice: by name and as `latest`.
     let mut seen = BTreeSet::new();
     let mut exit = Exit::Valid;
-    // It also matches the files beside the runs.
-    let is_beside_runs =
-        |path: &Path| path.ends_with("series.html") || path.ends_with("moments.json");
-    for path in args.paths.iter().filter(|path| args.paths.len() == 1 || !is_beside_runs(path)) {
+    for path in
+        args.paths.iter().filter(|path| args.paths.len() == 1 || !super::is_beside_runs(path))
+    {
         let is_new = seen.insert(fs::canonicalize(path).unwrap_or_else(|_| path.clone()));
         if is_new && let Err(failure) = export(path, args, model) {
             terminal::failure(&failure);
