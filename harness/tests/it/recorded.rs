@@ -110,7 +110,10 @@ fn a_counterexample_that_begins_later_tells_the_same_story() {
         let document: VerdictDocument = serde_json::from_str(&left.stdout).unwrap();
         let mut violation = document.violations().next().expect("it is invalid").clone();
         // Only the run folder records the faults; the counterexample file does not.
-        violation.explanation.as_mut().unwrap().circumstances.clear();
+        let explanation = violation.explanation.as_mut().unwrap();
+        explanation.circumstances.clear();
+        // Nor does it have the adds that the read has missed.
+        explanation.reasons.retain(|reason| !reason.starts_with("No later answer tells"));
         violation
     };
     let whole = violation(RUN);
