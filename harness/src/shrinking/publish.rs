@@ -35,7 +35,7 @@ pub(super) fn result(
     let size = confirmation.candidate.size();
     let others = match confirmation.cut_short {
         0 => String::new(),
-        runs => format!("; another failure ended {runs} more"),
+        runs => format!("; another failure ended {runs} of them"),
     };
     match confirmation.runs() {
         0 if schedule.exists() => Err(ending.failure(format!(
@@ -43,7 +43,10 @@ pub(super) fn result(
             schedule.display()
         ))),
         0 => Ok(format!("Not confirmed: no time was left for runs with {size}")),
-        runs => Ok(format!("Failed in {} of {runs} runs with {size}{others}", confirmation.hits)),
+        decided => {
+            let runs = decided + confirmation.cut_short;
+            Ok(format!("Failed in {} of {runs} runs with {size}{others}", confirmation.hits))
+        }
     }
 }
 
