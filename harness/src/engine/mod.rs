@@ -276,6 +276,7 @@ async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
         loss = host_loss => Err(loss),
         ended = run_until_stop(&mut run) => ended,
     };
+    let ended = ended.and_then(|ending| run.notes.failure().map_or(Ok(ending), Err));
     let ended = final_audit(&run, ended).await;
     run.enter(Phase::Stop);
     let is_complete = matches!(ended, Ok(EndReason::Complete));
@@ -372,12 +373,14 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
     }
     let interrupted = run.signals.reached(1);
     let stuck = run.nemesis_hooks.overdue();
+    let not_a_client = run.notes.not_a_client();
     tokio::select! {
         biased;
         () = interrupted => {
             run.emit(Event::Stopping);
             Ok(EndReason::Interrupted)
         }
+        failure = not_a_client => Err(failure),
         () = stuck => Ok(EndReason::Stuck),
         ended = conclude(run, &programs, drivers) => ended.map(|()| EndReason::Complete),
     }

@@ -61,6 +61,10 @@ pub trait ClientNotes: Send + Sync {
         None
     }
 
+    /// Ends the run with an error of the harness, because a built-in client cannot send a request or read an answer.
+    #[doc(hidden)]
+    fn give_up(&self, _cause: &str) {}
+
     /// Records that the client wrote `bytes` to its standard error.
     fn log_output(&self, bytes: &[u8]);
 }

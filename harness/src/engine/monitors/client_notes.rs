@@ -4,6 +4,7 @@
 //!
 //! If no process of the program ever answers an operation, the program is not a client, and the run says nothing
 //! about the system. As soon as that is certain, the run ends with the first finding ([`RunNotes::not_a_client`]).
+//! It also ends in that way if a built-in client gives up.
 
 use crate::engine::signals::first_failure;
 use parking_lot::Mutex;
@@ -89,9 +90,14 @@ impl RunNotes {
         }
     }
 
-    /// Completes when it is certain that the program is not a client.
+    /// Completes when it is certain that the program is not a client, or when a built-in client gives up.
     pub(in crate::engine) fn not_a_client(&self) -> impl Future<Output = Failure> + use<> {
         first_failure(self.not_a_client.subscribe())
+    }
+
+    /// Returns the failure with which [`Self::not_a_client`] has completed, if it has.
+    pub(in crate::engine) fn failure(&self) -> Option<Failure> {
+        self.not_a_client.borrow().clone()
     }
 
     /// Returns an error if there were findings and no client ever answered, in which case the run tested nothing.
@@ -178,6 +184,13 @@ impl ClientNotes for RunNotes {
         self.repeats.lock().clone()
     }
 
+    fn give_up(&self, cause: &str) {
+        if self.failure().is_none() {
+            let hint = "`harness help protocols` says what the built-in clients can do";
+            self.not_a_client.send_replace(Some(Failure::environment(cause).hint(hint)));
+        }
+    }
+
     fn said_ready(&self) {
         self.has_ready_line.store(true, Ordering::Relaxed);
     }
@@ -222,6 +235,17 @@ mod tests {
         let recorder = Recorder::start(file("history"), &Header::new("kv")).unwrap();
         let journal = Journal::start(Arc::new(recorder), file("cluster")).unwrap();
         RunNotes::new(Arc::new(journal), clients, folder.join("log"))
+    }
+
+    #[tokio::test]
+    async fn a_client_that_gives_up_ends_the_run_with_the_first_cause() {
+        let folder = tempfile::tempdir().unwrap();
+        let notes = notes(folder.path(), 3);
+        notes.answered();
+        notes.give_up("first");
+        notes.give_up("second");
+        let failure = notes.not_a_client().await;
+        assert_eq!((failure.exit, failure.message.as_str()), (Exit::Error, "first"));
     }
 
     fn finding(text: &str, is_late: bool) -> Finding {

@@ -1,8 +1,8 @@
 //! What the answer to an operation means. An answer that the file does not list leaves the outcome unknown.
 
 use super::super::super::file::client::ClientKey;
-use super::super::routing::{Reply, unknown};
-use super::condition::{self, Condition, HINT_KEY};
+use super::super::routing::{Reply, client_limit, unknown};
+use super::condition::{self, Condition, HINT_KEY, is_within};
 use super::response::Answer;
 use crate::recording::exchanges;
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -96,8 +96,11 @@ impl AnswerRules {
 
     /// Interprets the answer to the function `f`.
     pub(super) fn reply(&self, f: &str, answer: &Answer) -> Reply {
-        let is_write = CREATING.contains(&f) || WITHOUT_VALUE.contains(&f);
-        match self.meaning(answer) {
+        let meaning = self.meaning(answer);
+        if let Err(cause) = self.check_readable(f, meaning, answer) {
+            return Reply::Error(client_limit(cause));
+        }
+        match meaning {
             None if self.is_unreadable_success(answer) => {
                 Reply::Error(self.without_value(f, answer))
             }
@@ -111,7 +114,7 @@ impl AnswerRules {
             Some(Meaning::Mismatch) => Reply::Mismatch,
             Some(Meaning::Missing) if f == "cas" => Reply::Mismatch,
             Some(Meaning::Missing) => Reply::Missing,
-            Some(Meaning::Ok) if is_write && self.value.is_none() => Reply::Done(Value::Null),
+            Some(Meaning::Ok) if self.value_pointer(f).is_none() => Reply::Done(Value::Null),
             Some(Meaning::Ok) => self
                 .success(f, answer)
                 .unwrap_or_else(|| Reply::Error(self.without_value(f, answer))),
@@ -124,6 +127,40 @@ impl AnswerRules {
             return Reply::Mismatch;
         }
         self.reply("write", answer)
+    }
+
+    /// Returns where the answer to `f` has its value, if it has one.
+    fn value_pointer(&self, f: &str) -> Option<&str> {
+        let is_write = CREATING.contains(&f) || WITHOUT_VALUE.contains(&f);
+        self.value.as_deref().or((!is_write).then_some(""))
+    }
+
+    /// Checks that the client could read all of an answer that the result depends on.
+    fn check_readable(
+        &self,
+        f: &str,
+        meaning: Option<Meaning>,
+        answer: &Answer,
+    ) -> Result<(), String> {
+        let value = self.value_pointer(f).filter(|_| meaning == Some(Meaning::Ok));
+        let may_be_result =
+            |rule: &Rule| !rule.is_refusal() && rule.condition.holds(answer) != Some(false);
+        if let Some(why) = &answer.unreadable {
+            let is_undecided = meaning.is_none() && self.rules.iter().any(may_be_result);
+            if is_undecided || value.is_some() || answer.status == Answer::GRPC_OK {
+                return Err(why.clone());
+            }
+        }
+        match answer
+            .overwritten
+            .iter()
+            .find(|field| value.is_some_and(|value| is_within(field, value)))
+        {
+            Some(field) => Err(format!(
+                "several messages of the stream set `{field}`, but only lists can be joined; name another `value`, or write a client program"
+            )),
+            None => Ok(()),
+        }
     }
 
     /// Returns the node that a redirect names, as the server has written it.

@@ -141,7 +141,8 @@ fn http_status(key: &ClientKey) -> Result<u16, String> {
 fn grpc_status(key: &ClientKey) -> Result<u16, String> {
     let found = (0..).zip(GRPC_STATUSES).find(|(_, name)| key.value == *name);
     let why = format!("expected a status in quotes; there are {}", GRPC_STATUSES.join(", "));
-    found.map(|(status, _)| status).ok_or_else(|| key.wrong(&why))
+    let numbered = || Answer::grpc_status(key.value.as_u64()?);
+    found.map(|(status, _)| status).or_else(numbered).ok_or_else(|| key.wrong(&why))
 }
 
 /// Parses the keys `at`, `equals` and `equals_at` of a condition. Without `at`, the whole body is compared.
@@ -215,4 +216,9 @@ pub(super) fn place(
         text if text.parse::<HeaderName>().is_ok() => Ok(text.to_owned()),
         _ => Err(key.wrong(r#"expected a header or a JSON pointer, such as "ETag" or "/0/index""#)),
     }
+}
+
+/// Returns whether a JSON pointer leads to the value at `outer`, or to a part of it.
+pub(super) fn is_within(pointer: &str, outer: &str) -> bool {
+    pointer.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }

@@ -102,7 +102,7 @@ async fn ask_http(
         return Err(TOO_LONG.to_owned());
     }
     let body = body.map_err(|error| error.to_string())?.to_bytes();
-    Ok(Answer::new(&head, &body, is_head))
+    Answer::new(&head, &body, is_head)
 }
 
 pub(super) fn describe_request(request: &Request<String>, shown: &[HeaderName]) -> String {

@@ -20,7 +20,7 @@ use super::super::file::client::ClientKey;
 use super::super::file::workloads::{DEFAULT_WORKLOADS, missing_operation};
 use super::super::repeats::{NUMBER, RequestId};
 use super::open_writes::OpenWrites;
-use super::routing::{CLIENT_ID, Call, Reply, RoutingClient, Transport};
+use super::routing::{CLIENT_ID, Call, Reply, RoutingClient, Transport, client_limit};
 use super::{HostNames, Protocol, ProtocolSettings};
 use crate::systems::connector::{Connector, Preamble};
 use crate::systems::{ClientObservers, ClientProfile, ClientSettings, NoProbe, Probe};
@@ -320,9 +320,9 @@ impl Transport for Operations {
         {
             return api.send(connection, &self.connector, call).await;
         }
-        let not_sent = |code, why| Ok(Reply::Error(ClientError::definite(code, why)));
         let Some((template, rules)) = self.by_name.get(call.f) else {
-            return not_sent("unsupported", "the file does not describe it".to_owned());
+            let why = "the file does not describe it";
+            return Ok(Reply::Error(ClientError::definite("unsupported", why)));
         };
         let version = match &self.versions {
             Some(versions) if call.f == "cas" => match versions.expected_by(call) {
@@ -333,7 +333,7 @@ impl Transport for Operations {
         };
         let answer = match template.fill(call, &version) {
             Ok(request) => connection.ask(request, &self.shown).await?,
-            Err(why) => return not_sent("not-sent", why),
+            Err(why) => return Ok(Reply::Error(client_limit(why))),
         };
         let reply = rules.reply(call.f, &answer);
         if let (Some(versions), "read", Reply::Done(value)) = (&self.versions, call.f, &reply)

@@ -48,7 +48,9 @@ impl RoleQuery {
         }
         let term = table.get("term").map(|key| condition::place(key, message.as_ref()));
         let id = RequestId::of_new_client();
-        template.build(&|name| id.get(name)).map_err(|why| table.wrong(&why))?;
+        template
+            .build(&|name| id.get(name), None, Duration::ZERO)
+            .map_err(|why| table.wrong(&why))?;
         Ok(Self { template, roles, term: term.transpose()? })
     }
 
@@ -76,14 +78,14 @@ pub(super) struct RequestProbe {
 }
 
 impl RequestProbe {
-    async fn ask(&mut self) -> Result<NodeStatus, String> {
+    async fn ask(&mut self, limit: Duration) -> Result<NodeStatus, String> {
         let mut connection = match self.idle.take() {
             Some(connection) => connection,
             None => Connection::open(&self.connector, self.address).await?,
         };
         connection.reopen_if_closed(&self.connector).await?;
         let id = RequestId::of_new_client();
-        let request = self.query.template.build(&|name| id.get(name))?;
+        let request = self.query.template.build(&|name| id.get(name), None, limit)?;
         let answer = connection.ask(request, &[]).await?;
         self.idle = Some(connection);
         let lacks =
@@ -96,7 +98,7 @@ impl RequestProbe {
 impl Probe for RequestProbe {
     fn status<'a>(&'a mut self, limit: Duration) -> BoxFuture<'a, Result<NodeStatus, String>> {
         Box::pin(async move {
-            tokio::time::timeout(limit, self.ask()).await.map_err(|_| "no answer in time")?
+            tokio::time::timeout(limit, self.ask(limit)).await.map_err(|_| "no answer in time")?
         })
     }
 }

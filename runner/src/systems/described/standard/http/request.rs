@@ -19,6 +19,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use prost_reflect::{MessageDescriptor, MethodDescriptor};
 use serde_json::Value;
 use std::collections::HashMap;
+use std::time::Duration;
 use workloads::ExternalModel;
 
 /// The keys that give a body, each with its escaping and its content type.
@@ -279,7 +280,7 @@ impl RequestTemplate {
         for (name, value) in [
             (CONTENT_TYPE, "application/grpc"),
             (TE, "trailers"),
-            (HeaderName::from_static("grpc-accept-encoding"), "identity"),
+            (HeaderName::from_static("grpc-accept-encoding"), "identity,deflate,gzip"),
         ] {
             request.headers.insert(name, Template::constant(value.to_owned()));
         }
@@ -385,13 +386,16 @@ impl RequestTemplate {
             // A placeholder such as `{0}` is an item of a list.
             (_, value) => value.get(name.parse::<usize>().ok()?).cloned(),
         };
-        self.build(&field)
+        self.build(&field, call.key, call.limit)
     }
 
-    /// Builds the request with the value that `field` returns for each placeholder.
+    /// Builds the request with the value that `field` returns for each placeholder. Only gRPC needs the `key` of the
+    /// operation and its time `limit`.
     pub(super) fn build(
         &self,
         field: &dyn Fn(&str) -> Option<Value>,
+        key: Option<&str>,
+        limit: Duration,
     ) -> Result<Request<String>, String> {
         let mut request = Request::builder().method(&self.method).uri(self.path.fill(field)?);
         for (name, value) in &self.headers {
@@ -400,7 +404,7 @@ impl RequestTemplate {
         let body = self.body.as_ref().map(|body| body.fill(field)).transpose()?;
         let body = body.unwrap_or_default();
         if let Some(rpc) = &self.rpc {
-            request = request.extension(EncodedCall::new(rpc, &body)?);
+            request = request.extension(EncodedCall::new(rpc, &body, key, limit)?);
         }
         // hyper states no length for an empty body, but a server may demand one (RFC 9110, 8.6).
         let expects_body = !self.method.is_safe() && self.method != Method::DELETE;

@@ -1,20 +1,23 @@
 //! The answer of a server, and what is certain about its body.
 
+pub(super) use super::super::routing::TOO_LONG;
+
 use super::super::routing::{ANSWER_LIMIT_BYTES, QUOTE_LENGTH};
 use flate2::read::{MultiGzDecoder, ZlibDecoder};
 use hyper::header::{CONTENT_ENCODING, CONTENT_LENGTH, LOCATION, TRANSFER_ENCODING};
 use hyper::http::response::Parts;
 use hyper::{HeaderMap, StatusCode, Uri};
+use parking_lot::Mutex;
 use records::values::secrets::excerpt;
 use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
-use std::sync::LazyLock;
 
 /// The statuses of answers that never have a body.
 const WITHOUT_CONTENT: [u16; 3] = [204, 205, 304];
 const BYTE_ORDER_MARK: char = '\u{feff}';
-/// Why a connection is given up if an answer exceeds [`ANSWER_LIMIT_BYTES`].
-pub(super) const TOO_LONG: &str = "length limit exceeded";
+/// Added to a status of gRPC that has no name, which keeps it apart from those of HTTP.
+const UNNAMED_STATUS_OFFSET: u16 = 1000;
 /// The only key of the object that stands for `bytes` of gRPC which are not UTF-8.
 pub(super) const BINARY: &str = "base64";
 /// The names of the statuses of gRPC, by their numbers.
@@ -39,6 +42,7 @@ pub(super) const GRPC_STATUSES: [&str; 17] = [
 ];
 
 /// The answer of a server.
+#[derive(Default)]
 pub(super) struct Answer {
     /// A status of HTTP or of gRPC. Their numbers do not overlap.
     pub(super) status: u16,
@@ -51,17 +55,34 @@ pub(super) struct Answer {
     pub(super) is_whole: bool,
     /// The host in the header `Location`.
     pub(super) location: Option<String>,
+    /// Why the client cannot read the body, unless a cut connection may explain that.
+    pub(super) unreadable: Option<String>,
+    /// The pointers to the fields that several messages of a stream have set. `json` has only the last value.
+    pub(super) overwritten: BTreeSet<String>,
 }
 
 impl Answer {
     pub(super) const GRPC_OK: u16 = 0;
 
-    pub(super) fn grpc_name(status: u16) -> Option<&'static str> {
-        GRPC_STATUSES.get(usize::from(status)).copied()
+    /// Converts a number that a server of gRPC sends to a status.
+    pub(super) fn grpc_status(number: u64) -> Option<u16> {
+        let number = u16::try_from(number).ok()?;
+        let has_name = usize::from(number) < GRPC_STATUSES.len();
+        if has_name { Some(number) } else { number.checked_add(UNNAMED_STATUS_OFFSET) }
     }
 
-    /// Reads an answer. One that `is_for_head` has no body, whatever its headers say.
-    pub(super) fn new(head: &Parts, body: &[u8], is_for_head: bool) -> Self {
+    /// Returns the status as a system file has it.
+    pub(super) fn status_name(&self) -> String {
+        match GRPC_STATUSES.get(usize::from(self.status)) {
+            Some(name) => (*name).to_owned(),
+            None => {
+                self.status.checked_sub(UNNAMED_STATUS_OFFSET).unwrap_or(self.status).to_string()
+            }
+        }
+    }
+
+    /// Reads an answer. One that `is_for_head` has no body, whatever its headers say. The only error is [`TOO_LONG`].
+    pub(super) fn new(head: &Parts, body: &[u8], is_for_head: bool) -> Result<Self, String> {
         let header = |name| Some(head.headers.get(name)?.to_str().ok()?.to_ascii_lowercase());
         let status = head.status.as_u16();
         let has_length = match header(TRANSFER_ENCODING) {
@@ -69,7 +90,13 @@ impl Answer {
             Some(codings) => codings.ends_with("chunked"),
             None => head.headers.contains_key(CONTENT_LENGTH),
         };
-        let text = decode(&header(CONTENT_ENCODING).unwrap_or_default(), body);
+        let coding = header(CONTENT_ENCODING).unwrap_or_default();
+        let may_be_cut = !has_length && ["gzip", "x-gzip", "deflate"].contains(&coding.as_str());
+        let (text, unreadable) = match unpack(&coding, body, ANSWER_LIMIT_BYTES) {
+            Ok(bytes) => (Some(text_of(&bytes)), None),
+            Err(why) if why == TOO_LONG => return Err(why),
+            Err(why) => (None, (!may_be_cut).then_some(why)),
+        };
         // Without a length, a number that was cut short would still parse. All other JSON shows where it ends.
         let complete = text.as_ref().filter(|text| has_length || !text.ends_with(char::is_numeric));
         let json = complete.and_then(|text| history::parse_value(text).ok());
@@ -77,7 +104,8 @@ impl Answer {
             head.headers.get(LOCATION).and_then(|uri| Uri::try_from(uri.as_bytes()).ok());
         let location = location.and_then(|uri| Some(uri.host()?.to_owned()));
         let headers = head.headers.clone();
-        Self { status, headers, is_whole: has_length || json.is_some(), text, json, location }
+        let is_whole = has_length || json.is_some();
+        Ok(Self { status, headers, is_whole, text, json, location, unreadable, ..Self::default() })
     }
 
     pub(super) fn whole_text(&self) -> Option<&str> {
@@ -120,22 +148,24 @@ impl Answer {
     pub(super) fn status_text(&self) -> String {
         match StatusCode::from_u16(self.status) {
             Ok(status) => status.to_string(),
-            Err(_) => Self::grpc_name(self.status).unwrap_or_default().to_owned(),
+            Err(_) => self.status_name(),
         }
     }
 
     /// Returns the code of an error in the history, such as `status-500` or `status-UNAVAILABLE`.
     pub(super) fn code(&self) -> &'static str {
-        static CODES: LazyLock<Vec<String>> = LazyLock::new(|| {
-            let name = |status| Answer::grpc_name(status).map_or(status.to_string(), str::to_owned);
-            (0..1000).map(|status| format!("status-{}", name(status))).collect()
-        });
-        CODES.get(usize::from(self.status)).map_or("status", String::as_str)
+        static CODES: Mutex<BTreeMap<u16, &str>> = Mutex::new(BTreeMap::new());
+        let mut codes = CODES.lock();
+        codes.get(&self.status).copied().unwrap_or_else(|| {
+            let code: &'static str = format!("status-{}", self.status_name()).leak();
+            codes.insert(self.status, code);
+            code
+        })
     }
 
     pub(super) fn quoted(&self) -> String {
         let Some(text) = &self.text else {
-            return "the `Content-Encoding` of the body cannot be read".to_owned();
+            return self.unreadable.as_deref().unwrap_or("the body cannot be unpacked").to_owned();
         };
         let note = if self.is_whole { "" } else { ", without a `Content-Length`" };
         format!("the body is {:?}{note}", excerpt(text, QUOTE_LENGTH))
@@ -151,18 +181,22 @@ fn has_text(json: &Value, part: &str) -> bool {
     }
 }
 
-/// Undoes the coding of a body. Some servers compress although the request forbids it.
-fn decode(coding: &str, body: &[u8]) -> Option<String> {
+fn text_of(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).trim_start_matches(BYTE_ORDER_MARK).to_owned()
+}
+
+/// Undoes the coding of a body or a message. Stops with [`TOO_LONG`] as soon as the result exceeds the limit.
+pub(super) fn unpack(coding: &str, body: &[u8], limit_bytes: usize) -> Result<Vec<u8>, String> {
     let reader: Box<dyn Read + '_> = match coding {
         _ if body.is_empty() => Box::new(body),
         "gzip" | "x-gzip" => Box::new(MultiGzDecoder::new(body)),
         "deflate" => Box::new(ZlibDecoder::new(body)),
         // Some servers name their character set here.
         "" | "identity" | "none" | "utf-8" => Box::new(body),
-        _ => return None,
+        _ => return Err(format!("the answer is packed with `{coding}`, not with gzip or deflate")),
     };
     let mut bytes = Vec::new();
-    reader.take(ANSWER_LIMIT_BYTES as u64 + 1).read_to_end(&mut bytes).ok()?;
-    let text = String::from_utf8_lossy(&bytes);
-    (bytes.len() <= ANSWER_LIMIT_BYTES).then(|| text.trim_start_matches(BYTE_ORDER_MARK).to_owned())
+    let read = reader.take(limit_bytes as u64 + 1).read_to_end(&mut bytes);
+    read.map_err(|error| format!("the answer cannot be unpacked with `{coding}`: {error}"))?;
+    if bytes.len() > limit_bytes { Err(TOO_LONG.to_owned()) } else { Ok(bytes) }
 }

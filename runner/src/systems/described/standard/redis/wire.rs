@@ -1,6 +1,6 @@
 //! Sends commands and reads answers in RESP2.
 
-use super::super::routing::ANSWER_LIMIT_BYTES;
+use super::super::routing::{ANSWER_LIMIT_BYTES, TOO_LONG};
 use crate::recording::exchanges;
 use crate::systems::connector::{Connector, Stream};
 use redis_protocol::resp2::types::{OwnedFrame as Frame, Resp2Frame};
@@ -68,7 +68,10 @@ impl Connection {
     /// Reads the next answer.
     async fn read(&mut self) -> Result<Frame, String> {
         loop {
-            if self.input.len() > ANSWER_LIMIT_BYTES || is_too_deep(&self.input) {
+            if self.input.len() > ANSWER_LIMIT_BYTES {
+                return Err(TOO_LONG.to_owned());
+            }
+            if is_too_deep(&self.input) {
                 return Err("the answer is too large".to_owned());
             }
             let decoded = decode(&self.input).map_err(|_| "the answer is not RESP2".to_owned())?;

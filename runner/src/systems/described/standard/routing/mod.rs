@@ -7,6 +7,7 @@
 //!   if the file claims that the store detects repeats; see `numbered`.
 //! - An error is definite only if the request was not sent, or if the node said so.
 //! - A connection is used again only after a whole answer, so a late answer is never taken for that of a later request.
+//! - What the client cannot send or read ends the run. Otherwise the server would seem stuck or wrong.
 
 mod numbered;
 
@@ -32,6 +33,10 @@ use workloads::{
 
 /// The size of the largest answer.
 pub(super) const ANSWER_LIMIT_BYTES: usize = 8 << 20;
+/// Why a connection is given up if an answer exceeds [`ANSWER_LIMIT_BYTES`], packed or unpacked.
+pub(super) const TOO_LONG: &str = "the answer is larger than the limit of 8 MiB";
+/// Why a connection is given up if the server guarantees that it has not begun the request.
+pub(super) const NOT_PROCESSED: &str = "the server did not accept the request";
 /// How much of an answer an error quotes, in characters.
 pub(super) const QUOTE_LENGTH: usize = 200;
 /// How many requests an operation may make beyond one for each node.
@@ -142,7 +147,8 @@ pub(super) trait Transport: Send + Sync + 'static {
         false
     }
 
-    /// Sends an operation once. After an error, the outcome is unknown and the connection useless.
+    /// Sends an operation once. After an error, the connection is useless. The outcome is then unknown, unless the
+    /// error is [`NOT_PROCESSED`].
     fn send(
         &self,
         connection: &mut Self::Connection,
@@ -156,6 +162,14 @@ const SAME_VALUE: &str = "same-value";
 /// Creates the error of an operation that may have happened.
 pub(super) fn unknown(code: &'static str, message: impl Into<String>) -> ClientError {
     ClientError { class: ErrorClass::Indefinite, code, message: message.into() }
+}
+
+/// The error that ends the run as a failure of the harness.
+const CLIENT_LIMIT: &str = "client-limit";
+
+/// Creates the error for a request that the client cannot build, or an answer that it cannot read.
+pub(super) fn client_limit(cause: impl Into<String>) -> ClientError {
+    unknown(CLIENT_LIMIT, cause)
 }
 
 /// A client that sends operations over a [`Transport`]; see the [module](self).
@@ -355,7 +369,8 @@ impl<T: Transport> RoutingClient<T> {
             Ok(connection) => connection,
             Err(why) => return Reply::Error(not_sent(why)),
         };
-        match timeout_at(step_deadline(), self.transport.send(&mut connection, call)).await {
+        let sent = timeout_at(step_deadline(), self.transport.send(&mut connection, call)).await;
+        let reply = match sent {
             Ok(Ok(reply)) => {
                 self.lost.remove(&node);
                 let is_served = !matches!(reply, Reply::Redirect { .. } | Reply::Error(_));
@@ -364,9 +379,16 @@ impl<T: Transport> RoutingClient<T> {
                 }
                 reply
             }
+            Ok(Err(why)) if why == TOO_LONG => Reply::Error(client_limit(why)),
+            Ok(Err(why)) if why == NOT_PROCESSED => Reply::Error(not_sent(why)),
             Ok(Err(why)) => Reply::Error(unknown("connection", why)),
             Err(_) => Reply::Error(unknown("timeout", late)),
+        };
+        if let Reply::Error(ClientError { code: CLIENT_LIMIT, message, .. }) = &reply {
+            let f = call.f;
+            self.notes.give_up(&format!("the client gave up on `{f}` at {node}: {message}"));
         }
+        reply
     }
 
     /// Returns the idle connection to a node if it is still open, or else a new one, with the time of its opening.

@@ -1,10 +1,15 @@
 //! Tests the gRPC client with the messages of `store.proto`.
 
 use super::servers::Server;
-use super::{PATIENCE, TestClient, load};
-use crate::systems::Role;
+use super::{PATIENCE, TestClient, client_settings, load};
 use crate::systems::described::values::tests::spec;
+use crate::systems::{ClientNotes, ClientObservers, Finding, Role};
+use flate2::Compression;
+use flate2::read::{GzEncoder, ZlibEncoder};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
+use std::io::Read;
+use std::sync::Arc;
 
 pub(super) const STORE: &str = concat!(
     "[client]\nprotocol = 'grpc'\nproto = '",
@@ -19,7 +24,7 @@ pub(super) const READ: &str = "read = { method = '/test.KV/Call', value = '/valu
 async fn an_answer_means_only_what_the_file_says() {
     let read = "[client.read]\nmethod = 'KV/Call'\nok.has = '/result'\nvalue = '/result/value'\n\
         missing = ['NOT_FOUND', { at = '/result/isFound', equals = false }]\n\
-        refused = [{ status = 'ABORTED', contains = 'no leader' }, { status = 'OK', contains = 'term' }]";
+        refused = [404, { status = 'ABORTED', contains = 'no leader' }, { status = 'OK', contains = 'term' }]";
     let system = load(&format!("{STORE}{read}"), &[]).unwrap();
     for (message, status, expected) in [
         (Some(&b"\x1a\x05\x0a\x017\x10\x01"[..]), "0", "ok 7"),
@@ -28,7 +33,10 @@ async fn an_answer_means_only_what_the_file_says() {
         (Some(b"\x22\x08old term"), "0", "fail status-OK"),
         (Some(b"\x1a\x00"), "14", "info status-UNAVAILABLE"),
         (Some(b"\x1a\x00"), "", "info connection"),
-        (Some(b"\x1a\x05"), "0", "info connection"),
+        (Some(b"\x1a\x05"), "0", "info client-limit"),
+        (None, "reset", "fail no-connection"),
+        (None, "17", "info status-17"),
+        (None, "404", "fail status-404"),
         (None, "0", "info connection"),
         (None, "5", "ok null"),
         (None, "10", "fail status-ABORTED"),
@@ -41,6 +49,108 @@ async fn an_answer_means_only_what_the_file_says() {
             "{message:?} {status}"
         );
     }
+}
+
+/// Keeps the cause with which a client has ended the run.
+#[derive(Default)]
+struct Cause(Mutex<String>);
+
+impl ClientNotes for Cause {
+    fn finding(&self, _: Finding) {}
+
+    fn answered(&self) {}
+
+    fn log_output(&self, _: &[u8]) {}
+
+    fn give_up(&self, cause: &str) {
+        *self.0.lock() = cause.to_owned();
+    }
+}
+
+/// Returns the outcome of an operation on `k7`, followed by the cause if it ends the run.
+async fn outcome(keys: &str, workload: &'static str, f: &'static str, server: &Server) -> String {
+    let cause = Arc::new(Cause::default());
+    let observers = ClientObservers { notes: cause.clone(), revisions: None };
+    let settings = client_settings(workload, &[server.address]);
+    let client = load(keys, &[]).unwrap().client(&settings, &observers);
+    let value = match (workload, f) {
+        ("api", _) => json!({"kind": "item", "name": "change", "args": {}}),
+        (_, "cas") => json!([1, 2]),
+        _ => json!(1),
+    };
+    let outcome = TestClient { client, workload }.perform(f, "k7", value).await;
+    format!("{outcome}; {}", cause.0.lock())
+}
+
+fn frame(flag: u8, mut message: impl Read) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    message.read_to_end(&mut bytes).unwrap();
+    [&[flag][..], &(bytes.len() as u32).to_be_bytes(), &bytes].concat()
+}
+
+#[tokio::test]
+async fn a_compressed_answer_is_unpacked_within_the_limit_or_ends_the_run() {
+    let keys = format!("{STORE}read = {{ method = 'Watch', value = '/value' }}");
+    let gzip = |message: &[u8]| frame(1, GzEncoder::new(message, Compression::fast()));
+    let seven = &b"\x0a\x017"[..];
+    // An unknown field of 2 MiB.
+    let padding = gzip(&[&b"\x7a\x80\x80\x80\x01"[..], &vec![0; 2 << 20]].concat());
+    let too_long =
+        "info client-limit; the client gave up on `read` at n1: the answer is larger than";
+    for (coding, body, expected) in [
+        ("gzip", gzip(seven), "ok 7; "),
+        ("gzip", frame(0, seven), "ok 7; "),
+        ("deflate", frame(1, ZlibEncoder::new(seven, Compression::fast())), "ok 7; "),
+        ("gzip", [padding.repeat(3), gzip(seven)].concat(), "ok 7; "),
+        ("gzip", padding.repeat(4), too_long),
+        ("gzip", frame(1, &padding[5..].repeat(50)[..]), too_long),
+        ("gzip", frame(1, seven), "cannot be unpacked with `gzip`"),
+        ("snappy", frame(1, seven), "packed with `snappy`"),
+    ] {
+        let found =
+            outcome(&keys, "kv", "read", &Server::grpc_frames(Some(body), coding, "0")).await;
+        assert!(found.contains(expected), "{coding}: {found}");
+    }
+}
+
+#[tokio::test]
+async fn a_stream_is_read_as_one_message_unless_that_loses_a_value() {
+    let score = |bits: &[u8]| [&b"\x39\0\0\0\0\0\0"[..], bits].concat();
+    let result = b"\x1a\x03\x0a\x017".to_vec();
+    let leader = b"\x22\x02n1".to_vec();
+    let value = "value = '/result/value', missing.lacks = '/result'";
+    for (workload, keys, messages, expected) in [
+        ("kv", value, vec![], "ok null; "),
+        ("kv", value, vec![leader.clone(), result.clone(), leader], "ok 7; "),
+        ("kv", value, vec![result.clone(), result], "of the stream set `/result/value`"),
+        ("set", "value = '/scores'", vec![score(b"\xf0\x3f"), score(b"\0\x40")], "ok [1,2]; "),
+    ] {
+        let keys = format!("{STORE}read = {{ method = 'Watch', {keys} }}");
+        let body = Vec::from_iter(messages.iter().flat_map(|message| frame(0, &message[..])));
+        let server = Server::grpc_frames(Some(body), "identity", "0");
+        let found = outcome(&keys, workload, "read", &server).await;
+        assert!(found.contains(expected), "{found}");
+    }
+}
+
+#[tokio::test]
+async fn a_key_is_a_number_only_in_a_field_for_numbers() {
+    let read =
+        r#"read = { method = 'Call', json = '{"value": {key}, "result": {"term": {key}}}' }"#;
+    let server = Server::grpc(None, "5");
+    let mut client =
+        TestClient::new(&load(&format!("{STORE}{read}"), &[]).unwrap(), "kv", &[server.address]);
+    for key in ["k7", "recovery-n1", "recovery-n2"] {
+        client.perform("read", key, Value::Null).await;
+    }
+    let requests = server.take_requests();
+    assert_eq!(
+        requests[0],
+        format!("/test.KV/Call {}", b"\x0a\x02k7\x1a\x02\x30\x07".escape_ascii())
+    );
+    assert_ne!(requests[1].replace("recovery-n1", ""), requests[2].replace("recovery-n2", ""));
+    let keys = format!("{STORE}{}", read.replace("term", "role"));
+    assert!(outcome(&keys, "kv", "read", &server).await.contains("`role` needs one of"));
 }
 
 #[tokio::test]

@@ -182,10 +182,10 @@ async fn the_narrower_entry_wins_and_otherwise_a_refusal() {
 }
 
 #[tokio::test]
-async fn a_compressed_body_is_unpacked_or_not_understood() {
+async fn a_compressed_body_is_unpacked_or_ends_the_run() {
     let mut body = Vec::new();
     GzEncoder::new(&b"12"[..], flate2::Compression::fast()).read_to_end(&mut body).unwrap();
-    for (coding, expected) in [("gzip", "ok 12"), ("br", "info protocol")] {
+    for (coding, expected) in [("gzip", "ok 12"), ("br", "info client-limit")] {
         let head = format!(
             "HTTP/1.1 200 X\r\ncontent-encoding: {coding}\r\ncontent-length: {}\r\n\r\n",
             body.len()
@@ -233,7 +233,7 @@ async fn a_value_is_escaped_for_its_place() {
 #[tokio::test]
 async fn a_request_that_cannot_be_built_is_not_sent() {
     for keys in ["path = '/', headers = { To = '{to}' }", "path = '/{absent}'"] {
-        assert_eq!(rename(keys).await, (Err("not-sent"), Vec::new()));
+        assert_eq!(rename(keys).await, (Err("client-limit"), Vec::new()));
     }
 }
 

@@ -75,7 +75,18 @@ impl Server {
     /// Gives all calls this message and status. Without a message, the answer has only headers.
     pub(super) fn grpc(message: Option<&[u8]>, status: &'static str) -> Self {
         let frame = message.map(|bytes| [&[0, 0, 0, 0, bytes.len() as u8], bytes].concat());
-        Self::start(move |stream, requests| serve_grpc(stream, requests, frame.clone(), status))
+        Self::grpc_frames(frame, "identity", status)
+    }
+
+    /// Gives all calls this body. A call without a deadline is refused with a reset, as are all for the status `reset`.
+    pub(super) fn grpc_frames(
+        body: Option<Vec<u8>>,
+        coding: &'static str,
+        status: &'static str,
+    ) -> Self {
+        Self::start(move |stream, requests| {
+            serve_grpc(stream, requests, body.clone(), coding, status)
+        })
     }
 
     /// Confirms every statement, and returns no rows.
@@ -192,6 +203,7 @@ async fn serve_grpc(
     stream: Stream,
     requests: Requests,
     frame: Option<Vec<u8>>,
+    coding: &'static str,
     status: &'static str,
 ) -> io::Result<()> {
     let mut connection = h2::server::handshake(stream).await.map_err(io::Error::other)?;
@@ -200,11 +212,16 @@ async fn serve_grpc(
         let frame = frame.clone();
         tokio::spawn(async move {
             let body = request.body_mut().data().await?.ok()?;
+            if status == "reset" || !request.headers().contains_key("grpc-timeout") {
+                sender.send_reset(h2::Reason::REFUSED_STREAM);
+                return None;
+            }
             requests.lock().push(format!("{} {}", request.uri().path(), body[5..].escape_ascii()));
             let end = Response::builder().header("grpc-status", status);
             let end = end.header("grpc-message", "no%20leader").body(()).unwrap();
             let Some(frame) = frame else { return sender.send_response(end, true).ok().map(drop) };
-            let mut stream = sender.send_response(Response::new(()), false).ok()?;
+            let head = Response::builder().header("grpc-encoding", coding).body(()).unwrap();
+            let mut stream = sender.send_response(head, false).ok()?;
             stream.send_data(frame.into(), false).ok()?;
             stream.send_trailers(end.headers().clone()).ok()
         });

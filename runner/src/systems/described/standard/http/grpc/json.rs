@@ -10,7 +10,11 @@ use prost_reflect::{
     DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage, Value as ProtoValue,
 };
 use serde_json::{Value, json};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
+/// The numbers of keys such as `recovery-n1` begin here, and have 30 more bits. So they fit into an `int32`.
+const FIRST_HASHED_KEY: u64 = 1 << 30;
 
 /// Returns a field by its name in the `.proto` file or in JSON.
 pub(super) fn field(message: &MessageDescriptor, name: &str) -> Result<FieldDescriptor, String> {
@@ -26,10 +30,84 @@ pub(super) fn encode(descriptor: &MessageDescriptor, json: &Value) -> Result<Vec
     Ok(to_message(descriptor, json)?.encode_to_vec())
 }
 
-pub(super) fn decode(descriptor: &MessageDescriptor, bytes: &[u8]) -> Result<Value, String> {
-    let message = DynamicMessage::decode(descriptor.clone(), bytes)
-        .map_err(|error| format!("the answer is no `{}`: {error}", descriptor.name()))?;
-    Ok(from_message(&message))
+/// Replaces the key of an operation by a number, wherever it stands for an integer.
+pub(super) fn number_key(kind: &Kind, json: &mut Value, key: &str) {
+    match (kind, json) {
+        (_, Value::Array(items)) => items.iter_mut().for_each(|item| number_key(kind, item, key)),
+        (Kind::Message(message), Value::Object(entries)) => {
+            for (name, value) in entries {
+                if let Ok(field) = field(message, name) {
+                    number_key(&field.kind(), value, key);
+                }
+            }
+        }
+        (Kind::String | Kind::Bytes | Kind::Enum(_), _) => {}
+        (_, Value::String(text)) if text == key => *text = number_of_key(key).to_string(),
+        _ => {}
+    }
+}
+
+/// Returns 7 for the key `k7` and the object `o7`, and a hash for the few other keys.
+fn number_of_key(key: &str) -> u64 {
+    key.strip_prefix(['k', 'o']).unwrap_or(key).parse().unwrap_or_else(|_| {
+        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(key);
+        FIRST_HASHED_KEY + hash % FIRST_HASHED_KEY
+    })
+}
+
+/// The messages of an answer as one. Lists and maps are joined, and any other field has its last value.
+pub(super) struct JoinedMessages {
+    pub(super) json: Value,
+    /// The pointers to the fields that have lost a value.
+    pub(super) overwritten: BTreeSet<String>,
+}
+
+impl JoinedMessages {
+    pub(super) fn new(descriptor: &MessageDescriptor) -> Self {
+        let json = from_message(&DynamicMessage::new(descriptor.clone()));
+        Self { json, overwritten: BTreeSet::new() }
+    }
+
+    pub(super) fn add(
+        &mut self,
+        descriptor: &MessageDescriptor,
+        bytes: &[u8],
+    ) -> Result<(), String> {
+        let message = DynamicMessage::decode(descriptor.clone(), bytes).map_err(|error| {
+            format!("the answer is no `{}`: {error}; check `client.proto`", descriptor.name())
+        })?;
+        join(&mut self.json, "", &message, &mut self.overwritten);
+        Ok(())
+    }
+}
+
+/// Adds a message to the JSON of the earlier ones, which is at `pointer` in the answer.
+fn join(
+    json: &mut Value,
+    pointer: &str,
+    message: &DynamicMessage,
+    overwritten: &mut BTreeSet<String>,
+) {
+    for (field, value) in message.fields() {
+        let pointer = format!("{pointer}/{}", field.name());
+        let earlier = &mut json[field.name()];
+        if let Some(inner) = value.as_message().filter(|_| earlier.is_object()) {
+            join(earlier, &pointer, inner, overwritten);
+            continue;
+        }
+        match (earlier, from_value(&field.kind(), value)) {
+            (Value::Array(items), Value::Array(more)) => items.extend(more),
+            (Value::Object(entries), Value::Object(more)) if field.is_map() => entries.extend(more),
+            (earlier, later) => {
+                if !earlier.is_null()
+                    && *earlier != from_value(&field.kind(), &field.default_value())
+                {
+                    overwritten.insert(pointer);
+                }
+                *earlier = later;
+            }
+        }
+    }
 }
 
 /// Builds a message. Null leaves a field unset. An error never quotes a value, which may be a secret.
@@ -37,8 +115,10 @@ fn to_message(descriptor: &MessageDescriptor, json: &Value) -> Result<DynamicMes
     let entries =
         json.as_object().ok_or_else(|| format!("`{}` needs an object", descriptor.name()))?;
     let mut message = DynamicMessage::new(descriptor.clone());
+    let mut absent = Vec::from_iter(descriptor.fields().filter(FieldDescriptor::is_required));
     for (name, value) in entries {
         let field = field(descriptor, name)?;
+        absent.retain(|required| *required != field);
         if value.is_null() {
             continue;
         }
@@ -49,7 +129,12 @@ fn to_message(descriptor: &MessageDescriptor, json: &Value) -> Result<DynamicMes
         }
         message.set_field(&field, to_field(&field, value)?);
     }
-    Ok(message)
+    match absent.first() {
+        Some(field) => {
+            Err(format!("`{}` requires the field `{}`", descriptor.name(), field.name()))
+        }
+        None => Ok(message),
+    }
 }
 
 pub(super) fn to_field(field: &FieldDescriptor, json: &Value) -> Result<ProtoValue, String> {

@@ -1,4 +1,4 @@
-//! Unary calls of gRPC. The rest of the client sees their messages as JSON.
+//! Calls of gRPC with one request. The rest of the client sees their messages as JSON, and a stream as one message.
 //!
 //! `protos` reads the user's files, `json` converts messages, and `fields` checks the names that a system file uses.
 //!
@@ -11,35 +11,54 @@ mod protos;
 
 pub(super) use protos::{KEYS, Protos};
 
-use super::super::routing::ANSWER_LIMIT_BYTES;
-use super::response::{Answer, TOO_LONG};
+use super::super::routing::{ANSWER_LIMIT_BYTES, NOT_PROCESSED};
+use super::response::{Answer, TOO_LONG, unpack};
 use bytes::Bytes;
+use h2::Reason;
 use h2::client::SendRequest;
+use hyper::header::HeaderValue;
 use hyper::{HeaderMap, Request};
 use percent_encoding::percent_decode;
-use prost_reflect::{MessageDescriptor, MethodDescriptor};
+use prost_reflect::{Kind, MessageDescriptor, MethodDescriptor};
+use std::time::Duration;
+
+/// `grpc-timeout` has at most eight digits.
+const MAX_TIMEOUT_MS: u128 = 99_999_999;
+/// The status `UNKNOWN`.
+const UNKNOWN_STATUS: u16 = 2;
 
 /// An encoded call. It travels as an extension of a request, which keeps the JSON as its body for proofs.
 #[derive(Clone)]
 pub(super) struct EncodedCall {
     frame: Bytes,
-    output: MessageDescriptor,
+    method: MethodDescriptor,
+    limit: Duration,
 }
 
 impl EncodedCall {
-    pub(super) fn new(method: &MethodDescriptor, body: &str) -> Result<Self, String> {
-        let fields = serde_json::from_str(body).map_err(|error| error.to_string())?;
+    /// Encodes the JSON in `body`. `key` is that of the operation, and `limit` is how long the client waits.
+    pub(super) fn new(
+        method: &MethodDescriptor,
+        body: &str,
+        key: Option<&str>,
+        limit: Duration,
+    ) -> Result<Self, String> {
+        let mut fields = serde_json::from_str(body).map_err(|error| error.to_string())?;
+        if let Some(key) = key {
+            json::number_key(&Kind::Message(method.input()), &mut fields, key);
+        }
         let message = json::encode(&method.input(), &fields)?;
-        let length = u32::try_from(message.len()).map_err(|_| TOO_LONG)?;
+        let length = u32::try_from(message.len()).map_err(|_| "the request is too large")?;
         let frame = [&[UNCOMPRESSED][..], &length.to_be_bytes(), &message].concat();
-        Ok(Self { frame: frame.into(), output: method.output() })
+        Ok(Self { frame: frame.into(), method: method.clone(), limit })
     }
 }
 
 /// The first byte of a frame. The length of its message follows.
 const UNCOMPRESSED: u8 = 0;
 
-/// Makes a call once. `origin` is the scheme and the host. After an error, the outcome is unknown.
+/// Makes a call once. `origin` is the scheme and the host. After an error other than [`NOT_PROCESSED`], the outcome
+/// is unknown.
 pub(super) async fn call(
     sender: &mut SendRequest<Bytes>,
     origin: &str,
@@ -49,10 +68,13 @@ pub(super) async fn call(
     let call: EncodedCall = request.extensions_mut().remove().ok_or("the call has no message")?;
     let uri = format!("{origin}{}", request.uri());
     *request.uri_mut() = uri.parse().map_err(|_| "no valid host")?;
+    let timeout = format!("{}m", call.limit.as_millis().clamp(1, MAX_TIMEOUT_MS));
+    let timeout = HeaderValue::from_str(&timeout).map_err(|error| error.to_string())?;
+    request.headers_mut().entry("grpc-timeout").or_insert(timeout);
     let broken = |error: h2::Error| error.to_string();
-    let (response, mut stream) = sender.send_request(request, false).map_err(broken)?;
+    let (response, mut stream) = sender.send_request(request, false).map_err(unanswered)?;
     stream.send_data(call.frame, true).map_err(broken)?;
-    let (head, mut stream) = response.await.map_err(broken)?.into_parts();
+    let (head, mut stream) = response.await.map_err(unanswered)?.into_parts();
     let mut body = Vec::new();
     while let Some(chunk) = stream.data().await {
         let chunk = chunk.map_err(broken)?;
@@ -65,29 +87,69 @@ pub(super) async fn call(
     // An answer without a message may have its status in the headers.
     let mut metadata = head.headers;
     metadata.extend(stream.trailers().await.map_err(broken)?.unwrap_or_default());
-    let status = metadata.get("grpc-status").and_then(|code| code.to_str().ok()?.parse().ok());
-    match status {
-        Some(Answer::GRPC_OK) => success(&call.output, &body, metadata),
-        Some(status) if Answer::grpc_name(status).is_some() => Ok(failure(status, metadata)),
-        _ => Err(format!("the answer has no status of gRPC; that of HTTP is {}", head.status)),
+    let number = metadata.get("grpc-status").and_then(|code| code.to_str().ok()?.parse().ok());
+    match number.map(|number| Answer::grpc_status(number).unwrap_or(UNKNOWN_STATUS)) {
+        Some(Answer::GRPC_OK) => success(&call.method, &body, metadata),
+        Some(status) => Ok(failure(status, metadata)),
+        None => Err(format!("the answer has no status of gRPC; that of HTTP is {}", head.status)),
     }
 }
 
-fn success(output: &MessageDescriptor, body: &[u8], headers: HeaderMap) -> Result<Answer, String> {
-    let message = only_message(body).ok_or("the answer is not one uncompressed message")?;
-    let json = json::decode(output, message)?;
-    let text = Some(json.to_string());
-    let status = Answer::GRPC_OK;
-    Ok(Answer { status, headers, text, json: Some(json), is_whole: true, location: None })
+/// Describes an error before the headers of the answer.
+///
+/// A server has not processed a refused stream, nor one above the last stream of its GOAWAY (RFC 9113, 8.7). h2 gives
+/// an orderly GOAWAY only to such streams.
+fn unanswered(error: h2::Error) -> String {
+    let harmless = if error.is_go_away() { Reason::NO_ERROR } else { Reason::REFUSED_STREAM };
+    let is_unprocessed = error.is_remote() && error.reason() == Some(harmless);
+    if is_unprocessed { NOT_PROCESSED.to_owned() } else { error.to_string() }
+}
+
+fn success(method: &MethodDescriptor, body: &[u8], headers: HeaderMap) -> Result<Answer, String> {
+    let frames = frames(body).ok_or("the answer ends within a message")?;
+    if frames.len() != 1 && !method.is_server_streaming() {
+        return Err(format!("the answer has {} messages instead of one", frames.len()));
+    }
+    let coding = headers.get("grpc-encoding").and_then(|name| name.to_str().ok());
+    let answer = match join_messages(&method.output(), &frames, coding.unwrap_or_default()) {
+        Ok(answer) => answer,
+        Err(why) if why == TOO_LONG => return Err(why),
+        Err(why) => Answer { unreadable: Some(why), ..Answer::default() },
+    };
+    Ok(Answer { status: Answer::GRPC_OK, headers, is_whole: true, ..answer })
+}
+
+/// Returns the body of an answer with these messages. The size limit holds for all of them together.
+fn join_messages(
+    output: &MessageDescriptor,
+    frames: &[(u8, &[u8])],
+    coding: &str,
+) -> Result<Answer, String> {
+    let mut joined = json::JoinedMessages::new(output);
+    let mut left_bytes = ANSWER_LIMIT_BYTES;
+    for (flag, bytes) in frames {
+        let message = unpack(if *flag == UNCOMPRESSED { "" } else { coding }, bytes, left_bytes)?;
+        left_bytes -= message.len();
+        joined.add(output, &message)?;
+    }
+    let json::JoinedMessages { json, overwritten } = joined;
+    Ok(Answer { text: Some(json.to_string()), json: Some(json), overwritten, ..Answer::default() })
 }
 
 fn failure(status: u16, headers: HeaderMap) -> Answer {
     let encoded = headers.get("grpc-message").map(|text| text.as_bytes()).unwrap_or_default();
     let text = Some(percent_decode(encoded).decode_utf8_lossy().into_owned());
-    Answer { status, headers, text, json: None, is_whole: true, location: None }
+    Answer { status, headers, text, is_whole: true, ..Answer::default() }
 }
 
-fn only_message(body: &[u8]) -> Option<&[u8]> {
-    let (length, message) = body.strip_prefix(&[UNCOMPRESSED])?.split_first_chunk()?;
-    (u32::from_be_bytes(*length) as usize == message.len()).then_some(message)
+/// Splits a body into its messages, each with the first byte of its frame.
+fn frames(mut body: &[u8]) -> Option<Vec<(u8, &[u8])>> {
+    let mut frames = Vec::new();
+    while let Some((flag, rest)) = body.split_first() {
+        let (length, rest) = rest.split_first_chunk()?;
+        let (message, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
+        frames.push((*flag, message));
+        body = rest;
+    }
+    Some(frames)
 }

@@ -45,17 +45,19 @@ impl Protos {
         Ok(Self { methods, files: files.collect() })
     }
 
-    /// Returns the unary method that `key` names, as in `Get`, `KV/Get` or `store.KV/Get`.
+    /// Returns the method that `key` names, as in `Get`, `KV/Get` or `store.KV/Get`.
     pub(in super::super) fn method(&self, key: &ClientKey) -> Result<MethodDescriptor, String> {
         let name = key.text()?;
         let suffix = format!(".{}", name.trim_start_matches('/').replace('/', "."));
         let mut found = self.methods.clone();
         found.retain(|method| format!(".{}", method.full_name()).ends_with(&suffix));
         let why = match &found[..] {
-            [method] if !method.is_client_streaming() && !method.is_server_streaming() => {
+            [method] if !method.is_client_streaming() => {
                 return Ok(method.clone());
             }
-            [_] => format!("`{name}` has a stream; name a unary method, or write a client program"),
+            [_] => format!(
+                "`{name}` takes a stream; name a method with one request, or write a client program"
+            ),
             [] => format!("unknown method `{name}`; there are {}", names(&self.methods)),
             _ => format!("several services have `{name}`; write one of {}", names(&found)),
         };
