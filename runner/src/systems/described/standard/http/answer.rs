@@ -1,8 +1,9 @@
 //! What the answer to an operation means. An answer that the file does not list leaves the outcome unknown.
 
 use super::super::super::file::client::ClientKey;
-use super::super::routing::{Reply, client_limit, unknown};
+use super::super::routing::{CLIENT_ID, Reply, client_limit, unknown};
 use super::condition::{self, Condition, HINT_KEY, is_within};
+use super::error_fields::{self, ErrorField};
 use super::response::Answer;
 use crate::recording::exchanges;
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -14,10 +15,21 @@ use workloads::ClientError;
 /// The keys of an operation that describe its answers.
 pub(super) const KEYS: &[&str] =
     &["ok", "missing", "mismatch", "refused", "redirect", "value", "decode"];
+/// The keys of the table `client` that describe the answers to all operations.
+const GENERAL_KEYS: [&str; 6] = ["redirect", "refused", "missing", "mismatch", "rejected", "ok"];
 /// The default of `ok`. It lacks 202, which only says that a request was received.
 const OK_STATUSES: [u16; 3] = [200, 201, 204];
 /// The statuses by which a server says that it has understood a request of the workload `api`, and rejects it.
 const REJECTING_STATUSES: [u16; 6] = [400, 404, 405, 409, 412, 422];
+/// The statuses of gRPC that its specification maps to those.
+const REJECTING_GRPC_STATUSES: [&str; 6] = [
+    "INVALID_ARGUMENT",
+    "NOT_FOUND",
+    "ALREADY_EXISTS",
+    "FAILED_PRECONDITION",
+    "ABORTED",
+    "OUT_OF_RANGE",
+];
 /// The operations that cannot find their key missing, because they create it.
 const CREATING: [&str; 3] = ["write", "add", "enqueue"];
 /// The other operations whose answer has no value.
@@ -36,6 +48,16 @@ enum Meaning {
     Ok,
 }
 
+/// What a request is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Operation,
+    /// A request of the workload `api`.
+    Change,
+    /// A read of the workload `api`.
+    State,
+}
+
 /// An entry of the file.
 struct Rule {
     condition: Condition,
@@ -49,6 +71,21 @@ struct Rule {
 impl Rule {
     fn new(condition: Condition, meaning: Meaning) -> Self {
         Self { condition, meaning, hint: None, has_matched_alone: AtomicBool::new(false) }
+    }
+
+    /// Parses an entry. One that `is_general` keeps its condition if the message lacks the field for the leader.
+    fn parse(
+        key: &ClientKey,
+        meaning: Meaning,
+        message: Option<&MessageDescriptor>,
+        is_general: bool,
+    ) -> Result<Self, String> {
+        let condition = Condition::parse(key, message)?;
+        let hint = match key.get(HINT_KEY).map(|key| condition::place(key, message)) {
+            Some(Err(_)) if is_general => None,
+            hint => hint.transpose()?,
+        };
+        Ok(Self { hint, ..Self::new(condition, meaning) })
     }
 
     fn is_refusal(&self) -> bool {
@@ -74,6 +111,7 @@ pub(super) struct AnswerRules {
     /// The JSON pointer to the value. Without it, the value is the whole body.
     value: Option<String>,
     is_base64: bool,
+    purpose: Purpose,
 }
 
 impl AnswerRules {
@@ -84,14 +122,23 @@ impl AnswerRules {
         general: &ClientKey,
         message: Option<&MessageDescriptor>,
     ) -> Result<Self, String> {
-        check_outcomes(table, message)?;
-        let rules = parse_rules(table, general, message)?;
+        Self::parse_for(Purpose::Operation, table, general, message)
+    }
+
+    pub(super) fn parse_for(
+        purpose: Purpose,
+        table: &ClientKey,
+        general: &ClientKey,
+        message: Option<&MessageDescriptor>,
+    ) -> Result<Self, String> {
+        let rules = parse_rules(purpose, table, general, message)?;
+        check_outcomes(table, &rules, message)?;
         let decode = table.get("decode");
         if let Some(key) = decode.filter(|key| key.value != "base64") {
             return Err(key.wrong("expected \"base64\""));
         }
         let value = table.get("value").map(|key| condition::pointer(key, message)).transpose()?;
-        Ok(Self { rules, value, is_base64: decode.is_some() })
+        Ok(Self { rules, value, is_base64: decode.is_some(), purpose })
     }
 
     /// Interprets the answer to the function `f`.
@@ -99,6 +146,9 @@ impl AnswerRules {
         let meaning = self.meaning(answer);
         if let Err(cause) = self.check_readable(f, meaning, answer) {
             return Reply::Error(client_limit(cause));
+        }
+        if let Some(error) = meaning.and_then(|meaning| self.overlooked_error(f, meaning, answer)) {
+            return Reply::Error(error);
         }
         match meaning {
             None if self.is_unreadable_success(answer) => {
@@ -123,7 +173,9 @@ impl AnswerRules {
 
     /// Interprets the answer to a request of the workload `api`, which has no value. A rejection is a mismatch.
     pub(super) fn reply_to_change(&self, answer: &Answer) -> Reply {
-        if self.deciding_rule(answer).is_none() && REJECTING_STATUSES.contains(&answer.status) {
+        let is_rejecting = REJECTING_STATUSES.contains(&answer.status)
+            || REJECTING_GRPC_STATUSES.contains(&answer.status_name().as_str());
+        if is_rejecting && self.deciding_rule(answer).is_none() {
             return Reply::Mismatch;
         }
         self.reply("write", answer)
@@ -161,6 +213,52 @@ impl AnswerRules {
             )),
             None => Ok(()),
         }
+    }
+
+    /// Returns an error if a result has a field that looks like an error, and the matching entries do not mention it.
+    ///
+    /// The outcome is unknown if other entries mention such a field. If none does, the file is incomplete, which ends the run.
+    fn overlooked_error(&self, f: &str, meaning: Meaning, answer: &Answer) -> Option<ClientError> {
+        let is_rejection = self.purpose == Purpose::Change && meaning == Meaning::Mismatch;
+        if is_rejection || matches!(meaning, Meaning::Refused | Meaning::Redirect) {
+            return None;
+        }
+        let fields = error_fields::find(answer);
+        let (matching, others): (Vec<&Rule>, Vec<&Rule>) = self.rules.iter().partition(|rule| {
+            rule.meaning == meaning && rule.condition.holds(answer) == Some(true)
+        });
+        let is_in = |rules: &[&Rule], field: &ErrorField<'_>| {
+            rules.iter().any(|rule| rule.condition.mentions(&field.pointer))
+        };
+        let mut overlooked = Vec::from_iter(&fields);
+        overlooked.retain(|field| !is_in(&matching, field) && !self.is_in_value(f, field, answer));
+        let field = overlooked.iter().find(|field| !field.is_flag()).or(overlooked.first())?;
+        let doubt = format!("`{}` of the answer looks like an error", field.pointer);
+        // A server may also call it an error that a key is missing, or that it holds another value.
+        let explains = |field: &ErrorField<'_>| {
+            !field.is_flag() && (field.is_about_data() || is_in(&matching, field))
+        };
+        if meaning != Meaning::Ok && (field.is_flag() || fields.iter().any(explains)) {
+            exchanges::remark(&format!("{doubt}, which the file does not explain"));
+            return None;
+        }
+        let may_be_missing = field.is_flag() && ["delete", "remove"].contains(&f);
+        if may_be_missing || fields.iter().any(|field| is_in(&others, field)) {
+            return Some(unknown(answer.code(), format!("{doubt}; {}", answer.quoted())));
+        }
+        let remedy = "say under `ok`, `refused`, `missing` or `mismatch` what that field means";
+        Some(client_limit(format!("{doubt}; {remedy}; {}", answer.quoted())))
+    }
+
+    /// Returns whether a field is a part of the result. A state of gRPC may have an error in its outermost message.
+    fn is_in_value(&self, f: &str, field: &ErrorField<'_>, answer: &Answer) -> bool {
+        if self.purpose == Purpose::State
+            && self.value.is_none()
+            && answer.status == Answer::GRPC_OK
+        {
+            return field.pointer.matches('/').count() > 1;
+        }
+        self.value_pointer(f).is_some_and(|value| is_within(&field.pointer, value))
     }
 
     /// Returns the node that a redirect names, as the server has written it.
@@ -262,56 +360,116 @@ impl AnswerRules {
     }
 }
 
-/// Checks that the `table` of an operation lists the outcomes that the operation needs, and no impossible outcome.
-fn check_outcomes(table: &ClientKey, message: Option<&MessageDescriptor>) -> Result<(), String> {
+/// Returns whether the operation `f` can have the outcome of this name.
+fn is_possible(f: &str, outcome: &str) -> bool {
+    match outcome {
+        "missing" => !CREATING.contains(&f),
+        "mismatch" => !["read", "write", "delete"].contains(&f),
+        _ => true,
+    }
+}
+
+/// Checks that an operation has rules for the outcomes that it needs, and that its `table` has no impossible outcome.
+fn check_outcomes(
+    table: &ClientKey,
+    rules: &[Rule],
+    message: Option<&MessageDescriptor>,
+) -> Result<(), String> {
     let f = table.name.as_str();
-    if f == "cas" {
+    if f == "cas" && rules.iter().all(|rule| rule.meaning != Meaning::Mismatch) {
         let example =
             if message.is_some() { r#"{ at = "/swapped", equals = false }"# } else { "409" };
         table.require("mismatch", example)?;
     }
-    let impossible_outcomes = [
-        ("missing", CREATING.contains(&f)),
-        ("mismatch", ["read", "write", "delete"].contains(&f)),
-    ];
-    for (outcome, is_impossible) in impossible_outcomes {
-        if is_impossible && let Some(key) = table.get(outcome) {
-            return Err(key.wrong(&format!("a `{f}` has no such outcome; did you mean `refused`?")));
+    match table.children.iter().find(|key| !is_possible(f, &key.name)) {
+        Some(key) => {
+            Err(key.wrong(&format!("a `{f}` has no such outcome; did you mean `refused`?")))
         }
+        None => Ok(()),
+    }
+}
+
+/// Returns the keys of the table `client` that describe answers. With a `method`, such a key is a function of a model.
+pub(super) fn general_keys(general: &ClientKey) -> impl Iterator<Item = &ClientKey> {
+    let keys = GENERAL_KEYS.into_iter().filter_map(move |name| general.get(name));
+    keys.filter(|key| {
+        key.get("method").is_none() || ["redirect", "refused"].contains(&key.name.as_str())
+    })
+}
+
+/// Checks that each general entry fits one of the `messages` that gRPC answers with. HTTP has only `None`.
+pub(super) fn check_general(
+    general: &ClientKey,
+    messages: &[Option<MessageDescriptor>],
+) -> Result<(), String> {
+    for key in general_keys(general).flat_map(ClientKey::items) {
+        let parse = |message| Rule::parse(key, Meaning::Ok, Option::as_ref(message), false).err();
+        let errors: Option<Vec<String>> = messages.iter().map(parse).collect();
+        // The error of a message that has the field says more than those of the others.
+        let telling =
+            errors.into_iter().flatten().min_by_key(|error| error.contains("has no field"));
+        telling.map_or(Ok(()), Err)?;
     }
     Ok(())
 }
 
-/// Returns the conditions of an operation with their meanings. Without the key `ok`, the
-/// `OK_STATUSES` mean success, or the status OK of gRPC.
+/// Returns the conditions of an operation with their meanings. A general entry is left out if it does not fit the
+/// message. Without an entry for `ok`, the `OK_STATUSES` mean success, or the status OK of gRPC.
 fn parse_rules(
+    purpose: Purpose,
     table: &ClientKey,
     general: &ClientKey,
     message: Option<&MessageDescriptor>,
 ) -> Result<Vec<Rule>, String> {
+    let own = |name: &str| (table.get(name), false);
+    let inherited = |name: &str| {
+        let applies = applies_to(purpose, table, name);
+        (general_keys(general).find(|key| applies && key.name == name), true)
+    };
     let mut rules: Vec<Rule> = Vec::new();
-    for (key, meaning) in [
-        (table.get("redirect"), Meaning::Redirect),
-        (table.get("refused"), Meaning::Refused),
-        (table.get("missing"), Meaning::Missing),
-        (table.get("mismatch"), Meaning::Mismatch),
-        (table.get("rejected"), Meaning::Mismatch),
-        (general.get("redirect"), Meaning::Redirect),
-        (general.get("refused"), Meaning::Refused),
-        (table.get("ok"), Meaning::Ok),
+    let mut has_ok = table.get("ok").is_some();
+    for ((key, is_general), meaning) in [
+        (own("redirect"), Meaning::Redirect),
+        (own("refused"), Meaning::Refused),
+        (own("missing"), Meaning::Missing),
+        (own("mismatch"), Meaning::Mismatch),
+        (own("rejected"), Meaning::Mismatch),
+        (inherited("redirect"), Meaning::Redirect),
+        (inherited("refused"), Meaning::Refused),
+        (inherited("missing"), Meaning::Missing),
+        (inherited("mismatch"), Meaning::Mismatch),
+        (inherited("rejected"), Meaning::Mismatch),
+        (own("ok"), Meaning::Ok),
+        (inherited("ok"), Meaning::Ok),
     ] {
         for key in key.into_iter().flat_map(ClientKey::items) {
-            let condition = Condition::parse(key, message)?;
-            let hint = key.get(HINT_KEY).map(|key| condition::place(key, message)).transpose()?;
-            if rules.iter().all(|earlier| earlier.condition != condition) {
-                rules.push(Rule { hint, ..Rule::new(condition, meaning) });
+            let rule = match Rule::parse(key, meaning, message, is_general) {
+                Err(_) if is_general => continue,
+                rule => rule?,
+            };
+            has_ok |= meaning == Meaning::Ok;
+            if rules.iter().all(|earlier| earlier.condition != rule.condition) {
+                rules.push(rule);
             }
         }
     }
-    if table.get("ok").is_none() {
+    if !has_ok {
         let statuses = if message.is_some() { &[Answer::GRPC_OK][..] } else { &OK_STATUSES };
         let ok = |status: &u16| Rule::new(Condition::of_status(*status), Meaning::Ok);
         rules.extend(statuses.iter().map(ok));
     }
     Ok(rules)
+}
+
+/// Returns whether the general key `name` holds for the request in `table`. Its own results replace the general ones.
+fn applies_to(purpose: Purpose, table: &ClientKey, name: &str) -> bool {
+    let is_replaced = table.get(name).is_some();
+    match (name, purpose) {
+        ("redirect" | "refused", _) | ("rejected", Purpose::Change) => true,
+        ("ok", _) | ("missing", Purpose::State) => !is_replaced,
+        ("missing" | "mismatch", Purpose::Operation) => {
+            !is_replaced && table.name != CLIENT_ID && is_possible(&table.name, name)
+        }
+        _ => false,
+    }
 }

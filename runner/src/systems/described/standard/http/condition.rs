@@ -122,6 +122,15 @@ impl Condition {
             && self.fields.iter().all(|(_, expected)| expected.is_unset())
     }
 
+    /// Returns whether the condition looks at the field of a success at a pointer. A text is searched in all fields.
+    pub(super) fn mentions(&self, pointer: &str) -> bool {
+        let covers = |(at, expected): &(String, Expected)| {
+            is_within(at, pointer)
+                || matches!(expected, Expected::Value(_)) && is_within(pointer, at)
+        };
+        self.status < 300 && self.contains.is_some() || self.fields.iter().any(covers)
+    }
+
     /// Returns whether this condition holds for all answers of `other`, and for more.
     pub(super) fn is_wider_than(&self, other: &Self) -> bool {
         let own_text = self.contains.as_deref().unwrap_or_default();

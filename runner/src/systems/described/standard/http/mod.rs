@@ -1,8 +1,9 @@
 //! HTTP/1.1 and gRPC, with a request and its possible answers for each operation in the file.
 //!
 //! `request` builds a request from its templates, `connection` carries it, and `response` reads the answer. `answer`
-//! says what that means, by the tests in `condition`. `versions` keeps what a `cas` needs from earlier answers. `api`
-//! has the requests of the workload of that name, and `probe` the request for a node's role.
+//! says what that means, by the tests in `condition`, and `error_fields` finds errors that the file overlooks.
+//! `versions` keeps what a `cas` needs from earlier answers. `api` has the requests of the workload of that name, and
+//! `probe` the request for a node's role.
 //!
 //! `grpc` turns a request with a body of JSON into a call, and the result into such an answer.
 
@@ -10,6 +11,7 @@ mod answer;
 mod api;
 mod condition;
 mod connection;
+mod error_fields;
 mod grpc;
 mod probe;
 mod request;
@@ -69,6 +71,8 @@ fn create_with(
     protos: Option<&Protos>,
 ) -> Result<Box<dyn Protocol>, String> {
     let table = settings.table;
+    let messages = protos.map_or(vec![None], |protos| protos.outputs().map(Some).collect());
+    answer::check_general(table, &messages)?;
     let read = table.get("read").map(|read| parse_operation(read, settings, protos)).transpose()?;
     let versions = Versions::parse(table, read.and_then(|(read, _)| read.output()).as_ref())?;
     let by_name = parse_operations(settings, protos)?;
@@ -93,6 +97,7 @@ fn parse_operations(
     if protos.is_some() {
         general.extend(grpc::KEYS);
     }
+    general.extend(answer::general_keys(table).map(|key| key.name.as_str()));
     general.extend(probe::table(table).map(|probe| probe.name.as_str()));
     let known = [&general[..], &KV_OPERATIONS].concat();
     let own_keys = table.children.iter().filter(|key| !known.contains(&key.name.as_str())).count();

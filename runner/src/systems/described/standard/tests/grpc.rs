@@ -154,6 +154,54 @@ async fn a_key_is_a_number_only_in_a_field_for_numbers() {
 }
 
 #[tokio::test]
+async fn an_error_in_a_field_is_never_taken_for_a_result() {
+    let operations = "delete.method = 'Try'\n\
+        cas = { method = 'Try', mismatch = { at = '/found', equals = false } }\n\
+        read = { method = 'Try', value = '/value', missing = { at = '/found', equals = false } }";
+    let refused = "refused = { at = '/success', equals = false }";
+    let other_error = "redirect = { at = '/error', equals = 'moved' }";
+    let busy = &b"\x22\x04busy"[..];
+    let gave_up = "`/error` of the answer looks like an error; say under";
+    for (general, f, message, expected) in [
+        ("", "cas", &b"\x10\x01\x18\x01"[..], "ok [1,2]; "),
+        ("", "cas", b"\x10\x01", "`/success` of the answer looks like an error"),
+        ("", "cas", busy, gave_up),
+        ("", "delete", busy, gave_up),
+        ("", "delete", b"", "info status-OK; "),
+        ("", "read", busy, gave_up),
+        ("", "read", b"", "ok null; "),
+        ("", "read", b"\x22\x09not found", "ok null; "),
+        (other_error, "delete", busy, "info status-OK; "),
+        (refused, "delete", busy, "fail status-OK; "),
+        (refused, "read", busy, "info status-OK; "),
+        ("ok = [{ has = '/error' }, 'OK']", "delete", b"\x18\x01\x22\x04late", "ok null; "),
+    ] {
+        let keys = format!("{STORE}{general}\n{operations}");
+        let found = outcome(&keys, "kv", f, &Server::grpc(Some(message), "0")).await;
+        assert!(found.contains(expected), "{general} {f} {message:?}: {found}");
+    }
+}
+
+#[tokio::test]
+async fn a_general_entry_holds_where_it_fits_and_is_not_replaced() {
+    let general = "missing = 'NOT_FOUND'\nmismatch = 'ABORTED'\nok.has = '/success'\n\
+        read = { method = 'Call', value = '/value' }\ncas.method = 'Try'\n\
+        delete = { method = 'Call', missing = [] }";
+    for (f, message, status, expected) in [
+        ("read", None, "5", "ok null; "),
+        ("write", None, "5", "info status-NOT_FOUND; "),
+        ("delete", None, "5", "info status-NOT_FOUND; "),
+        ("cas", None, "10", "fail mismatch; "),
+        ("read", None, "10", "info status-ABORTED; "),
+        ("write", Some(&b""[..]), "0", "ok 1; "),
+        ("cas", Some(b""), "0", "info status-OK; "),
+    ] {
+        let server = Server::grpc(message, status);
+        assert_eq!(outcome(&format!("{STORE}{general}"), "kv", f, &server).await, expected);
+    }
+}
+
+#[tokio::test]
 async fn a_cas_sends_its_fields_and_the_exact_version() {
     let cas = r#"[client.cas]
         method = 'Call'

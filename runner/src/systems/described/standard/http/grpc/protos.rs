@@ -2,7 +2,7 @@
 
 use crate::systems::described::file::client::ClientKey;
 use crate::systems::described::standard::ProtocolSettings;
-use prost_reflect::MethodDescriptor;
+use prost_reflect::{MessageDescriptor, MethodDescriptor};
 use protox::file::{File, FileResolver, GoogleFileResolver};
 use protox::{Compiler, Error};
 use records::values::settings_file::read_settings;
@@ -62,6 +62,11 @@ impl Protos {
             _ => format!("several services have `{name}`; write one of {}", names(&found)),
         };
         Err(key.wrong(&why))
+    }
+
+    /// Returns the messages that the methods answer with.
+    pub(in super::super) fn outputs(&self) -> impl Iterator<Item = MessageDescriptor> {
+        self.methods.iter().map(MethodDescriptor::output)
     }
 
     /// Returns the name of a method on the wire, such as `store.KV/Get`.
