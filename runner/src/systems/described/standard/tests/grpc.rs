@@ -243,17 +243,46 @@ async fn a_probe_reads_the_role_and_the_term() {
     }
 }
 
+/// Writes files into a new folder, and returns it with the keys that load the last file.
+fn repository(files: &[(&str, &[u8])]) -> (tempfile::TempDir, String) {
+    let folder = tempfile::tempdir().unwrap();
+    for (name, text) in files {
+        let path = folder.path().join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, text).unwrap();
+    }
+    let proto = folder.path().join(files[files.len() - 1].0);
+    (folder, format!("[client]\nprotocol = 'grpc'\nproto = {proto:?}\nbook.method = 'F'"))
+}
+
 #[test]
 fn imports_are_found_in_the_included_folders_and_remembered() {
-    let folder = tempfile::tempdir().unwrap();
-    let files = ["item.proto", "api/kv.proto"].map(|name| folder.path().join(name));
-    std::fs::create_dir(folder.path().join("api")).unwrap();
-    std::fs::write(&files[0], "\u{feff}// From Windows.\r\nmessage Item {}\r\n").unwrap();
-    std::fs::write(&files[1], "import 'item.proto'; service S { rpc F(Item) returns (Item); }")
-        .unwrap();
-    let keys = format!("[client]\nprotocol = 'grpc'\nproto = {:?}\nbook.method = 'F'", files[1]);
+    let files = [
+        ("vendor/item.proto", "\u{feff}// From Windows.\r\nmessage Item {}\r\n".as_bytes()),
+        ("api/kv.proto", b"import 'item.proto'; service S { rpc F(Item) returns (Item); }"),
+    ];
+    let (folder, keys) = repository(&files);
     let error = load(&keys, &[]).err().unwrap().message;
-    assert!(error.contains("kv.proto:1:1: import 'item.proto' not found; list"), "{error}");
-    let system = load(&format!("{keys}\ninclude = {:?}", folder.path()), &[]).unwrap();
-    assert_eq!(*system.lifecycle().unwrap().proto_files.lock(), files);
+    assert!(
+        error.contains("kv.proto:1:") && error.contains("import 'item.proto' not found; list"),
+        "{error}"
+    );
+    let system =
+        load(&format!("{keys}\ninclude = {:?}", folder.path().join("vendor")), &[]).unwrap();
+    let paths = files.map(|(name, _)| folder.path().join(name));
+    assert_eq!(*system.lifecycle().unwrap().proto_files.lock(), paths);
+}
+
+#[test]
+fn a_repository_loads_without_the_imports_of_its_options() {
+    let item = b"message Item { option (a.b) = 1; optional E e = 1 [(a.c) = 2]; } // caf\xe9
+        enum E { option (a.d) = 3; X = 0 [(a.e) = 4]; }";
+    let service = b"import 'absent/options.proto'; option (a.f) = { g: 1; };
+        import 'example.com/store/api/item.proto'; import 'store/types/list.proto';
+        service S { option (a.h) = 5; rpc F(Item) returns (List) { option (a.i).j = 6; } }";
+    let list = b"import 'api/item.proto'; message List { repeated Item items = 1; }";
+    let files =
+        [("api/item.proto", &item[..]), ("types/list.proto", list), ("api/kv.proto", service)];
+    let (_folder, keys) = repository(&files);
+    assert_eq!(load(&keys, &[]).err().map(|failure| failure.message), None);
 }

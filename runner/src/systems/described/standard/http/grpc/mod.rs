@@ -1,6 +1,7 @@
 //! Calls of gRPC with one request. The rest of the client sees their messages as JSON, and a stream as one message.
 //!
-//! `protos` reads the user's files, `json` converts messages, and `fields` checks the names that a system file uses.
+//! `protos` finds the user's files, and `source` parses each. `json` converts messages, and `fields` checks the names
+//! that a system file uses.
 //!
 //! A call goes directly over HTTP/2. A gRPC library makes up statuses such as `UNAVAILABLE` when a connection breaks,
 //! and a file may list that status as a refusal. Here, every status comes from the server.
@@ -8,6 +9,7 @@
 pub(super) mod fields;
 mod json;
 mod protos;
+mod source;
 
 pub(super) use protos::{KEYS, Protos};
 

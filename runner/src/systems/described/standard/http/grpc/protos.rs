@@ -1,12 +1,15 @@
 //! Compiles the `.proto` files that a system file names, and finds their methods.
 
+use super::source;
 use crate::systems::described::file::client::ClientKey;
 use crate::systems::described::standard::ProtocolSettings;
+use prost_reflect::prost_types::FileDescriptorProto;
 use prost_reflect::{MessageDescriptor, MethodDescriptor};
 use protox::file::{File, FileResolver, GoogleFileResolver};
 use protox::{Compiler, Error};
-use records::values::settings_file::read_settings;
+use std::cell::RefCell;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 /// The keys of the table `client` that only gRPC has.
 pub(in super::super) const KEYS: [&str; 2] = ["proto", "include"];
@@ -25,14 +28,15 @@ impl Protos {
         let include = settings.table.get("include").map(|key| paths(key, settings));
         let mut folders = include.transpose()?.unwrap_or_default();
         folders.extend(named.iter().filter_map(|file| file.parent()).map(Path::to_owned));
-        let folders = Folders(folders);
+        let here = settings.lifecycle.file_values().fill("{here}").into();
+        let folders = Folders { folders, here, imports: Rc::default() };
         let mut compiler = Compiler::with_file_resolver(folders.clone());
         for file in &named {
             let Some(name) = folders.name_of(file) else {
                 let why = "is a folder, or another file of that name hides it; check `include`";
                 return Err(key.wrong(&format!("{} {why}", file.display())));
             };
-            compiler.open_file(name).map_err(|error| key.wrong(&explain(&error)))?;
+            compiler.open_file(name).map_err(|error| key.wrong(&folders.explain(&error)))?;
         }
         let mut methods = Vec::new();
         for service in compiler.descriptor_pool().services() {
@@ -41,7 +45,7 @@ impl Protos {
         if methods.is_empty() {
             return Err(key.wrong("there is no `rpc` in it; name the file with the `service`"));
         }
-        let files = compiler.files().filter_map(|file| folders.find(file.name().as_ref()));
+        let files = compiler.files().filter_map(|file| folders.path_of(file.name()));
         Ok(Self { methods, files: files.collect() })
     }
 
@@ -93,35 +97,95 @@ fn paths(key: &ClientKey, settings: &ProtocolSettings<'_>) -> Result<Vec<PathBuf
     Ok(paths)
 }
 
-fn explain(error: &Error) -> String {
-    let remedy = "; list the folder in which that path begins under `client.include`";
-    // Only the debug format has the file and the line.
-    format!("{error:?}{}", if error.is_file_not_found() { remedy } else { "" })
+/// Finds the files that others import.
+#[derive(Clone)]
+struct Folders {
+    /// The folders that are searched first, in order. The well-known types come after them.
+    folders: Vec<PathBuf>,
+    /// The folder of the system file.
+    here: PathBuf,
+    imports: Rc<RefCell<Imports>>,
 }
 
-/// The folders in which imports are searched, in order. The well-known types come after them.
-#[derive(Clone)]
-struct Folders(Vec<PathBuf>);
+#[derive(Default)]
+struct Imports {
+    /// The files that were read, each with its first name.
+    found: Vec<(String, PathBuf)>,
+    /// The names of the files that were not found. They count as empty, which is enough if they only define options.
+    absent: Vec<String>,
+}
 
 impl Folders {
     fn find(&self, name: &Path) -> Option<PathBuf> {
-        self.0.iter().map(|folder| folder.join(name)).find(|path| path.is_file())
+        self.folders.iter().map(|folder| folder.join(name)).find(|path| path.is_file())
+    }
+
+    /// Searches an import above the files that were read, where the author's build probably begins.
+    ///
+    /// The name may begin with that of the repository or of its Go module, which the checkout need not have.
+    fn guess(&self, name: &str) -> Option<PathBuf> {
+        let imports = self.imports.borrow();
+        let above = imports.found.iter().flat_map(|(_, path)| path.ancestors().skip(1));
+        let mut folders = above.chain([self.here.as_path()]);
+        let ends = name.match_indices('/').map(|(slash, _)| &name[slash + 1..]);
+        // The name of a file alone is too weak a sign, and Google's files are not the repository's own.
+        let ends = ends.filter(|end| end.contains('/') && !name.starts_with("google/"));
+        let names = Vec::from_iter([name].into_iter().chain(ends));
+        folders.find_map(|folder| {
+            names.iter().map(|name| folder.join(name)).find(|path| path.is_file())
+        })
     }
 
     /// Returns the name by which other files would import `file`.
     fn name_of<'a>(&self, file: &'a Path) -> Option<&'a Path> {
-        let mut names = self.0.iter().filter_map(|folder| file.strip_prefix(folder).ok());
+        let mut names = self.folders.iter().filter_map(|folder| file.strip_prefix(folder).ok());
         names.find(|name| !name.starts_with("..") && self.find(name).as_deref() == Some(file))
+    }
+
+    fn path_of(&self, name: &str) -> Option<PathBuf> {
+        let imports = self.imports.borrow();
+        imports.found.iter().find(|(found, _)| found == name).map(|(_, path)| path.clone())
+    }
+
+    fn explain(&self, error: &Error) -> String {
+        // Only the debug format has the file and the line.
+        let error = format!("{error:?}");
+        let absent = self.imports.borrow().absent.join("', '");
+        if absent.is_empty() || !error.contains("is not defined") {
+            return error;
+        }
+        let remedy = "list the folder in which that path begins under `client.include`";
+        format!("{error}; import '{absent}' not found; {remedy}")
     }
 }
 
 impl FileResolver for Folders {
     fn open_file(&self, name: &str) -> Result<File, Error> {
-        let Some(path) = self.find(name.as_ref()) else {
-            return GoogleFileResolver::new().open_file(name);
+        let listed = self.find(name.as_ref());
+        if listed.is_none()
+            && let Ok(well_known) = GoogleFileResolver::new().open_file(name)
+        {
+            return Ok(well_known);
+        }
+        let path = listed.or_else(|| self.guess(name));
+        let mut imports = self.imports.borrow_mut();
+        let empty = FileDescriptorProto { name: Some(name.to_owned()), ..Default::default() };
+        let Some(path) = path else {
+            imports.absent.push(name.to_owned());
+            return Ok(empty.into());
         };
-        // protox itself refuses a byte order mark.
-        let unreadable = |why| Error::new(format!("cannot read {}: {why}", path.display()));
-        File::from_source(name, &read_settings(&path).map_err(unreadable)?)
+        let real_path = path.canonicalize().ok();
+        let earlier =
+            imports.found.iter().find(|(_, other)| other.canonicalize().ok() == real_path);
+        // Under a second name, a file would define everything twice.
+        if let Some((first_name, _)) = earlier {
+            let dependency = vec![first_name.clone()];
+            return Ok(
+                FileDescriptorProto { dependency, public_dependency: vec![0], ..empty }.into()
+            );
+        }
+        let file = source::read(name, &path)?;
+        imports.found.push((name.to_owned(), path));
+        Ok(file.into())
     }
 }
