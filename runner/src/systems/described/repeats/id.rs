@@ -1,14 +1,16 @@
 //! The ids of clients and the numbers of requests.
 //!
-//! All come from one counter. So the numbers of a client grow, and a number alone identifies a request.
+//! All come from one counter. So the numbers of a client grow, and a number alone identifies a request. A store
+//! that allows no gaps gets *dense* numbers, which count 1, 2, 3 for each client.
 
 use serde_json::{Map, Value};
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 /// The placeholders for the client id and the request's number.
 pub(in super::super) const CLIENT: &str = "client";
 pub(in super::super) const NUMBER: &str = "id";
+pub(in super::super) const DENSE_NUMBER: &str = "id:dense";
 
 /// Lower numbers are left to the user's own commands, such as `setup` and `probe`.
 static NEXT: AtomicU64 = AtomicU64::new(1_000_000);
@@ -24,11 +26,30 @@ pub(in super::super) struct RequestId {
     pub(in super::super) number: u64,
     /// The version that the first copy of a `cas` has sent. Reads may show a newer one before a repeat.
     pub(in super::super) version: OnceLock<Map<String, Value>>,
+    /// Drawn when a request first needs it, so that other requests leave no gap.
+    dense_number: OnceLock<u64>,
+    /// How many dense numbers the client has drawn.
+    dense_count: Arc<AtomicU64>,
 }
 
 impl RequestId {
     pub(in super::super) fn new(client: Value) -> Self {
-        Self { client, number: NEXT.fetch_add(1, Ordering::Relaxed), version: OnceLock::new() }
+        Self {
+            client,
+            number: NEXT.fetch_add(1, Ordering::Relaxed),
+            version: OnceLock::new(),
+            dense_number: OnceLock::new(),
+            dense_count: Arc::default(),
+        }
+    }
+
+    /// Creates the id of another request of the same client.
+    pub(in super::super) fn successor(&self) -> Self {
+        Self { dense_count: Arc::clone(&self.dense_count), ..Self::new(self.client.clone()) }
+    }
+
+    pub(in super::super) fn has_dense_number(&self) -> bool {
+        self.dense_number.get().is_some()
     }
 
     /// Returns the value of a placeholder.
@@ -36,6 +57,10 @@ impl RequestId {
         match name {
             CLIENT => Some(self.client.clone()),
             NUMBER => Some(self.number.into()),
+            DENSE_NUMBER => {
+                let draw = || self.dense_count.fetch_add(1, Ordering::Relaxed) + 1;
+                Some((*self.dense_number.get_or_init(draw)).into())
+            }
             _ => None,
         }
     }

@@ -18,7 +18,7 @@ mod schedule;
 #[cfg(test)]
 pub(super) mod tests;
 
-pub(super) use id::{CLIENT, NUMBER, RequestId};
+pub(super) use id::{CLIENT, DENSE_NUMBER, NUMBER, RequestId};
 pub use schedule::RepeatSchedule;
 
 use crate::recording::exchanges;
@@ -41,6 +41,7 @@ pub(super) struct Repeater {
     pub(super) is_stopped: bool,
     /// Whether the last request was answered, so that a late repeat will probably be executed too.
     is_served: bool,
+    last_id: Option<RequestId>,
 }
 
 /// A request that may have to be sent again. `T` is its answer.
@@ -57,7 +58,13 @@ pub(super) struct OpenRequest<T> {
 
 impl Repeater {
     pub(super) fn new(notes: &Arc<dyn ClientNotes>) -> Self {
-        Self { notes: Arc::clone(notes), client_id: None, is_stopped: false, is_served: false }
+        Self {
+            notes: Arc::clone(notes),
+            client_id: None,
+            is_stopped: false,
+            is_served: false,
+            last_id: None,
+        }
     }
 
     /// Numbers the request for an operation, which has the fields of the client protocol.
@@ -68,9 +75,14 @@ impl Repeater {
         end: Instant,
     ) -> OpenRequest<T> {
         let client_id = self.client_id.get_or_insert_with(id::new_client_id);
+        let id = match &self.last_id {
+            Some(last) if last.client == *client_id => last.successor(),
+            _ => RequestId::new(client_id.clone()),
+        };
+        self.last_id = Some(id.clone());
         let schedule = if sends_id && !self.is_stopped { self.notes.repeats() } else { None };
         OpenRequest {
-            id: RequestId::new(client_id.clone()),
+            id,
             schedule: schedule.filter(|schedule| schedule.may_repeat(&operation)),
             operation,
             timer: RetryTimer::until(end),

@@ -1,7 +1,7 @@
 //! The request of an operation: texts with placeholders, each escaped for the place where it stands.
 
 use super::super::super::file::client::ClientKey;
-use super::super::super::repeats::{CLIENT, NUMBER};
+use super::super::super::repeats::{CLIENT, DENSE_NUMBER, NUMBER};
 use super::super::super::template::{self, Piece};
 use super::super::ProtocolSettings;
 use super::super::routing::Call;
@@ -179,7 +179,7 @@ fn placeholder(
         return Ok(Part::Text(text.clone()));
     }
     let may_be_other_field = fields.is_none() && !name.contains(':');
-    if may_be_other_field || [CLIENT, NUMBER].contains(&name) {
+    if may_be_other_field || [CLIENT, NUMBER, DENSE_NUMBER].contains(&name) {
         return Ok(field);
     }
     Err(key.wrong(&format!(
@@ -234,6 +234,12 @@ impl RequestTemplate {
             if request.fields().any(|field| field == name) && !is_declared(name, table) {
                 request.ids.push(name);
             }
+        }
+        if request.fields().any(|field| field == DENSE_NUMBER) {
+            if !request.ids.contains(&CLIENT) {
+                return Err(table.wrong("`{id:dense}` counts for each client; send `{client}` too"));
+            }
+            request.ids.extend([NUMBER, DENSE_NUMBER]);
         }
         Ok(request)
     }
@@ -379,7 +385,7 @@ impl RequestTemplate {
             _ if version.contains_key(name) => version.get(name).cloned(),
             ("key", _) if call.key.is_some() => call.key.map(Value::from),
             (_, Value::Object(fields)) if fields.contains_key(name) => fields.get(name).cloned(),
-            (CLIENT | NUMBER, _) if has_ids => call.id.get(name),
+            (CLIENT | NUMBER | DENSE_NUMBER, _) if has_ids => call.id.get(name),
             ("value", value) => Some(value.clone()),
             ("from", Value::Array(pair)) => pair.first().cloned(),
             ("to", Value::Array(pair)) => pair.get(1).cloned(),

@@ -54,6 +54,10 @@ impl<T: Transport> RoutingClient<T> {
                 return outcome;
             }
             if let Some(outcome) = self.repeater.record(&mut request, outcome).await {
+                // Only an executed request has certainly used its number up. After any other, the next one may leave a gap.
+                if request.id.has_dense_number() && !is_executed(&outcome) {
+                    self.repeater.client_id = None;
+                }
                 return outcome.inspect(|(node, _)| self.asked = Some(*node));
             }
         }
@@ -94,6 +98,10 @@ impl<T: Transport> RoutingClient<T> {
             }
         }
     }
+}
+
+fn is_executed(outcome: &Result<(NodeId, Reply), ClientError>) -> bool {
+    matches!(outcome, Ok((_, Reply::Done(result))) if result["rejected"].is_null())
 }
 
 /// A refusal may have the field of the id too, with the value of an unset field.

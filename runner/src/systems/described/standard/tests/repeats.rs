@@ -42,3 +42,22 @@ async fn a_versioned_cas_has_two_numbers_under_the_id_that_the_store_assigned() 
     assert!(read.starts_with("77 ") && write.starts_with("77 ") && read < write, "{read}, {write}");
     assert_eq!(write, repeat);
 }
+
+#[tokio::test]
+async fn dense_numbers_count_for_each_client_id_and_leave_no_gap() {
+    let file = "[client]\nprotocol = 'http'\nredirect = 307\nread = { method = 'GET', path = '/{client}/{id}' }\n\
+        write = { method = 'PUT', path = '/', headers.Ids = '{client} {id:dense}' }";
+    let system = load(file, &[]).unwrap();
+    for (status, expected) in [(200, ["1", "2", "3"]), (307, ["1", "1", "1"])] {
+        let server = Server::http(&format!("HTTP/1.1 {status} X\r\ncontent-length: 1\r\n\r\n1"));
+        let mut client = TestClient::new(&system, "kv", &[server.address]);
+        for f in ["write", "read", "write", "write"] {
+            client.perform(f, "k", json!(1)).await;
+        }
+        let ids = ids(&server);
+        let (clients, numbers): (Vec<_>, Vec<_>) =
+            ids.iter().filter_map(|id| id.split_once(' ')).unzip();
+        assert_eq!(numbers, expected);
+        assert_eq!(clients[1] == clients[2], status == 200);
+    }
+}
