@@ -118,14 +118,6 @@ impl AnswerRules {
     /// Reads what each answer to an operation means, and where its value is. `table` is that of the operation, and
     /// `general` is the table `client`, whose keys hold for all operations. A condition that is listed twice keeps its first meaning.
     pub(super) fn parse(
-        table: &ClientKey,
-        general: &ClientKey,
-        message: Option<&MessageDescriptor>,
-    ) -> Result<Self, String> {
-        Self::parse_for(Purpose::Operation, table, general, message)
-    }
-
-    pub(super) fn parse_for(
         purpose: Purpose,
         table: &ClientKey,
         general: &ClientKey,

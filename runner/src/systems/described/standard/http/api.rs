@@ -2,14 +2,14 @@
 
 use super::super::super::file::client::ClientKey;
 use super::super::ProtocolSettings;
-use super::super::routing::{Call, Reply, unknown};
-use super::answer::AnswerRules;
+use super::super::routing::{Call, Reply, client_limit, unknown};
+use super::answer::{AnswerRules, Purpose};
 use super::connection::{Connection, describe_request};
 use super::grpc::Protos;
 use super::request::{self, RequestTemplate};
 use super::response::TOO_LONG;
 use crate::systems::connector::Connector;
-use crate::systems::described::repeats::{NUMBER, RequestId};
+use crate::systems::described::repeats::NUMBER;
 use history::value_text;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -146,7 +146,7 @@ impl Kind {
         let mut state = Value::Null;
         for (field, endpoint) in &self.reads {
             connection.reopen_if_closed(connector).await?;
-            let id = RequestId::new(call.id.client.clone());
+            let id = call.id.successor();
             match (endpoint.read(connection, &Call { id: &id, ..*call }).await?, field) {
                 (Reply::Missing, _) => {}
                 (Reply::Done(part), Some(field)) => state[field] = part,
@@ -196,7 +196,9 @@ impl Endpoint {
             Some(key) => key.value.as_bool().ok_or_else(|| key.wrong("expected true or false"))?,
             None => false,
         };
-        let rules = AnswerRules::parse(&table, settings.table, template.output().as_ref())?;
+        let purpose = if keys == READ_KEYS { Purpose::State } else { Purpose::Change };
+        let rules =
+            AnswerRules::parse(purpose, &table, settings.table, template.output().as_ref())?;
         Ok(Self { template, rules, needs_sorting })
     }
 
@@ -211,7 +213,7 @@ impl Endpoint {
     async fn change(&self, connection: &mut Connection, call: &Call<'_>) -> Result<Reply, String> {
         let request = match self.fill(call) {
             Ok(request) => request,
-            Err(why) => return Ok(Reply::Error(ClientError::definite("not-sent", why))),
+            Err(why) => return Ok(Reply::Error(client_limit(why))),
         };
         let shown = self.template.shown_headers();
         let command = describe_request(&request, &shown);

@@ -26,7 +26,7 @@ use super::routing::{CLIENT_ID, Call, Reply, RoutingClient, Transport, client_li
 use super::{HostNames, Protocol, ProtocolSettings};
 use crate::systems::connector::{Connector, Preamble};
 use crate::systems::{ClientObservers, ClientProfile, ClientSettings, NoProbe, Probe};
-use answer::AnswerRules;
+use answer::{AnswerRules, Purpose};
 use api::Api;
 use connection::Connection;
 use grpc::Protos;
@@ -136,7 +136,8 @@ fn parse_operation(
         return Err(version.wrong("only a `cas` compares versions; move this key there"));
     }
     let request = RequestTemplate::parse(table, settings, protos)?;
-    let rules = AnswerRules::parse(table, settings.table, request.output().as_ref())?;
+    let rules =
+        AnswerRules::parse(Purpose::Operation, table, settings.table, request.output().as_ref())?;
     Ok((request, rules))
 }
 

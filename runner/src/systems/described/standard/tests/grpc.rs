@@ -202,6 +202,24 @@ async fn a_general_entry_holds_where_it_fits_and_is_not_replaced() {
 }
 
 #[tokio::test]
+async fn a_status_or_a_general_entry_rejects_a_request_of_the_api() {
+    let api = r#"rejected = 'INTERNAL'
+        api.item.read = { method = 'Try', json = '{"value": {object}}' }
+        api.item.change = { method = 'Call', json = '{"value": {object}}' }"#;
+    for (f, message, status, expected) in [
+        ("request", None, "6", r#""rejected":"status-ALREADY_EXISTS""#),
+        ("request", None, "13", r#""rejected":"status-INTERNAL""#),
+        ("request", None, "14", "info status-UNAVAILABLE"),
+        ("read", None, "13", "info status-INTERNAL"),
+        ("read", Some(&b"\x22\x04busy"[..]), "0", "`/error` of the answer looks like an error"),
+    ] {
+        let found =
+            outcome(&format!("{STORE}{api}"), "api", f, &Server::grpc(message, status)).await;
+        assert!(found.contains(expected), "{f} {status}: {found}");
+    }
+}
+
+#[tokio::test]
 async fn a_cas_sends_its_fields_and_the_exact_version() {
     let cas = r#"[client.cas]
         method = 'Call'
