@@ -1,24 +1,21 @@
 //! What the answer to an operation means. An answer that the file does not list leaves the outcome unknown.
 
 use super::super::super::file::client::ClientKey;
-use super::super::routing::{CLIENT_ID, Reply, client_limit, unknown};
-use super::condition::{self, Condition, HINT_KEY, is_within};
+use super::super::routing::{Reply, client_limit, unknown};
+use super::condition::{self, Condition, is_within};
 use super::error_fields::{self, ErrorField};
 use super::response::Answer;
+use super::rules::{CREATING, Meaning, Purpose, Rule, check_outcomes, parse_rules};
 use crate::recording::exchanges;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use prost_reflect::MessageDescriptor;
 use serde_json::Value;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use workloads::ClientError;
 
 /// The keys of an operation that describe its answers.
 pub(super) const KEYS: &[&str] =
     &["ok", "missing", "mismatch", "refused", "redirect", "value", "decode"];
-/// The keys of the table `client` that describe the answers to all operations.
-const GENERAL_KEYS: [&str; 6] = ["redirect", "refused", "missing", "mismatch", "rejected", "ok"];
-/// The default of `ok`. It lacks 202, which only says that a request was received.
-const OK_STATUSES: [u16; 3] = [200, 201, 204];
 /// The statuses by which a server says that it has understood a request of the workload `api`, and rejects it.
 const REJECTING_STATUSES: [u16; 6] = [400, 404, 405, 409, 412, 422];
 /// The statuses of gRPC that its specification maps to those.
@@ -30,79 +27,12 @@ const REJECTING_GRPC_STATUSES: [&str; 6] = [
     "ABORTED",
     "OUT_OF_RANGE",
 ];
-/// The operations that cannot find their key missing, because they create it.
-const CREATING: [&str; 3] = ["write", "add", "enqueue"];
 /// The other operations whose answer has no value.
 const WITHOUT_VALUE: [&str; 3] = ["cas", "delete", "remove"];
 /// The operations that return numbers, which a store may keep as texts.
 const NUMERIC: [&str; 3] = ["read", "dequeue", "drain"];
 /// What a proof says about an answer that is both a result and a refusal.
 const AMBIGUOUS: &str = "this answer also matches `refused` or `redirect` of `client`; if it is a refusal, repeat that entry in the operation";
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Meaning {
-    Redirect,
-    Refused,
-    Missing,
-    Mismatch,
-    Ok,
-}
-
-/// What a request is for.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Purpose {
-    Operation,
-    /// A request of the workload `api`.
-    Change,
-    /// A read of the workload `api`.
-    State,
-}
-
-/// An entry of the file.
-struct Rule {
-    condition: Condition,
-    meaning: Meaning,
-    /// Where the answer names the leader, for a redirect.
-    hint: Option<String>,
-    /// Whether an answer has matched this rule and no refusal.
-    has_matched_alone: AtomicBool,
-}
-
-impl Rule {
-    fn new(condition: Condition, meaning: Meaning) -> Self {
-        Self { condition, meaning, hint: None, has_matched_alone: AtomicBool::new(false) }
-    }
-
-    /// Parses an entry. One that `is_general` keeps its condition if the message lacks the field for the leader.
-    fn parse(
-        key: &ClientKey,
-        meaning: Meaning,
-        message: Option<&MessageDescriptor>,
-        is_general: bool,
-    ) -> Result<Self, String> {
-        let condition = Condition::parse(key, message)?;
-        let hint = match key.get(HINT_KEY).map(|key| condition::place(key, message)) {
-            Some(Err(_)) if is_general => None,
-            hint => hint.transpose()?,
-        };
-        Ok(Self { hint, ..Self::new(condition, meaning) })
-    }
-
-    fn is_refusal(&self) -> bool {
-        matches!(self.meaning, Meaning::Redirect | Meaning::Refused)
-    }
-
-    /// Returns whether this result may be meant as an exception to a refusal for all operations, as "error: no key" is
-    /// to "error". Released files rely on that, and a refusal in its place would hide lost keys.
-    fn may_be_exception_to(&self, refusal: &Self) -> bool {
-        let is_explicit_refusal =
-            refusal.meaning == Meaning::Redirect || !refusal.condition.is_of_unset_field();
-        if is_explicit_refusal && self.condition.is_of_unset_field() {
-            return false;
-        }
-        !self.has_matched_alone.load(Ordering::Relaxed)
-    }
-}
 
 /// How the answers to one operation are read.
 pub(super) struct AnswerRules {
@@ -349,119 +279,5 @@ impl AnswerRules {
         };
         let number = if is_numeric { text.trim().parse::<i64>().ok() } else { None };
         Some(number.map_or_else(|| text.into(), Value::from))
-    }
-}
-
-/// Returns whether the operation `f` can have the outcome of this name.
-fn is_possible(f: &str, outcome: &str) -> bool {
-    match outcome {
-        "missing" => !CREATING.contains(&f),
-        "mismatch" => !["read", "write", "delete"].contains(&f),
-        _ => true,
-    }
-}
-
-/// Checks that an operation has rules for the outcomes that it needs, and that its `table` has no impossible outcome.
-fn check_outcomes(
-    table: &ClientKey,
-    rules: &[Rule],
-    message: Option<&MessageDescriptor>,
-) -> Result<(), String> {
-    let f = table.name.as_str();
-    if f == "cas" && rules.iter().all(|rule| rule.meaning != Meaning::Mismatch) {
-        let example =
-            if message.is_some() { r#"{ at = "/swapped", equals = false }"# } else { "409" };
-        table.require("mismatch", example)?;
-    }
-    match table.children.iter().find(|key| !is_possible(f, &key.name)) {
-        Some(key) => {
-            Err(key.wrong(&format!("a `{f}` has no such outcome; did you mean `refused`?")))
-        }
-        None => Ok(()),
-    }
-}
-
-/// Returns the keys of the table `client` that describe answers. With a `method`, such a key is a function of a model.
-pub(super) fn general_keys(general: &ClientKey) -> impl Iterator<Item = &ClientKey> {
-    let keys = GENERAL_KEYS.into_iter().filter_map(move |name| general.get(name));
-    keys.filter(|key| {
-        key.get("method").is_none() || ["redirect", "refused"].contains(&key.name.as_str())
-    })
-}
-
-/// Checks that each general entry fits one of the `messages` that gRPC answers with. HTTP has only `None`.
-pub(super) fn check_general(
-    general: &ClientKey,
-    messages: &[Option<MessageDescriptor>],
-) -> Result<(), String> {
-    for key in general_keys(general).flat_map(ClientKey::items) {
-        let parse = |message| Rule::parse(key, Meaning::Ok, Option::as_ref(message), false).err();
-        let errors: Option<Vec<String>> = messages.iter().map(parse).collect();
-        // The error of a message that has the field says more than those of the others.
-        let telling =
-            errors.into_iter().flatten().min_by_key(|error| error.contains("has no field"));
-        telling.map_or(Ok(()), Err)?;
-    }
-    Ok(())
-}
-
-/// Returns the conditions of an operation with their meanings. A general entry is left out if it does not fit the
-/// message. Without an entry for `ok`, the `OK_STATUSES` mean success, or the status OK of gRPC.
-fn parse_rules(
-    purpose: Purpose,
-    table: &ClientKey,
-    general: &ClientKey,
-    message: Option<&MessageDescriptor>,
-) -> Result<Vec<Rule>, String> {
-    let own = |name: &str| (table.get(name), false);
-    let inherited = |name: &str| {
-        let applies = applies_to(purpose, table, name);
-        (general_keys(general).find(|key| applies && key.name == name), true)
-    };
-    let mut rules: Vec<Rule> = Vec::new();
-    let mut has_ok = table.get("ok").is_some();
-    for ((key, is_general), meaning) in [
-        (own("redirect"), Meaning::Redirect),
-        (own("refused"), Meaning::Refused),
-        (own("missing"), Meaning::Missing),
-        (own("mismatch"), Meaning::Mismatch),
-        (own("rejected"), Meaning::Mismatch),
-        (inherited("redirect"), Meaning::Redirect),
-        (inherited("refused"), Meaning::Refused),
-        (inherited("missing"), Meaning::Missing),
-        (inherited("mismatch"), Meaning::Mismatch),
-        (inherited("rejected"), Meaning::Mismatch),
-        (own("ok"), Meaning::Ok),
-        (inherited("ok"), Meaning::Ok),
-    ] {
-        for key in key.into_iter().flat_map(ClientKey::items) {
-            let rule = match Rule::parse(key, meaning, message, is_general) {
-                Err(_) if is_general => continue,
-                rule => rule?,
-            };
-            has_ok |= meaning == Meaning::Ok;
-            if rules.iter().all(|earlier| earlier.condition != rule.condition) {
-                rules.push(rule);
-            }
-        }
-    }
-    if !has_ok {
-        let statuses = if message.is_some() { &[Answer::GRPC_OK][..] } else { &OK_STATUSES };
-        let ok = |status: &u16| Rule::new(Condition::of_status(*status), Meaning::Ok);
-        rules.extend(statuses.iter().map(ok));
-    }
-    Ok(rules)
-}
-
-/// Returns whether the general key `name` holds for the request in `table`. Its own results replace the general ones.
-fn applies_to(purpose: Purpose, table: &ClientKey, name: &str) -> bool {
-    let is_replaced = table.get(name).is_some();
-    match (name, purpose) {
-        ("redirect" | "refused", _) | ("rejected", Purpose::Change) => true,
-        ("ok", _) | ("missing", Purpose::State) => !is_replaced,
-        ("missing" | "mismatch", Purpose::Operation) => {
-            !is_replaced && table.name != CLIENT_ID && is_possible(&table.name, name)
-        }
-        _ => false,
     }
 }

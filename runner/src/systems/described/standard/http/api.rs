@@ -3,11 +3,12 @@
 use super::super::super::file::client::ClientKey;
 use super::super::ProtocolSettings;
 use super::super::routing::{Call, Reply, client_limit, unknown};
-use super::answer::{AnswerRules, Purpose};
+use super::answer::AnswerRules;
 use super::connection::{Connection, describe_request};
 use super::grpc::Protos;
 use super::request::{self, RequestTemplate};
 use super::response::TOO_LONG;
+use super::rules::Purpose;
 use crate::systems::connector::Connector;
 use crate::systems::described::repeats::NUMBER;
 use history::value_text;

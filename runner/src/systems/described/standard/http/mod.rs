@@ -1,7 +1,7 @@
 //! HTTP/1.1 and gRPC, with a request and its possible answers for each operation in the file.
 //!
 //! `request` builds a request from its templates, `connection` carries it, and `response` reads the answer. `answer`
-//! says what that means, by the tests in `condition`, and `error_fields` finds errors that the file overlooks.
+//! says what that means, by the `rules` and their tests in `condition`. `error_fields` finds errors that the file overlooks.
 //! `versions` keeps what a `cas` needs from earlier answers. `api` has the requests of the workload of that name, and
 //! `probe` the request for a node's role.
 //!
@@ -16,6 +16,7 @@ mod grpc;
 mod probe;
 mod request;
 mod response;
+mod rules;
 mod versions;
 
 use super::super::file::client::ClientKey;
@@ -26,7 +27,7 @@ use super::routing::{CLIENT_ID, Call, Reply, RoutingClient, Transport, client_li
 use super::{HostNames, Protocol, ProtocolSettings};
 use crate::systems::connector::{Connector, Preamble};
 use crate::systems::{ClientObservers, ClientProfile, ClientSettings, NoProbe, Probe};
-use answer::{AnswerRules, Purpose};
+use answer::AnswerRules;
 use api::Api;
 use connection::Connection;
 use grpc::Protos;
@@ -35,6 +36,7 @@ use hyper::header::{HeaderName, IF_MATCH};
 use probe::{RequestProbe, RoleQuery};
 use records::values::exit::nearest;
 use request::RequestTemplate;
+use rules::Purpose;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -72,7 +74,7 @@ fn create_with(
 ) -> Result<Box<dyn Protocol>, String> {
     let table = settings.table;
     let messages = protos.map_or(vec![None], |protos| protos.outputs().map(Some).collect());
-    answer::check_general(table, &messages)?;
+    rules::check_general(table, &messages)?;
     let read = table.get("read").map(|read| parse_operation(read, settings, protos)).transpose()?;
     let versions = Versions::parse(table, read.and_then(|(read, _)| read.output()).as_ref())?;
     let by_name = parse_operations(settings, protos)?;
@@ -97,7 +99,7 @@ fn parse_operations(
     if protos.is_some() {
         general.extend(grpc::KEYS);
     }
-    general.extend(answer::general_keys(table).map(|key| key.name.as_str()));
+    general.extend(rules::general_keys(table).map(|key| key.name.as_str()));
     general.extend(probe::table(table).map(|probe| probe.name.as_str()));
     let known = [&general[..], &KV_OPERATIONS].concat();
     let own_keys = table.children.iter().filter(|key| !known.contains(&key.name.as_str())).count();
