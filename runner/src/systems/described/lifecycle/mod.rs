@@ -484,18 +484,11 @@ impl Lifecycle {
             let id = project.id(&container).unwrap_or_default();
             return in_container(id, command.to_node_command(values, more, environment));
         }
+        let command = command.to_node_command(values, more, environment);
         if self.has_folders || self.project.is_some() {
-            let command = command.to_node_command(values, more, environment);
             return NodeCommand { program: anchored(command.program), ..command };
         }
-        // In a released file without node folders, a longer text with braces may be a template of the server itself.
-        for value in environment.values_mut() {
-            if template::is_placeholder(value) {
-                *value = values.fill(value);
-            }
-        }
-        let command = command.to_node_command(values, more, &Default::default());
-        NodeCommand { env: environment.clone().into_iter().chain(command.env).collect(), ..command }
+        command
     }
 
     /// Returns a command that runs as the node's user. That user's own home may not exist, and all nodes would share

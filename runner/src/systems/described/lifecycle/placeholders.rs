@@ -8,7 +8,7 @@ use crate::systems::NodeSpec;
 use crate::systems::described::certificates::Authority;
 use crate::systems::described::file::client::ClientKey;
 use crate::systems::described::file::lifecycle::NodeKeys;
-use crate::systems::described::template::{self, CERTIFICATES, Names, SHARED, Scope};
+use crate::systems::described::template::{self, CERTIFICATES, Names, Piece, SHARED, Scope};
 use crate::systems::described::values::Values;
 use crate::systems::described::variant::Variant;
 use history::NodeId;
@@ -114,10 +114,6 @@ impl Lifecycle {
 
     /// Returns the variables of `environment` that commands of this scope lack, each with a sentence that says why.
     fn unset_variables(&self, scope: Scope) -> Vec<(&str, String)> {
-        // Without node folders or containers, every command gets all of `environment`.
-        if !self.has_folders && self.project.is_none() {
-            return Vec::new();
-        }
         let names = Names { scope, variables: &self.variable_names(), kinds: &[] };
         let mut unset = Vec::new();
         for (name, value) in &self.description.main().environment {
@@ -136,7 +132,7 @@ impl Lifecycle {
 
     /// Returns a warning for each text that means something else than it seems to. Released files may rely on that.
     pub(in super::super) fn misleading_texts(&self) -> Vec<String> {
-        let mut warnings = Vec::from_iter(self.unfilled_variable());
+        let mut warnings = Vec::from_iter(self.formerly_plain_texts());
         for file in self.description.kinds.iter().flat_map(|kind| &kind.files) {
             if let Some(number) = template::line_with_unrepeated_text(&file.text) {
                 warnings.push(format!(
@@ -148,21 +144,21 @@ impl Lifecycle {
         warnings
     }
 
-    /// Describes the first variable of `environment` whose placeholder stays plain text, with the remedy.
-    fn unfilled_variable(&self) -> Option<String> {
+    /// Names the placeholders in `environment` that the nodes of this file got as plain text up to version 0.7.0.
+    fn formerly_plain_texts(&self) -> Option<String> {
         if self.has_folders || self.project.is_some() {
             return None;
         }
-        let main = self.description.main();
-        let port = main.ports.client.map_or("PORT".to_owned(), |port| port.to_string());
-        let mut texts =
-            main.environment.iter().filter(|(_, value)| !template::is_placeholder(value));
-        texts.find_map(|(variable, value)| {
-            let name = template::names(value).into_iter().find(|name| template::is_built_in(name))?;
-            Some(format!(
-                "`environment.{variable}` keeps `{{{name}}}` as plain text, because these nodes have no folders of their own; add `ready = {port}` to give them folders and fill it in"
-            ))
-        })
+        let mut found = Vec::new();
+        for (variable, value) in &self.description.main().environment {
+            if let Some(text) = ambiguous_placeholder(value) {
+                found.push(format!("`{text}` in `environment.{variable}`"));
+            }
+        }
+        (!found.is_empty()).then(|| format!(
+            "the harness fills in {}, which version 0.7.0 left as written; if the server needs the braces, set the variable in `start`, as in `start = \"NAME='…' server\"`",
+            found.join(" and ")
+        ))
     }
 
     /// Checks that each command has the placeholders of the `environment` variables that it reads.
@@ -258,6 +254,22 @@ impl Lifecycle {
     }
 }
 
+/// Returns the first placeholder in a value that may be meant for the server, as in the pattern of a log file's name.
+/// No server has `{here}` or lists of nodes, and a value that is one placeholder of a node was always filled in.
+fn ambiguous_placeholder(value: &str) -> Option<String> {
+    let of_node = Names { scope: Scope::Node, variables: &[], kinds: &[] };
+    if template::is_placeholder(value) && of_node.lacking(value).is_none() {
+        return None;
+    }
+    template::pieces(value).into_iter().find_map(|piece| match piece {
+        Piece::Name(name) if name != "here" && template::is_built_in(name) => {
+            Some(format!("{{{name}}}"))
+        }
+        Piece::Doubled(name) => Some(format!("{{{{{name}}}}}")),
+        _ => None,
+    })
+}
+
 /// Returns the path of the file that a placeholder names, below the folder of a node or of the clients.
 fn path_of(placeholder: &str) -> PathBuf {
     format!("certificates/{placeholder}.pem").into()
@@ -284,7 +296,10 @@ mod tests {
     fn a_text_that_keeps_a_surprising_meaning_gets_a_warning() {
         for (keys, expected) in [
             ("environment.ID = '{node}'", "none"),
-            ("environment.ID = '{node}:1'", "`environment.ID` keeps `{node}` as plain text"),
+            ("environment.ID = '{node}:1'", "the harness fills in `{node}` in `environment.ID`, "),
+            ("environment.ID = '{pid}'", "the harness fills in `{pid}` in"),
+            ("environment.FORMAT = '{{level}}'", "the harness fills in `{{level}}` in"),
+            ("environment.PEERS = '{here}/{all:{node}:1}'", "none"),
             ("environment.ID = '{node}:1'\nready = 1", "none"),
             ("environment.FORMAT = '{level}'", "none"),
             ("files.a = 'peer {each:{node}}'", "line 1 of `a`"),
@@ -307,6 +322,9 @@ mod tests {
         for setup in ["go $ALL $OWNER OWN", "go ${OWN:-a}", "OWN=a; go $OWN"] {
             assert_eq!(file(setup).check_environment(), Ok(()), "{setup}");
         }
+        let plain =
+            lifecycle("start = 'go'\nenvironment.A = '{node}'\nprograms.check = 'go $A'", &[]);
+        assert!(plain.check_environment().unwrap_err().contains("have `{node}`"));
         let failure = file("go").explain_unset(Failure::environment("KeyError: 'OWN'"));
         assert!(failure.hints[0].starts_with("`environment.OWN` is set only"));
     }

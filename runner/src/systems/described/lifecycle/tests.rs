@@ -57,11 +57,19 @@ fn a_file_without_these_keys_keeps_the_working_directory() {
 }
 
 #[test]
-fn without_folders_only_a_whole_value_of_the_environment_is_filled() {
-    for (value, expected) in [("{node}", "n1"), ("http://{node}", "http://{node}")] {
-        let lifecycle = lifecycle(&format!("start = 'go'\nenvironment.A = '{value}'"), &[]);
-        let environment = lifecycle.start(&spec(1)).env;
-        assert!(environment.contains(&("A".into(), expected.into())), "{environment:?}");
+fn the_environment_is_filled_whatever_other_keys_a_file_has() {
+    for (value, expected) in [
+        ("{node}", Some("n1")),
+        ("http://{node}", Some("http://n1")),
+        ("{here}/{all:{node}:1}", Some("/here/n1:1,n2:1,n3:1")),
+        ("{level} {{w:1}}", Some("{level} {w:1}")),
+        ("{pid}.log", None),
+    ] {
+        for more in ["", "ready = 1"] {
+            let file = lifecycle(&format!("start = 'go'\nenvironment.A = '{value}'\n{more}"), &[]);
+            let environment = BTreeMap::from_iter(file.start(&spec(1)).env);
+            assert_eq!(environment.get("A").map(String::as_str), expected, "{value} {more}");
+        }
     }
 }
 
