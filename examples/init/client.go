@@ -11,6 +11,7 @@ import (
 	"math/rand"
 	"net"
 	"os"
+	"sort"
 	"strconv"
 	"strings"
 	"time"
@@ -57,7 +58,7 @@ func perform(address string, timeout time.Duration, op operation) outcome {
 	case op.F != "read" && answer == "OK":
 		return outcome{"type": "ok"}
 	case answer == "NOT_LEADER":
-		return outcome{"type": "fail", "error": "not-leader"} // The harness then finds the leader.
+		return outcome{"type": "fail", "error": "not-leader"} // The next node is then asked.
 	case answer == "MISMATCH":
 		return outcome{"type": "fail", "error": "mismatch"}
 	}
@@ -76,16 +77,36 @@ func main() {
 	}
 	// reuse is true because no connection outlives its operation, so a late answer cannot be taken for the next one.
 	fmt.Println(`{"type":"ready","reuse":true}`)
+	var names []string
+	for name := range first.Nodes {
+		names = append(names, name)
+	}
+	sort.Strings(names)
+	start := sort.SearchStrings(names, first.Node)
+	if first.Node == "" {
+		start = rand.Intn(len(names))
+	}
 	for {
 		var op operation
 		if input.Decode(&op) != nil {
 			return
 		}
-		node := first.Node
-		if node == "" {
-			node = fmt.Sprintf("n%d", 1+rand.Intn(len(first.Nodes)))
+		var node string
+		var answer outcome
+		// A follower has done nothing, so the operation can be sent to the next node.
+		for asked := range names {
+			node = names[(start+asked)%len(names)]
+			answer = perform(first.Nodes[node], time.Duration(first.AttemptMs)*time.Millisecond, op)
+			if answer["error"] != "not-leader" {
+				break
+			}
 		}
-		answer := perform(first.Nodes[node], time.Duration(first.AttemptMs)*time.Millisecond, op)
+		if first.Node == "" { // A client that is not pinned stays with a node until that node fails.
+			start = sort.SearchStrings(names, node)
+			if answer["error"] != nil && answer["error"] != "mismatch" {
+				start++
+			}
+		}
 		answer["id"], answer["node"] = op.ID, node
 		if err := output.Encode(answer); err != nil {
 			log.Fatal(err)

@@ -42,7 +42,7 @@ function perform(address, timeout, { f, key, value }) {
  */
 function outcomeOf(f, answer) {
   if (f === "read" && /^(NONE|-?\d+)$/.test(answer)) return { type: "ok", value: answer === "NONE" ? null : Number(answer) };
-  if (answer === "NOT_LEADER") return { type: "fail", error: "not-leader" }; // The harness then finds the leader.
+  if (answer === "NOT_LEADER") return { type: "fail", error: "not-leader" }; // The next node is then asked.
   if (answer === "MISMATCH") return { type: "fail", error: "mismatch" };
   return f !== "read" && answer === "OK" ? { type: "ok" } : { type: "info", error: "no-answer" };
 }
@@ -50,6 +50,8 @@ function outcomeOf(f, answer) {
 async function main() {
   /** @type {{node: string | null, nodes: Record<string, string>, attempt_ms: number} | undefined} */
   let init;
+  /** @type {number | undefined} */
+  let first;
   for await (const line of readline.createInterface({ input: process.stdin })) {
     if (!init) {
       init = JSON.parse(line);
@@ -59,9 +61,20 @@ async function main() {
     }
     const operation = JSON.parse(line);
     const names = Object.keys(init.nodes);
-    const node = init.node ?? names[Math.floor(Math.random() * names.length)];
-    const outcome = await perform(init.nodes[node], init.attempt_ms, operation);
-    console.log(JSON.stringify({ id: operation.id, node, ...outcome }));
+    first ??= init.node ? names.indexOf(init.node) : Math.floor(Math.random() * names.length);
+    for (let asked = 0; ; asked++) {
+      /** @type {number} */
+      const place = (first + asked) % names.length;
+      const node = names[place];
+      const outcome = await perform(init.nodes[node], init.attempt_ms, operation);
+      // A follower has done nothing, so the operation can be sent to the next node.
+      if (outcome.error === "not-leader" && asked + 1 < names.length) continue;
+      // A client that is not pinned stays with a node until that node fails.
+      const hasServed = !outcome.error || outcome.error === "mismatch";
+      if (!init.node) first = hasServed ? place : place + 1;
+      console.log(JSON.stringify({ id: operation.id, node, ...outcome }));
+      break;
+    }
   }
 }
 

@@ -31,7 +31,7 @@ fn perform(address: &str, timeout: Duration, operation: &Value) -> Result<Value>
     Ok(match answer.trim() {
         "OK" => json!({"type": "ok"}),
         "MISMATCH" => json!({"type": "fail", "error": "mismatch"}),
-        // The harness then finds the leader.
+        // The next node is then asked.
         "NOT_LEADER" => json!({"type": "fail", "error": "not-leader"}),
         "NONE" => json!({"type": "ok", "value": null}),
         number => json!({"type": "ok", "value": number.parse::<i64>()?}),
@@ -42,18 +42,33 @@ fn main() -> Result<()> {
     let mut lines = std::io::stdin().lines();
     let init: Value = serde_json::from_str(&lines.next().ok_or("no first line")??)?;
     let timeout = Duration::from_millis(init["attempt_ms"].as_u64().ok_or("no timeout")?);
-    let mut in_turn = init["nodes"].as_object().ok_or("no nodes")?.keys().cycle();
+    let names = Vec::from_iter(init["nodes"].as_object().ok_or("no nodes")?.keys());
+    let pinned = names.iter().position(|name| init["node"] == name.as_str());
+    // The process ID spreads the clients that are not pinned over the nodes.
+    let mut first = pinned.unwrap_or(std::process::id() as usize);
     // `reuse` is true because no connection outlives its operation, so a late answer cannot be taken for the next one.
     writeln!(std::io::stdout(), "{}", json!({"type": "ready", "reuse": true}))?;
     for line in lines {
         let operation: Value = serde_json::from_str(&line?)?;
-        let node = init["node"].as_str().or(in_turn.next().map(String::as_str)).ok_or("no node")?;
-        let address = init["nodes"][node].as_str().ok_or("no address")?;
-        let mut answer = perform(address, timeout, &operation).unwrap_or_else(|error| {
-            let _ = writeln!(std::io::stderr(), "{error}");
-            json!({"type": "info", "error": "no-answer"})
-        });
-        (answer["id"], answer["node"]) = (operation["id"].clone(), node.into());
+        let mut answer = Value::Null;
+        let mut last = first;
+        // A follower has done nothing, so the operation can be sent to the next node.
+        for asked in 0..names.len() {
+            last = (first + asked) % names.len();
+            let address = init["nodes"][names[last]].as_str().ok_or("no address")?;
+            answer = perform(address, timeout, &operation).unwrap_or_else(|error| {
+                let _ = writeln!(std::io::stderr(), "{error}");
+                json!({"type": "info", "error": "no-answer"})
+            });
+            if answer["error"] != "not-leader" {
+                break;
+            }
+        }
+        // A client that is not pinned stays with a node until that node fails.
+        let has_served = answer["error"].is_null() || answer["error"] == "mismatch";
+        first = pinned.unwrap_or(if has_served { last } else { last + 1 });
+        answer["id"] = operation["id"].clone();
+        answer["node"] = names[last].as_str().into();
         writeln!(std::io::stdout(), "{answer}")?;
     }
     Ok(())

@@ -7,8 +7,21 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::Path;
 
-/// Runs the folder `new`, and checks that its client has performed every function correctly.
+/// Runs the folder `new` as it is, and then with followers that refuse. Its client must find the leader by itself.
 fn assert_runs(place: &Place) {
+    assert_performs_every_function(place);
+    let stand_in = place.read("new/stand_in.py");
+    let refusing = stand_in.replace(
+        "with socket.",
+        "self.wfile.write(b'NOT_LEADER\\n'); continue\n            with socket.",
+    );
+    assert_ne!(refusing, stand_in);
+    place.file("new/stand_in.py", refusing);
+    assert_performs_every_function(place);
+    assert!(!place.read("results/latest/history.jsonl").contains("not-leader"));
+}
+
+fn assert_performs_every_function(place: &Place) {
     let left = place.harness(
         "run --system new/system.toml --faults none --clients 3 --rate 200 --min-time 500ms --seed 1",
     );
