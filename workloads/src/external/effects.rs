@@ -82,25 +82,33 @@ fn has_effect(state: &Possible, call: &Call<Possible>) -> Option<bool> {
 
 /// Returns why a system that keeps nothing would have given the same answers.
 ///
-/// Returns `None` if some answer depends on the state, or if a step cannot be evaluated.
-pub(super) fn why_nothing_shown(decoder: &Decoder<'_>) -> Option<&'static str> {
+/// Returns `None` if some answer depends on a changed state, or if a step cannot be evaluated. `must_change` says that
+/// the history is meant to change the state, even if the model allows that to none of its answered operations.
+pub(super) fn why_nothing_shown(decoder: &Decoder<'_>, must_change: bool) -> Option<&'static str> {
     let mut answered = Vec::new();
     let mut has_change = false;
     let mut could_change = false;
+    let mut has_certain_change = false;
     for operation in &decoder.history.operations {
         let start = decoder.start_of(operation.key.as_deref());
         let Some(call) = decoder.calls(&[operation]).pop() else { continue };
         let Some(answer) = &call.answer else { continue };
+        let next = start.after(&call.op, Some(&answer.ret))?;
         // An answer that the initial state does not allow shows that the system kept something.
-        if start.after(&call.op, Some(&answer.ret))?.is_empty() {
+        if next.is_empty() {
             return None;
         }
+        // A model may allow the same answer to a change and to its refusal.
+        has_certain_change |= !next.iter().any(|state| start.states.contains(state));
         has_change |= has_effect(&start, &call)?;
         could_change |= start.can_change(&call.op, None)?;
         answered.push(call.op);
     }
     if could_change && !has_change {
         return Some("every change was refused, so nothing was shown");
+    }
+    if (could_change || must_change) && !has_certain_change {
+        return Some("no answer shows that a key left its initial state, so nothing was shown");
     }
     let start = decoder.start();
     let others = other_states(decoder)?;

@@ -103,9 +103,12 @@ impl ExternalModel {
         options: &JudgeOptions<'_>,
     ) -> Result<Vec<String>, String> {
         let evaluator = Evaluator::new(&self.program, options.limits.bytes);
+        // Only a run has a seed. A model without state lists all its functions under `reads`.
+        let must_change = history.header.seed.is_some()
+            && self.functions().iter().any(|f| !self.description.reads.contains(f));
         let warnings = evaluator.watching(options.stop, || {
             let decoder = Decoder::new(&self.description, &evaluator, history);
-            match effects::why_nothing_shown(&decoder) {
+            match effects::why_nothing_shown(&decoder, must_change) {
                 Some(why) => Err(why.to_owned()),
                 None => Ok(planting::warnings(&decoder)),
             }

@@ -433,3 +433,28 @@ fn a_history_without_a_change_or_an_observation_shows_nothing() {
     assert!(review("done", ("clear", Value::Null)).unwrap_err().contains("depends on the state"));
     assert_eq!(review("done", ("buy", Value::Null)), Ok(Vec::new()));
 }
+
+#[test]
+fn a_run_whose_state_may_never_have_changed_shows_nothing() {
+    let review = |step: Step, reads: Value, count: u64| {
+        let operations = json!({"count": [], "take": []});
+        let model = model(&json!({"initial": 0, "operations": operations, "reads": reads}), step);
+        let answers = [("take", Value::Null, Value::Null), ("count", Value::Null, json!(count))];
+        let mut history = history(&header(), in_turn("k", answers));
+        history.header.seed = Some("1".into());
+        model.warnings(&history, &options()).err().unwrap_or_default()
+    };
+    let never: Step = |state, f, _| match f {
+        "take" => json!([[null, state]]),
+        _ => json!([[state, state]]),
+    };
+    let silently: Step = |state, f, _| match f {
+        "take" => json!([[null, 1], [null, state]]),
+        _ => json!([[state, state]]),
+    };
+    for step in [never, silently] {
+        assert!(review(step, json!(["count"]), 0).contains("left its initial state"));
+    }
+    assert_eq!(review(silently, json!(["count"]), 1), "");
+    assert_eq!(review(never, json!(["count", "take"]), 0), "");
+}
