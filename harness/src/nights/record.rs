@@ -77,6 +77,9 @@ pub(crate) struct RunRecord {
     /// Whether no node reported that it leads, so that `leader_changes` says nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) leaders_unobserved: bool,
+    /// Zero in old journals.
+    #[serde(default)]
+    pub(crate) injected_faults: u64,
     pub(crate) effective_faults: u64,
     /// The classes of the faults that had an effect.
     pub(crate) effective_classes: BTreeSet<String>,
@@ -139,6 +142,7 @@ impl RunRecord {
             operations: document.totals().total(),
             leader_changes: document.coverage.leader_changes,
             leaders_unobserved: document.leader_changes().is_none(),
+            injected_faults: document.coverage.faults.values().map(|class| class.injected).sum(),
             effective_faults: effective.iter().map(|(_, class)| class.effective).sum(),
             effective_classes: effective.into_iter().map(|(name, _)| name.clone()).collect(),
             unavailable: document.unavailable_classes(),

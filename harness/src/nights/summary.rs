@@ -243,7 +243,7 @@ impl<'a> NightSummary<'a> {
         }
     }
 
-    /// Returns a line such as `12 runs · 10 valid · 2 invalid · commit 4a75608c`.
+    /// Returns a line such as `12 runs · 10 valid · 2 invalid · 85 faults · commit 4a75608c`.
     pub(super) fn counts(&self) -> String {
         let NightTotals { valid, invalid, unknown, error, .. } = self.totals;
         let parts = [
@@ -263,7 +263,19 @@ impl<'a> NightSummary<'a> {
             .map(|(number, word)| format!(" · {number} {word}"));
         let commit =
             self.totals.commit.map(|commit| format!(" · commit {}", commit::short(commit)));
-        count(self.totals.runs(), "run") + &parts.chain(commit).collect::<String>()
+        let faults = self.injected_faults().map(|faults| format!(" · {faults}"));
+        count(self.totals.runs(), "run") + &parts.chain(faults).chain(commit).collect::<String>()
+    }
+
+    /// Counts the faults of all runs. Returns `None` if none is known, but an error may have left no record of them.
+    fn injected_faults(&self) -> Option<String> {
+        // Old journals count only the faults that had an effect.
+        let of_run = |run: &RunRecord| run.injected_faults.max(run.effective_faults);
+        match self.journal.runs.iter().map(of_run).sum::<u64>() {
+            0 if self.totals.error > 0 => None,
+            0 => Some("no fault was injected".to_owned()),
+            injected => Some(count(injected, "fault")),
+        }
     }
 
     /// Returns the trend table, one row per night, starting with this one. Each cell holds its text and the value for

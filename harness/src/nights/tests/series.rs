@@ -52,7 +52,7 @@ fn the_gravest_failure_comes_first_and_an_example_proves_its_failure() {
         Seen each time after kill; not in 1 run without kill
       Shrink harness shrink results/c
 
-     INVALID 2 distinct failures · 4 runs · 1 valid · 3 invalid";
+     INVALID 2 distinct failures · 4 runs · 1 valid · 3 invalid · no fault was injected";
     assert_eq!(text(&series), expected);
 
     let counts = json!(series.counts());
@@ -74,12 +74,24 @@ fn a_series_has_the_verdict_of_its_worst_run_and_no_pass_if_interrupted() {
     let mut interrupted = series(std::slice::from_ref(&valid));
     interrupted.interrupt(Some(3));
     for (series, verdict, counts) in [
-        (series(std::slice::from_ref(&valid)), Verdict::Valid, "found · 1 run · 1 valid"),
+        (
+            series(std::slice::from_ref(&valid)),
+            Verdict::Valid,
+            "1 run · 1 valid · no fault was injected",
+        ),
         (series(&[valid, error]), Verdict::Error, "tested · 2 runs · 1 valid · 1 with an error"),
-        (interrupted, Verdict::Unknown, "tested · 1 run · 1 valid · 2 not run"),
+        (interrupted, Verdict::Unknown, "1 valid · 2 not run · no fault was injected"),
     ] {
         assert_eq!(series.summary().verdict, verdict);
         assert!(text(&series).ends_with(counts), "{}", text(&series));
         assert_eq!(json!(series.counts())["failures"], json!([]));
     }
+}
+
+#[test]
+fn a_series_counts_the_faults_of_all_its_runs() {
+    let mut run = document("a", &[]);
+    run.coverage.faults.entry("kill".to_owned()).or_default().injected = 2;
+    let shown = text(&series(&[run.clone(), run]));
+    assert!(shown.ends_with("2 runs · 2 valid · 4 faults"), "{shown}");
 }

@@ -96,6 +96,7 @@ fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<St
     let (with_row, without_row): (Vec<&Check>, Vec<&Check>) = shown.rows.iter().partition(has_row);
     let mut lines = vec!["────────────".to_owned()];
     lines.extend(passed_lines(&without_row, document, style));
+    lines.extend(injected_faults(document).map(|text| style.labelled("Faults", &printable(&text))));
     let longest_title = with_row.iter().map(|check| check.title().len()).max().unwrap_or(0);
     for check in with_row {
         let mut text = check.message.clone();
@@ -147,6 +148,21 @@ fn passed_lines(checks: &[&Check], document: &VerdictDocument, style: &Style) ->
         lines.push(style.labelled("Tested", &printable(&check.message)));
     }
     lines
+}
+
+/// Counts the faults of a run. Returns `None` for a history without a run, and if the line `Tested` has the faults.
+fn injected_faults(document: &VerdictDocument) -> Option<String> {
+    let coverage = document.checks.iter().find(|check| check.is(CheckName::Coverage))?;
+    if coverage.verdict == Verdict::Valid && document.verdict != Verdict::Invalid {
+        return None;
+    }
+    let mut classes = Vec::new();
+    for (class, counts) in &document.coverage.faults {
+        if counts.injected > 0 {
+            classes.push(format!("{} × {class}", thousands(counts.injected)));
+        }
+    }
+    Some(if classes.is_empty() { "no fault was injected".to_owned() } else { classes.join(", ") })
 }
 
 /// Returns the lines that say what a check found to be missing from the test.
