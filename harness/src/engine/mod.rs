@@ -425,6 +425,7 @@ async fn conclude(
         replicas::await_rejoin(&run.worker_context.recorder, run.plan.recovery_limit).await;
     }
     formation::record_outsiders(run).await;
+    run.deployment.await_restarted_services().await;
     run.check_files()
 }
 

@@ -247,8 +247,9 @@ fn kinds_start_in_order_and_a_node_that_exits_on_purpose_is_started_again() {
 
 #[test]
 fn a_node_that_never_stays_up_does_not_pass() {
-    let keys = "start = 'SERVE'\nrestart = '(SERVE) & sleep 1; exit 3'\nrestart_on = 'failure'\nrecovery_limit = '3s'";
-    let Some((place, _)) = run(keys, "--schedule kill.toml --time 3s") else { return };
+    // The first exit comes after the work.
+    let keys = "start = 'SERVE'\nrestart = '(SERVE) & sleep 3; exit 3'\nrestart_on = 'failure'\nrecovery_limit = '3s'";
+    let Some((place, _)) = run(keys, "--schedule kill.toml --time 1500ms") else { return };
     let crashes = check(&place, "crashes");
     assert!(crashes["message"].as_str().unwrap().starts_with("n2 did not"), "{crashes}");
     assert_ne!(crashes["verdict"], "valid");

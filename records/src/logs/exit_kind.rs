@@ -3,6 +3,7 @@
 use super::fatal_error::{Uncaught, uncaught};
 use super::is_failed_leak_check;
 use crate::values::exit_status::{ExitStatus, RUST_PANIC};
+use std::time::Duration;
 
 /// The exit codes of runtimes after an uncaught exception, and that of a wrapper which hides them. With any other code,
 /// the program has handled the exception that it logged.
@@ -40,6 +41,10 @@ impl ExitKind {
 /// The advice for a server that has exited in its start, while another kind of node was not ready.
 pub const ORDER_ADVICE: &str =
     "if the server needs another kind of node in order to start, name that kind in `start_after`";
+
+/// A node that `restart_on` may start again has stayed up if it was ready for so long.
+#[doc(hidden)]
+pub const STEADY: Duration = Duration::from_secs(5);
 
 /// Returns the advice for a plain exit.
 pub fn restart_advice(code: i32) -> String {

@@ -9,9 +9,9 @@ use history::{Nanos, NodeId};
 use records::event::Phase;
 use records::fatal_error;
 use records::logs::crash::find_before;
-use records::logs::exit_kind::{ExitKind, ORDER_ADVICE, restart_advice};
+use records::logs::exit_kind::{ExitKind, ORDER_ADVICE, STEADY, restart_advice};
 use records::plan::KindProfile;
-use records::recovery::Wait;
+use records::recovery::{Wait, time_between};
 use records::released;
 use records::values::exit_status::ExitStatus;
 use records::values::text::first_of;
@@ -66,6 +66,7 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     } = Exits::new(facts);
     let headlines = Vec::from_iter(failures.iter().map(|failure| failure.headline.clone()));
     doubtful.extend(left_down(facts));
+    doubtful.extend((1..=facts.nodes).filter_map(|node| unfinished_loop(facts, NodeId(node))));
     let was_any_ready =
         facts.observations.iter().any(|seen| matches!(seen.what, Observed::Ready { .. }));
     let (verdict, message) = if let Some(message) = first_of(&headlines) {
@@ -195,6 +196,32 @@ fn left_down(facts: &Facts<'_>) -> Option<String> {
     awaited
         .first()
         .map(|node| format!("{node} did not return after an exit that `restart_on` allows"))
+}
+
+/// Describes a node that was exiting again and again when the run stopped. It might have stayed up in a longer run.
+fn unfinished_loop(facts: &Facts<'_>, wanted: NodeId) -> Option<String> {
+    let work = facts.phase(Phase::Work)?;
+    let stop = facts.phase(Phase::Stop)?;
+    let mut exits_in_a_row = 0;
+    let mut ready_since = None;
+    let has_stayed_up = |since: Option<Nanos>, until: Nanos| {
+        since.is_some_and(|since| time_between(since, until) >= STEADY)
+    };
+    for observation in facts.observations.iter().filter(|seen| (work..stop).contains(&seen.time)) {
+        match observation.what {
+            Observed::Ready { node } if node == wanted => ready_since = Some(observation.time),
+            Observed::Exit { node, asks_restart, .. } if node == wanted => {
+                if has_stayed_up(ready_since.take(), observation.time) {
+                    exits_in_a_row = 0;
+                }
+                exits_in_a_row += u32::from(asks_restart);
+            }
+            _ => {}
+        }
+    }
+    (exits_in_a_row > 1 && !has_stayed_up(ready_since, stop)).then(|| {
+        format!("{wanted} did not stay up: it ended {exits_in_a_row} times in a row before the run stopped")
+    })
 }
 
 /// Describes a crash. The ids of known failures hash these words, so they must not change.

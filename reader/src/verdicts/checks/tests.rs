@@ -570,3 +570,22 @@ fn writes_show_the_leader_changes_if_every_node_claims_to_lead() {
         assert_eq!(facts.count_leader_changes(), expected, "{refusal} at {time}");
     }
 }
+
+#[test]
+fn a_run_that_stops_while_a_node_keeps_exiting_is_unknown() {
+    let empty = history(&[]);
+    let judge = |exits: &[u64], stop| {
+        let ready = |at| seen(at, Observed::Ready { node: NodeId(2) });
+        let mut observations = vec![ready(0), seen(0, Observed::Phase { phase: Phase::Work })];
+        for &at in exits {
+            let mut ended = exit_with(3, ExitCause::Permitted, Vec::new());
+            let Observed::Exit { asks_restart, .. } = &mut ended else { unreachable!() };
+            *asks_restart = true;
+            observations.extend([seen(at, ended), ready(at)]);
+        }
+        observations.push(seen(stop, Observed::Phase { phase: Phase::Stop }));
+        crashes(&facts(&empty, &[], &observations, &[])).verdict
+    };
+    assert_eq!(judge(&[2, 4], 6), Verdict::Unknown);
+    assert_eq!([judge(&[2, 4], 9), judge(&[2, 4, 9], 10), judge(&[4], 5)], [Verdict::Valid; 3]);
+}

@@ -10,6 +10,7 @@ use history::{Nanos, NodeId};
 use records::ExitCause;
 use records::logs::exit_kind::ExitKind;
 use records::logs::is_failed_leak_check;
+use records::recovery::time_between;
 use records::values::exit_status::RUST_PANIC;
 use records::{fatal_error, released};
 use std::collections::{BTreeMap, BTreeSet};
@@ -393,6 +394,15 @@ impl ProcessLog {
         self.last_exit(node).is_some_and(|exit| {
             exit.cause == ExitCause::Permitted && exit.status.is_among(self.restart_codes(node))
         })
+    }
+
+    /// Returns for how long the running process of a node has been ready. `None` unless an earlier process was ready too.
+    pub(super) fn uptime_after_restart(&self, wanted: NodeId) -> Option<Duration> {
+        let ready_at = self.nodes.get(&wanted)?.ready_at?;
+        let is_start =
+            |event: &&NodeEvent| matches!(event, NodeEvent::Ready { node, .. } if *node == wanted);
+        let is_restarted = self.events.iter().filter(is_start).count() > 1;
+        is_restarted.then(|| time_between(ready_at, (self.clock)()))
     }
 
     /// Records that a node which awaits a restart has run out of time.

@@ -227,7 +227,11 @@ impl Inner {
     /// Returns whether a node has had the whole limit of a restart since `began`, without a fault.
     pub(super) fn is_overdue(&self, lifecycle: &Lifecycle, began: Instant) -> bool {
         let limit = self.restart_limit(lifecycle);
-        let waited = self.calm_time().min(began.elapsed());
+        self.has_expired(self.calm_time().min(began.elapsed()), limit)
+    }
+
+    /// Returns whether a wait has had its limit, without the time that the nodes lost to a busy machine.
+    pub(super) fn has_expired(&self, waited: Duration, limit: Duration) -> bool {
         let recorder = self.active_faults.lock().recorder.clone();
         recorder.map_or(waited >= limit, |recorder| recorder.has_expired(waited, limit))
     }

@@ -8,15 +8,13 @@ use crate::deployment::launcher::{ExitStatus, OnWait, Step};
 use crate::deployment::{DeployError, Deployment, Inner, NodeEvent, NodeProcess};
 use history::NodeId;
 use records::ExitCause;
-use records::logs::exit_kind::{ExitKind, ORDER_ADVICE, restart_advice};
+use records::logs::exit_kind::{ExitKind, ORDER_ADVICE, STEADY, restart_advice};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::thread::sleep;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A node has stayed up if it was ready for so long.
-const STEADY: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(20);
 /// How often a node is started again in its first start, or on a crash state. A mistake in its file must show soon.
 pub(super) const EARLY_RESTART_LIMIT: usize = 5;
@@ -79,20 +77,46 @@ impl Deployment {
     /// Completes when every node that has exited on purpose has stayed up or was given up.
     #[doc(hidden)]
     pub async fn await_services(&self) {
-        let deadline = Instant::now() + self.restart_limit() * 2 + STEADY;
-        let is_awaited = |node| {
-            let awaits_restart = self.inner.process_log.lock().awaits_restart(node);
-            let services = self.inner.services.lock();
-            let is_unsteady = awaits_restart || services.restarted.contains_key(&node);
-            is_unsteady && !services.given_up.contains(&node)
+        self.await_each(|node| self.inner.is_unsteady(node)).await;
+    }
+
+    /// Like [`Self::await_services`], and also waits for the nodes that a fault has just restarted. Their first exit may
+    /// be yet to come.
+    #[doc(hidden)]
+    pub async fn await_restarted_services(&self) {
+        let is_new = |node| {
+            let uptime = self.inner.process_log.lock().uptime_after_restart(node);
+            uptime.is_some_and(|uptime| uptime < STEADY)
         };
-        while self.nodes().into_iter().any(is_awaited) && Instant::now() < deadline {
+        // In this order, an exit between the two questions is not missed.
+        self.await_each(|node| is_new(node) || self.inner.is_unsteady(node)).await;
+    }
+
+    /// Waits until `is_awaited` was false once for each node with `restart_on`.
+    async fn await_each(&self, is_awaited: impl Fn(NodeId) -> bool) {
+        let began = Instant::now();
+        // A node is given up later on a busy machine, so this limit must grow in the same way.
+        let limit = (self.restart_limit() + STEADY) * 2;
+        let mut nodes = Vec::from_iter(self.restart_codes().into_keys());
+        loop {
+            nodes.retain(|node| is_awaited(*node));
+            if nodes.is_empty() || self.inner.has_expired(began.elapsed(), limit) {
+                return;
+            }
             tokio::time::sleep(POLL).await;
         }
     }
 }
 
 impl Inner {
+    /// Returns whether a node has exited on purpose, and has since neither stayed up nor been given up.
+    fn is_unsteady(&self, node: NodeId) -> bool {
+        let awaits_restart = self.process_log.lock().awaits_restart(node);
+        let services = self.services.lock();
+        let has_exited = awaits_restart || services.restarted.contains_key(&node);
+        has_exited && !services.given_up.contains(&node)
+    }
+
     /// Starts every node for the first time, each when those that it starts after are ready.
     pub(super) fn spawn_in_order(
         &self,
