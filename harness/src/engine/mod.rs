@@ -10,7 +10,7 @@
 //! 1. The nodes start behind their proxies (`start`), and the run waits until they can take work (`opening`)
 //!    and have all joined (`formation`).
 //! 2. The clients work while the nemesis plays the schedule (`work`), if need be for longer (`extension`). After each
-//!    recovery, the cluster is asked for the keys that rest (`inquiry`).
+//!    recovery, the cluster is asked for the keys that rest (`inquiry`). A slow system first gets a lower rate (`overload`).
 //! 3. All faults are healed, and the system has to recover within its limit (`load::settle`). If the
 //!    workload only promises that the nodes agree after a delay, the run then waits for that long.
 //! 4. Every key is read through every node (`load::final_reads`), and every node is asked for digests of
@@ -100,6 +100,8 @@ pub struct Options {
     pub(crate) moments: Option<std::path::PathBuf>,
     /// How long clients work at most, in a replay of only the start of a plan.
     pub(crate) work_limit: Option<Duration>,
+    /// Whether the plan has the default rate, which the run lowers if it overloads the system.
+    pub(crate) may_lower_rate: bool,
 }
 
 impl Default for Options {
@@ -113,6 +115,7 @@ impl Default for Options {
             capture: false,
             moments: None,
             work_limit: None,
+            may_lower_rate: false,
         }
     }
 }

@@ -118,7 +118,7 @@ pub mod run {
             prove: bool,
             budget: Duration,
             memory_bytes: u64,
-        } new { capture: false, moments: None, work_limit: None, }
+        } new { capture: false, moments: None, work_limit: None, may_lower_rate: false, }
     }
 
     pub fn execute(

@@ -161,6 +161,12 @@ impl Series<'_> {
             if run.faults.is_some() || !run.settings.is_empty() {
                 label += " · steered";
             }
+            // The warning about a lowered rate is not shown beside a failure.
+            if let Ok(played) = judging::read_plan(folder)
+                && played.rate_per_second < self.first.rate_per_second
+            {
+                label += &format!(" · rate lowered to {}", played.rate_per_second);
+            }
             let seed = self.seed(run.number).to_string();
             let place = folder.root().to_string_lossy();
             Ok(summary::one_line(document, &label, &seed, &place, &Style::stdout()))

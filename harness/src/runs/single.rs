@@ -105,6 +105,7 @@ pub(super) fn execute_one(
         capture: args.capture,
         moments: args.moments_file(),
         work_limit: args.work_limit(),
+        may_lower_rate: args.request.rate.is_none() && args.replay.is_none(),
         ..engine::Options::default()
     };
     let sink: Arc<dyn Sink> = Arc::clone(screen) as Arc<dyn Sink>;

@@ -193,6 +193,7 @@ impl Test {
     }
 
     fn execute(mut self, name: &str) -> Result<Outcome, Failure> {
+        self.options.may_lower_rate = self.request.rate.is_none();
         let plan = self.plan()?;
         let results = self.results.unwrap_or_else(default_results);
         let folder = RunFolder::create(&results, name, &plan.workload, plan.seed)?;

@@ -1,6 +1,6 @@
 //! The work phase: clients work while the nemesis plays its schedule.
 
-use super::extension;
+use super::{extension, overload};
 use crate::engine::EndReason;
 use crate::engine::context::{PROGRESS_INTERVAL, RunContext};
 use crate::engine::crash_states;
@@ -35,7 +35,7 @@ const INQUIRY_HEAL_LIMIT: Duration = Duration::from_secs(15);
 const HEAL_LIMIT: Duration = Nemesis::LONGEST_STOP.saturating_add(Duration::from_secs(5));
 
 /// Runs the clients and the nemesis for the planned time, or until something ends the run early. Then heals all
-/// faults. The time counts from when the clients are ready. Returns why the work ended, and what the nemesis did if it
+/// faults. The time counts from when the rate is settled. Returns why the work ended, and what the nemesis did if it
 /// ended in time.
 pub(in crate::engine) async fn work(
     run: &mut RunContext<'_>,
@@ -43,6 +43,7 @@ pub(in crate::engine) async fn work(
     moments: Option<&RunMoments>,
 ) -> Result<(EndReason, Option<PlayedSchedule>), Failure> {
     let workers = run.load.workers(run)?;
+    let pace = workers.first().map(|worker| Arc::clone(&worker.pace));
     let interrupted = run.signals.reached(1);
     let ready = tokio::select! {
         ready = prepare(workers) => ready,
@@ -54,10 +55,14 @@ pub(in crate::engine) async fn work(
         run.notes.begin_repeats(never_repeated(run));
     }
     run.emit(Event::Working { faults: run.plan.faults.clone() });
-    let start = Instant::now();
     let (stop, stopped) = watch::channel(false);
     let mut workers = spawn_workers(run, ready, &stopped);
-    let mut nemesis = spawn_nemesis(run, moments, &stopped);
+    let is_rate_lowered = match pace {
+        Some(pace) => overload::lower_rate(run, &pace).await?,
+        None => false,
+    };
+    let start = Instant::now();
+    let mut nemesis = spawn_nemesis(run, moments, is_rate_lowered, &stopped);
     let ending = crash_states::try_during(run, moments, await_end(run, start, &mut workers)).await;
     stop.send_replace(true);
     drivers.end_work();
@@ -175,6 +180,7 @@ fn spawn_workers(
 fn spawn_nemesis(
     run: &RunContext<'_>,
     moments: Option<&RunMoments>,
+    is_rate_lowered: bool,
     stopped: &watch::Receiver<bool>,
 ) -> JoinHandle<PlayedSchedule> {
     let schedule = run.plan.schedule.clone();
@@ -184,6 +190,7 @@ fn spawn_nemesis(
     let mut playback = run.plan.playback();
     let settings = run.plan.schedule_settings();
     playback.election = run.plan.has_brief_rounds().then_some(run.plan.election);
+    playback.keeps_rate |= is_rate_lowered;
     playback.has_leases = run.workload.functions().contains(&"renew");
     let hooks = run.nemesis_hooks.clone();
     let environment = RealEnvironment::new(run.deployment.clone(), run.nemesis_hooks.clone())

@@ -5,6 +5,7 @@ mod coverage;
 mod damage;
 mod explanations;
 mod inquiries;
+mod overload;
 mod recovery;
 mod replicas;
 mod runs;

@@ -13,7 +13,7 @@ use rand_chacha::rand_core::RngCore;
 use runner::systems::ballast::BallastSupply;
 use runner::systems::spelling;
 use std::time::Duration;
-use tokio::sync::{RwLock, RwLockWriteGuard};
+use tokio::sync::{Notify, RwLock, RwLockWriteGuard};
 use tokio::time::Instant;
 use workloads::{Emphasis, WeightFactors};
 
@@ -32,16 +32,18 @@ const REST_POLL: Duration = Duration::from_millis(10);
 /// The times at which the operations of one run start, shared by its workers.
 #[derive(Debug)]
 pub struct Pace {
-    mean_seconds: f64,
     /// The mean burst size.
     burst: u32,
     state: Mutex<PaceState>,
     /// Locked for writing while no operation may start.
     gate: RwLock<()>,
+    rate_changed: Notify,
 }
 
 #[derive(Debug)]
 struct PaceState {
+    /// The mean time between two bursts.
+    mean_seconds: f64,
     rng: ChaCha8Rng,
     /// The next start time that no worker has taken; `None` before the first operation.
     next: Option<Instant>,
@@ -60,6 +62,7 @@ impl Pace {
     pub fn new(rate_per_second: f64, rng: ChaCha8Rng) -> Self {
         let mean = if rate_per_second > 0.0 { rate_per_second.recip() } else { 0.0 };
         let state = Mutex::new(PaceState {
+            mean_seconds: mean,
             rng,
             next: None,
             load: LoadChange::default(),
@@ -67,19 +70,28 @@ impl Pace {
             ballast: BallastSupply::default(),
             fast_operations: FAST_OPERATIONS,
         });
-        Self { mean_seconds: mean, burst: 1, state, gate: RwLock::new(()) }
+        Self { burst: 1, state, gate: RwLock::new(()), rate_changed: Notify::new() }
     }
 
     /// Starts operations in bursts of random size, at the same mean rate. More operations then overlap, and nodes
     /// handle them in batches, which exercises other code paths and uses less CPU.
     #[must_use]
     pub fn in_bursts(self) -> Self {
-        Self { mean_seconds: self.mean_seconds * f64::from(BURST), burst: BURST, ..self }
+        self.state.lock().mean_seconds *= f64::from(BURST);
+        Self { burst: BURST, ..self }
+    }
+
+    /// Replaces the planned rate by a positive one. The workers give back the start times that they are waiting for.
+    pub(crate) fn set_rate(&self, rate_per_second: u32) {
+        let mut state = self.state.lock();
+        state.mean_seconds = f64::from(self.burst) / f64::from(rate_per_second);
+        state.next = None;
+        self.rate_changed.notify_waiters();
     }
 
     /// Returns the mean time between two operations at the planned rate.
     pub(super) fn mean_gap(&self) -> Duration {
-        Duration::from_secs_f64(self.mean_seconds) / self.burst
+        Duration::from_secs_f64(self.state.lock().mean_seconds) / self.burst
     }
 
     /// Keeps the workers from taking start times until the result is dropped.
@@ -145,7 +157,12 @@ impl Pace {
         }
         // This waits for as long as the workers are held.
         drop(self.gate.read().await);
-        tokio::time::sleep_until(self.take(Instant::now())).await;
+        loop {
+            let rate_changed = self.rate_changed.notified();
+            if tokio::time::timeout_at(self.take(Instant::now()), rate_changed).await.is_err() {
+                break;
+            }
+        }
         while self.is_resting() {
             tokio::time::sleep(REST_POLL).await;
         }
@@ -157,7 +174,7 @@ impl Pace {
         // 53 random bits in (0, 1]: never zero, so the logarithm is finite.
         let uniform = ((state.rng.next_u64() >> 11) + 1) as f64 / (1_u64 << 53) as f64;
         let exponential = (-uniform.ln()).min(MAX_GAP);
-        let gap = Duration::from_secs_f64(self.mean_seconds * exponential);
+        let gap = Duration::from_secs_f64(state.mean_seconds * exponential);
         let speedup = if state.fast_operations > 0 { state.load.speedup.get() } else { 1 };
         // Each operation at the normal rate earns one at a raised rate.
         if speedup > 1 {

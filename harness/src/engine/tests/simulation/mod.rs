@@ -117,6 +117,12 @@ impl Simulation {
         self
     }
 
+    /// Treats the rate as the default, although the flags give it.
+    pub(super) fn with_default_rate(mut self) -> Self {
+        self.options.may_lower_rate = true;
+        self
+    }
+
     /// Changes the resolved plan.
     pub(super) fn editing(self, edit: fn(&mut Plan)) -> Self {
         Self { edit: Some(edit), ..self }

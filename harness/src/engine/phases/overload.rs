@@ -1,0 +1,139 @@
+//! Lowers the default rate if the load alone keeps writes from succeeding.
+//!
+//! The clients work as usual, but the faults and the planned time wait. A system that keeps up shows that within a
+//! fraction of a second. Otherwise the clients almost stop until a write succeeds again. That proves that the load was
+//! the cause, and lets the system finish the requests that its clients have given up. Then a lower rate is tried.
+//!
+//! The rate never changes after the first fault, because a system that stays slow then has failed to recover.
+
+use crate::engine::context::{RunContext, showing};
+use crate::engine::worker::Pace;
+use records::event::Event;
+use records::values::exit::Failure;
+use runner::recording::recorder::Count;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The rates that are tried in turn.
+const LOWER_RATES: [u32; 3] = [100, 20, 5];
+/// The rate while the system catches up.
+const IDLE_RATE: u32 = 2;
+/// How long a rate is tried at most.
+const TRIAL_LIMIT: Duration = Duration::from_secs(8);
+/// How long the system may take to catch up.
+const CATCH_UP_LIMIT: Duration = Duration::from_secs(12);
+/// A healthy system may refuse so many writes for each that it accepts, as followers do.
+const REFUSALS_PER_WRITE: u64 = 10;
+const POLL: Duration = Duration::from_millis(10);
+
+/// Finds the rate for the rest of the run, and returns whether it is lower than planned. The workers must be running.
+pub(super) async fn lower_rate(run: &RunContext<'_>, pace: &Pace) -> Result<bool, Failure> {
+    // The default rate was chosen for the systems whose timing the harness sets.
+    if !run.options.may_lower_rate || run.plan.system().profile().nodes.takes_settings {
+        return Ok(false);
+    }
+    let began = Instant::now();
+    let show = || {
+        let with = "for writes to succeed".to_owned();
+        run.emit(Event::Busy { word: "Waiting", with, elapsed: began.elapsed() });
+    };
+    let interrupted = run.signals.reached(1);
+    let rate = tokio::select! {
+        biased;
+        () = interrupted => return Ok(false),
+        rate = showing(find_rate(run, pace), show) => rate,
+    };
+    let planned = run.plan.rate_per_second;
+    if rate == planned {
+        return Ok(false);
+    }
+    run.warn(format!(
+        "the rate was lowered from {planned} to {rate} operations a second, because writes failed under that load; `--rate` sets a fixed rate"
+    ));
+    // Replays and `shrink` need the rate at which the faults were played.
+    let mut plan = run.plan.clone();
+    plan.rate_per_second = rate;
+    plan.pacing.keeps_rate = true;
+    plan.write_to(run.folder)?;
+    Ok(true)
+}
+
+/// Tries lower rates while the system is overloaded. Returns the rate that `pace` has in the end.
+async fn find_rate(run: &RunContext<'_>, pace: &Pace) -> u32 {
+    let planned = run.plan.rate_per_second;
+    let mut rate = planned;
+    for lower in LOWER_RATES.into_iter().filter(|lower| *lower < planned) {
+        if !is_overloaded(run).await {
+            break;
+        }
+        pace.set_rate(IDLE_RATE);
+        let has_caught_up = catches_up(run).await;
+        if !has_caught_up && rate == planned {
+            pace.set_rate(planned);
+            run.warn(format!(
+                "no write succeeded even at {IDLE_RATE} operations a second, so the rate was kept; a slow system needs a longer `--attempt`"
+            ));
+            break;
+        }
+        rate = lower;
+        pace.set_rate(rate);
+    }
+    rate
+}
+
+/// Watches the writes at the present rate until their outcomes are clear.
+async fn is_overloaded(run: &RunContext<'_>) -> bool {
+    // The first write of each client may succeed before a queue has built up.
+    let margin = run.plan.clients.total().clamp(5, 50) as u64;
+    let before = writes(run);
+    let end = Instant::now() + TRIAL_LIMIT;
+    loop {
+        sleep(POLL).await;
+        let now = writes(run);
+        let ok = now.ok - before.ok;
+        let unknown = now.info - before.info;
+        if ok >= 2 * margin || has_lost_node(run) {
+            return false;
+        }
+        if unknown >= ok + margin {
+            return true;
+        }
+        if Instant::now() >= end {
+            return unknown > ok || now.fail - before.fail > ok * REFUSALS_PER_WRITE;
+        }
+    }
+}
+
+/// Returns whether a write succeeds in time.
+async fn catches_up(run: &RunContext<'_>) -> bool {
+    // The writes of the earlier rate say nothing about the present one.
+    sleep(run.plan.deadline).await;
+    let before = writes(run).ok;
+    let end = Instant::now() + CATCH_UP_LIMIT;
+    while writes(run).ok == before && Instant::now() < end && !has_lost_node(run) {
+        sleep(POLL).await;
+    }
+    writes(run).ok > before
+}
+
+fn has_lost_node(run: &RunContext<'_>) -> bool {
+    run.worker_context.recorder.recovery().has_lost_node()
+}
+
+/// Counts the outcomes of all writes so far. A function that may wait for other clients counts only if it succeeds.
+fn writes(run: &RunContext<'_>) -> Count {
+    let properties = run.workload.properties();
+    let waiting = run.workload.waiting_functions().unwrap_or_default();
+    let mut sum = Count::default();
+    for (f, count) in run.worker_context.recorder.counts() {
+        if properties.reads.contains(&f) || properties.subscriptions.contains(&f) {
+            continue;
+        }
+        sum.ok += count.ok;
+        if !waiting.contains(f) {
+            sum.fail += count.fail;
+            sum.info += count.info;
+        }
+    }
+    sum
+}

@@ -1,0 +1,65 @@
+//! Tests when a run lowers its rate.
+
+use super::simulation::{Reply, SimulatedRun, Simulation};
+use parking_lot::Mutex;
+use reader::verdicts::Verdict;
+use reader::verdicts::judging::read_plan;
+use std::time::Duration;
+use tokio::time::Instant;
+use workloads::KvOperation;
+
+const FLAGS: &str = "--clients 20 --rate 500 --faults pause --time 20s";
+
+/// Returns a system that performs five writes a second, also those that their clients have given up.
+fn slow_system() -> Simulation {
+    let busy_until = Mutex::new(None::<Instant>);
+    Simulation::of_file("").replying(move |call| {
+        if matches!(call.operation, KvOperation::Read { .. }) {
+            return Reply::Serve;
+        }
+        let now = Instant::now();
+        let mut busy_until = busy_until.lock();
+        let done = busy_until.unwrap_or(now).max(now) + Duration::from_millis(200);
+        *busy_until = Some(done);
+        Reply::Slow(done - now)
+    })
+}
+
+fn recorded_rate(run: &SimulatedRun) -> u32 {
+    read_plan(&run.folder).unwrap().rate_per_second
+}
+
+fn warnings(run: &SimulatedRun) -> String {
+    run.check("coverage").warnings.concat()
+}
+
+#[test]
+fn an_overloaded_system_gets_a_lower_rate_and_then_its_faults() {
+    let run = slow_system().with_default_rate().run(FLAGS);
+    let rate = recorded_rate(&run);
+    assert!(rate <= 20, "{rate}");
+    assert!(warnings(&run).contains(&format!("lowered from 500 to {rate} ")), "{}", warnings(&run));
+    assert!(run.verdict().coverage.faults["pause"].injected > 0);
+    assert_eq!(run.check("power").verdict, Verdict::Valid);
+}
+
+#[test]
+fn a_chosen_rate_and_a_rate_that_works_are_kept() {
+    for system in [slow_system(), Simulation::of_file("").with_default_rate()] {
+        let run = system.run(FLAGS);
+        assert_eq!(recorded_rate(&run), 500);
+        assert!(!warnings(&run).contains("operations a second"), "{}", warnings(&run));
+    }
+}
+
+#[test]
+fn the_rate_is_kept_if_writes_are_slow_without_load() {
+    let system = Simulation::of_file("").replying(|call| {
+        let is_read = matches!(call.operation, KvOperation::Read { .. });
+        let is_of_work = call.operation.key().starts_with('k');
+        if is_of_work && !is_read { Reply::Slow(Duration::from_secs(9)) } else { Reply::Serve }
+    });
+    let run = system.with_default_rate().run(FLAGS);
+    assert_eq!(recorded_rate(&run), 500);
+    assert!(warnings(&run).contains("so the rate was kept"), "{}", warnings(&run));
+}
