@@ -195,7 +195,7 @@ fn has_news(check: &Check) -> bool {
         Some(CheckName::Protocol) => has_any(fact::KILLED_LIVES) || has_any(fact::DROPPED),
         _ => false,
     };
-    is_news || check.has(fact::PROMISE)
+    is_news || check.has(fact::PROMISE) || has_any(fact::COMPARED_OBJECTS)
 }
 
 /// Returns the verdict. If the beginning of a failure's story `has_scrolled` away, its headline follows.

@@ -107,6 +107,8 @@ pub(crate) const LAST_STRIKE: FactKey<Option<Strike>> = FactKey::new("last_strik
 
 // The workload's check
 
+/// How many objects of the workload `api` were compared across a fault.
+pub(crate) const COMPARED_OBJECTS: FactKey<u64> = FactKey::new("compared_after_fault");
 /// The consistency model that was judged.
 pub(crate) const PROMISE: FactKey<String> = FactKey::new("promise");
 /// The algorithm that decided the only key.

@@ -1,10 +1,13 @@
 //! Chooses which object a run reads next at each node.
 //!
-//! An object is read when it comes to rest, after the next faults, and now and then at random. A disputed object is read
-//! at doubling intervals. So the number of reads grows with the number of objects, and not with its square.
+//! An object is read when it comes to rest, after the next faults, and now and then at random. An object is also read at
+//! doubling intervals while it is disputed or *watched*. It is watched until it has a baseline, and some are watched for good, to
+//! see whether they change late or by themselves. So the number of reads grows with the number of objects, and not with its square.
 
-use super::offer::{self, UNTOUCHED};
-use super::tracker::ObjectTracker;
+use super::baseline::settling_time;
+use super::object::{ObjectRecord, between};
+use super::offer::{self, SCRIPTED, UNTOUCHED};
+use super::tracker::{ObjectTracker, Progress};
 use crate::Invocation;
 use crate::generator::random::Random;
 use crate::promise::FINAL;
@@ -16,6 +19,16 @@ use std::time::Duration;
 const RECENT: usize = 40;
 /// The shortest time between two reads of a disputed object at one node.
 const LEAST_INTERVAL: Duration = Duration::from_millis(50);
+/// The shortest time between two reads of a watched object at one node.
+const LEAST_WATCH_INTERVAL: Duration = Duration::from_millis(250);
+/// One in so many objects is watched for good.
+const WATCHED_ONE_IN: usize = 4;
+/// A field that changes by itself is expected to change again within this time.
+const LONGEST_TICK: Duration = Duration::from_millis(2500);
+/// How many disputed objects get a control.
+const CONTROLS: usize = 3;
+/// The control of `o7` is `o007`.
+const CONTROL_PREFIX: &str = "o00";
 
 /// A read that should be made now.
 #[derive(Debug)]
@@ -37,6 +50,10 @@ impl DueRead {
 struct NodeAgenda {
     unread: BTreeSet<usize>,
     last_asked: BTreeMap<usize, Nanos>,
+    /// The watched objects, each after the calm time of its next read.
+    watched: BTreeSet<(Duration, usize)>,
+    /// The same times, by object.
+    watch_times: BTreeMap<usize, Duration>,
     /// The kinds for which the untouched object was asked for.
     known_kinds: BTreeSet<String>,
     /// Whether the reader has taken an unread object, and has not yet come back for the next.
@@ -75,10 +92,101 @@ impl Agenda {
 
     /// Adds the next event of the history.
     pub fn add(&mut self, event: &Event) {
-        if let Some(position) = self.tracker.add(event) {
-            self.resting.push(position);
-            self.read_everywhere(position);
+        match self.tracker.add(event) {
+            Some(Progress::Requests(position)) => {
+                self.resting.push(position);
+                self.read_everywhere(position);
+            }
+            Some(Progress::Read(position, node)) => self.watch(position, node, event.time),
+            None => {}
         }
+    }
+
+    /// Plans the next read of an object at `node`, if it is watched.
+    fn watch(&mut self, position: usize, node: NodeId, now: Nanos) {
+        let ObjectTracker { objects, rules, nodes, allows_losses, .. } = &self.tracker;
+        let object = &objects[position];
+        let is_guarded =
+            *allows_losses || object.guarded_since(nodes.len(), &rules[&object.kind]).is_some();
+        let is_watched = !is_guarded
+            || position.is_multiple_of(WATCHED_ONE_IN)
+            || is_control(object)
+            || self.is_changing(object, now);
+        let Some(own) = self.nodes.get_mut(&node) else { return };
+        if let Some(time) = own.watch_times.remove(&position) {
+            own.watched.remove(&(time, position));
+        }
+        if is_watched && object.written_in.is_some() {
+            let calm_time = self.tracker.calm_time(now);
+            let still_for = calm_time.saturating_sub(object.calm_at_rest + object.changed_at);
+            let time = calm_time + still_for.max(LEAST_WATCH_INTERVAL);
+            own.watch_times.insert(position, time);
+            own.watched.insert((time, position));
+        }
+    }
+
+    /// Returns whether a field that is compared has lately changed in an object.
+    fn is_changing(&self, object: &ObjectRecord, now: Nanos) -> bool {
+        let rules = &self.tracker.rules[&object.kind];
+        self.tracker.calm_time(now) < object.calm_at_rest + object.changed_at + LONGEST_TICK
+            && object.changes.patterns().any(|pattern| !rules.is_left_out(pattern))
+    }
+
+    /// Returns whether further reads may yet show that a field changes by itself.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_changing_object(&self, now: Nanos) -> bool {
+        self.settling_time().is_some()
+            && self.tracker.objects.iter().any(|object| self.is_changing(object, now))
+    }
+
+    /// Returns for how long an object must rest to have a baseline. `None` if all requests have shown at once.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn settling_time(&self) -> Option<Duration> {
+        self.tracker.rules.values().filter_map(|rules| rules.lateness()).max().map(settling_time)
+    }
+
+    /// Returns the read of a watched object that is due at `node`.
+    #[doc(hidden)]
+    pub fn watching_read(&mut self, node: NodeId, now: Nanos) -> Option<DueRead> {
+        let own = self.nodes.get_mut(&node)?;
+        let (time, position) = *own.watched.first()?;
+        if !self.tracker.is_calm() || time > self.tracker.calm_time(now) {
+            return None;
+        }
+        own.watched.pop_first();
+        Some(self.take(node, position, now))
+    }
+
+    /// Returns the requests for a few *controls*: new objects that get the requests of one that has left its baseline. If a
+    /// control changes without a fault, the baseline was taken too early.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn controls(&self) -> Vec<Vec<Invocation>> {
+        let ObjectTracker { objects, disputed, offer, .. } = &self.tracker;
+        let has_changed = |position: &&usize| {
+            self.tracker.disputes(**position).iter().any(|dispute| dispute.is_with_baseline())
+        };
+        let mut changed =
+            Vec::from_iter(disputed.keys().filter(has_changed).map(|position| &objects[*position]));
+        changed.sort_by_key(|object| object.requests.len());
+        let control = |object: &ObjectRecord| {
+            let name = object.name.replacen('o', CONTROL_PREFIX, 1);
+            let mut requests = Vec::new();
+            for (number, request) in (1..).zip(&object.requests) {
+                let mut invocation = offer.invocation(
+                    &object.kind,
+                    &name,
+                    &request.step,
+                    number == object.requests.len(),
+                );
+                invocation.value[SCRIPTED] = true.into();
+                requests.push(invocation);
+            }
+            requests
+        };
+        changed.into_iter().take(CONTROLS).map(control).collect()
     }
 
     /// Says that no further requests follow.
@@ -181,7 +289,7 @@ impl Agenda {
             let newest = newest_shown.get(node).map(|newest| &objects[*newest]);
             newest.is_some_and(|newest| newest.begun > object.still_since)
         };
-        if object.latest.keys().all(shows_later_object) {
+        if object.latest.readings().all(|reading| shows_later_object(&reading.node)) {
             return Some(object.still_since);
         }
         let is_behind = |node: &NodeId| {
@@ -190,13 +298,15 @@ impl Agenda {
                 newest.map(|newest| objects[*newest].begun) > object.rests_since;
             !has_passed_object && newest < newest_shown.values().max()
         };
-        if !self.is_limit_claimed && object.latest.keys().any(is_behind) {
+        if !self.is_limit_claimed
+            && object.latest.readings().any(|reading| is_behind(&reading.node))
+        {
             return None;
         }
         self.work_ended.map(|ended| ended.max(object.still_since))
     }
 }
 
-fn between(from: Nanos, to: Nanos) -> Duration {
-    Duration::from_nanos(to.0.saturating_sub(from.0))
+fn is_control(object: &ObjectRecord) -> bool {
+    object.name.starts_with(CONTROL_PREFIX)
 }

@@ -1,11 +1,11 @@
 //! Draws a script for each object, and hands its requests to the clients, one at a time.
 
 use super::offer::{
-    self, CREATE, DROP, LAST, OFFER, ObjectKind, Offer, REQUEST, Script, Step, Template,
+    self, CREATE, DROP, OFFER, ObjectKind, Offer, SCRIPTED, Script, Step, Template, is_rejected,
 };
 use crate::generator::random::Random;
 use crate::{Caller, Completion, Generator, Invocation};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::num::NonZeroU16;
 
 /// The bounds on the length of a script. Short scripts make short proofs, and long ones reach deep states.
@@ -23,6 +23,7 @@ pub fn generator(seed: u64, scripts: Vec<Script>) -> Box<dyn Generator> {
         waiting: Vec::new(),
         in_flight: BTreeMap::new(),
         reads: Vec::new(),
+        untried: BTreeSet::new(),
     })
 }
 
@@ -35,6 +36,8 @@ struct ApiGenerator {
     in_flight: BTreeMap<usize, BusyObject>,
     /// A read for each object so far.
     reads: Vec<Invocation>,
+    /// The kind and the name of each request whose effect no finished object holds yet.
+    untried: BTreeSet<(String, String)>,
 }
 
 /// An object that has requests left.
@@ -43,6 +46,8 @@ struct BusyObject {
     kind: String,
     steps: VecDeque<Step>,
     failures: u32,
+    /// The requests that it has accepted since its last drop.
+    accepted: Vec<String>,
 }
 
 impl Generator for ApiGenerator {
@@ -54,17 +59,17 @@ impl Generator for ApiGenerator {
         let object = self.waiting.pop().unwrap_or_else(|| {
             let Script { kind, steps } = match self.reads.len().checked_rem(self.scripts.len()) {
                 Some(turn) => draw_arguments(self.scripts[turn].clone(), offer, &mut self.random),
-                None => draw_script(offer, &mut self.random),
+                None => draw_script(offer, &self.untried, &mut self.random),
             };
             let name = format!("o{}", self.reads.len() + 1);
             self.reads.push(offer::read(&kind, &name));
-            BusyObject { name, kind, steps: steps.into(), failures: 0 }
+            BusyObject { name, kind, steps: steps.into(), failures: 0, accepted: Vec::new() }
         });
-        let mut value = offer.request(&object.kind, &object.name, &object.steps[0]);
-        if object.steps.len() == 1 {
-            value[LAST] = true.into();
+        let mut invocation =
+            offer.invocation(&object.kind, &object.name, &object.steps[0], object.steps.len() == 1);
+        if !self.scripts.is_empty() {
+            invocation.value[SCRIPTED] = true.into();
         }
-        let invocation = Invocation::on_key(REQUEST, &object.name, value);
         self.in_flight.insert(caller.worker, object);
         invocation
     }
@@ -75,6 +80,10 @@ impl Generator for ApiGenerator {
             && let Completion::Ok(answer) = completion
         {
             self.offer = Offer::parse(answer).ok();
+            for (kind, offered) in self.offer.iter().flat_map(|offer| &offer.0) {
+                self.untried
+                    .extend(offered.requests.keys().map(|name| (kind.clone(), name.clone())));
+            }
         }
         let Some(mut object) = self.in_flight.remove(&caller.worker) else { return };
         match completion {
@@ -84,10 +93,19 @@ impl Generator for ApiGenerator {
             Completion::Fail { .. } if object.steps[0].name == CREATE => return,
             _ => {
                 object.failures = 0;
-                object.steps.pop_front();
+                let name = object.steps.pop_front().map(|step| step.name);
+                if name.as_deref() == Some(DROP) {
+                    object.accepted.clear();
+                } else if matches!(completion, Completion::Ok(answer) if !is_rejected(answer)) {
+                    object.accepted.extend(name);
+                }
             }
         }
-        if !object.steps.is_empty() {
+        if object.steps.is_empty() {
+            for name in object.accepted {
+                self.untried.remove(&(object.kind.clone(), name));
+            }
+        } else {
             self.waiting.push(object);
         }
     }
@@ -108,9 +126,12 @@ fn draw_arguments(mut script: Script, offer: &Offer, random: &mut Random) -> Scr
     script
 }
 
-/// Draws a script from a subset of one kind's requests. If all took part, some would always undo the others.
-fn draw_script(offer: &Offer, random: &mut Random) -> Script {
-    let kinds = Vec::from_iter(&offer.0);
+/// Draws a script from a subset of one kind's requests. If all took part, some would always undo the others. Half of the
+/// scripts end with an `untried` request. More would starve the others if the server rejects it for good.
+fn draw_script(offer: &Offer, untried: &BTreeSet<(String, String)>, random: &mut Random) -> Script {
+    let preferred = untried.iter().nth(random.below(2 * untried.len().max(1) as u64) as usize);
+    let mut kinds = Vec::from_iter(&offer.0);
+    kinds.retain(|(name, _)| preferred.is_none_or(|(kind, _)| kind == *name));
     let (name, kind) = kinds[random.weighted(kinds.iter().map(|(_, kind)| weight(kind.weight)))];
     let mut subset = draw_subset(kind, random);
     let bound = LENGTHS[random.below(LENGTHS.len() as u64) as usize];
@@ -131,6 +152,9 @@ fn draw_script(offer: &Offer, random: &mut Random) -> Script {
             // The same requests would overwrite what the drop has left behind.
             subset = draw_subset(kind, random);
         }
+    }
+    if let Some((_, request)) = preferred.filter(|_| dropped_after != length) {
+        templates.push((request, &kind.requests[request]));
     }
     let mut choose = |size: usize| random.below(size as u64) as usize;
     let steps = templates.iter().map(|(name, template)| template.step(name, &mut choose));

@@ -1,9 +1,9 @@
 //! Turns the tracked objects of a whole history into a verdict, and its proofs into sentences.
 
-use super::object::{Comparison, Dispute, ObjectRecord, Reading};
-use super::offer::{
-    FUNCTIONS, OFFER, Offer, STATE_LIMIT_BYTES, Script, Step, TOO_LARGE, UNTOUCHED, is_rejected,
-};
+use super::evidence::{ComparedObject, Evidence, accepted};
+use super::object::{Comparison, Dispute};
+use super::offer::{FUNCTIONS, OFFER, Offer, STATE_LIMIT_BYTES, Script, TOO_LARGE};
+use super::paths::PathRules;
 use super::tracker::{ObjectTracker, Proof, signature};
 use crate::decode::unknown_function;
 use crate::promise::{
@@ -12,7 +12,6 @@ use crate::promise::{
 use crate::{DecodeError, Rule};
 use checker::{CheckResult, Violation};
 use history::{Event, History, Nanos, Operation};
-use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -26,7 +25,7 @@ pub struct Difference {
     pub signature: String,
     /// The name of the object.
     pub object: String,
-    /// The requests that were or may have been accepted.
+    /// The requests that were or may have been served, also if they were rejected.
     pub script: Script,
     /// The same requests, as the server's own commands.
     pub commands: Vec<String>,
@@ -37,7 +36,7 @@ pub struct Difference {
     violation: Violation,
 }
 
-/// Returns the difference with the fewest requests for each signature, in the order of the violations.
+/// Returns the difference with the fewest requests for each signature, in the order of the violations. Missing data comes first.
 #[must_use]
 pub fn differences(history: &History) -> Vec<Difference> {
     differences_in(&track(history), history)
@@ -48,13 +47,23 @@ pub fn differences(history: &History) -> Vec<Difference> {
 pub fn compared_periods(history: &History) -> Vec<(Nanos, Nanos)> {
     let tracker = track(history);
     let mut periods = Vec::new();
-    for (object, reading) in tracker.rules.keys().flat_map(|kind| compared(&tracker, kind)) {
-        periods.extend(object.rests_since.map(|since| (since, reading.invoked)));
+    for ComparedObject { since, reading, .. } in Evidence::of(&tracker).compared {
+        periods.push((since, reading.invoked));
     }
     for proof in tracker.proofs.values() {
         periods.push((tracker.objects[proof.object].begun, proof.dispute.since));
     }
     periods
+}
+
+/// Returns the name of an object, and those of the later objects on which its baseline rests.
+pub(super) fn objects_of_proof(history: &History, name: &str) -> Vec<String> {
+    let ObjectTracker { objects, .. } = track(history);
+    let later = objects
+        .iter()
+        .filter(|object| object.name == name)
+        .flat_map(|object| &object.later_objects);
+    later.map(|position| objects[*position].name.clone()).chain([name.to_owned()]).collect()
 }
 
 fn track(history: &History) -> ObjectTracker {
@@ -89,13 +98,22 @@ pub(super) fn judge(history: &History) -> Result<CheckResult, DecodeError> {
 
 pub(super) fn facts(history: &History) -> Vec<(&'static str, Value)> {
     let tracker = track(history);
-    let uncompared = tracker.rules.keys().filter(|kind| compared(&tracker, kind).is_empty());
+    let evidence = Evidence::of(&tracker);
+    let is_uncompared =
+        |kind: &&String| evidence.compared.iter().all(|compared| compared.object.kind != **kind);
+    let (compared_requests, accepted_requests) = evidence.request_counts();
+    let (never_accepted, never_sent) = never_accepted(&tracker);
     vec![
         ("objects", json!(tracker.objects.len())),
-        ("compared_after_fault", json!(compared_count(&tracker))),
-        ("never_accepted", json!(never_accepted(&tracker, history))),
-        ("never_compared", json!(Vec::from_iter(uncompared))),
-        ("self_changing", json!(self_changing(&tracker))),
+        ("compared_after_fault", json!(evidence.compared.len())),
+        ("accepted_requests", json!(accepted_requests)),
+        ("compared_requests", json!(compared_requests)),
+        ("never_accepted", json!(never_accepted)),
+        ("never_sent", json!(never_sent)),
+        ("never_compared", json!(Vec::from_iter(tracker.rules.keys().filter(is_uncompared)))),
+        ("self_changing", json!(fields(&tracker, |rules| rules.self_changing.iter().collect()))),
+        ("shown_late", json!(late_fields(&tracker))),
+        ("respelled", json!(fields(&tracker, |rules| rules.respelled.iter().collect()))),
     ]
 }
 
@@ -115,65 +133,86 @@ fn verdict_without_proof(tracker: &ObjectTracker) -> WorkloadVerdict {
             listed(&Vec::from_iter(signatures.iter().cloned())),
         ));
     }
+    if let Some(Proof { object, dispute, .. }) = tracker.doubts.values().next() {
+        let name = &tracker.objects[*object].name;
+        return WorkloadVerdict::Unknown(format!(
+            "in {name}, {}; a request of unknown outcome may explain that",
+            contrast(dispute)
+        ));
+    }
     let objects = pluralized(tracker.objects.len(), "object");
-    match compared_count(tracker) {
-        0 if !tracker.compared.is_empty() => WorkloadVerdict::Unknown(format!(
-            "{objects}, but the compared states are all alike; `read` must show what the requests change"
-        )),
-        0 if tracker.allows_losses => WorkloadVerdict::Unknown(format!(
-            "{objects}, but the promise allows lost writes, and no two nodes were compared after a fault"
-        )),
-        0 => WorkloadVerdict::Unknown(format!(
-            "{objects}, but no state was read at every node before a fault and compared after it"
-        )),
-        count => WorkloadVerdict::Valid(format!(
-            "no difference in {objects}, {count} of them compared across a fault"
-        )),
+    let evidence = Evidence::of(tracker);
+    if let Some(lack) = lack(&evidence, tracker) {
+        return WorkloadVerdict::Unknown(format!("{objects}, but {lack}"));
     }
+    let (compared, accepted) = evidence.request_counts();
+    WorkloadVerdict::Valid(format!(
+        "no difference in {objects}, {} of them compared across a fault, with {compared} of {accepted} accepted requests",
+        evidence.compared.len()
+    ))
 }
 
-fn compared_count(tracker: &ObjectTracker) -> usize {
-    tracker.rules.keys().map(|kind| compared(tracker, kind).len()).sum()
-}
-
-/// Returns the objects of a kind that were compared after a fault, by fields that were not left out later. Empty if the
-/// read shows the same for all of them, and for the untouched object.
-fn compared<'a>(tracker: &'a ObjectTracker, kind: &str) -> Vec<(&'a ObjectRecord, &'a Reading)> {
-    let rules = &tracker.rules[kind];
-    let mut reference = tracker.untouched.get(kind).map(|state| (UNTOUCHED, state));
-    let mut varies = false;
-    let mut compared = Vec::new();
-    for (position, reading) in &tracker.compared {
-        let object = &tracker.objects[*position];
-        if object.kind == kind && rules.has_content("", &reading.state) {
-            let (name, state) = *reference.get_or_insert((&object.name, &reading.state));
-            varies = varies || rules.tells_apart([name, &object.name], [state, &reading.state]);
-            compared.push((object, reading));
+/// Says why the `evidence` is too little for a pass.
+fn lack(evidence: &Evidence<'_>, tracker: &ObjectTracker) -> Option<String> {
+    let count = evidence.compared.len();
+    let left_out = fields(tracker, |rules| rules.self_changing.iter().collect());
+    let late = late_fields(tracker);
+    Some(match count {
+        0 if evidence.has_blind_reads && left_out.is_empty() => {
+            "the compared states are all alike; `read` must show what the requests change"
+                .to_owned()
         }
-    }
-    if varies { compared } else { Vec::new() }
+        0 if evidence.has_blind_reads => {
+            format!(
+                "nothing that the requests change was compared, apart from fields that keep changing: {}",
+                listed(&left_out)
+            )
+        }
+        0 if tracker.allows_losses => {
+            "the promise allows lost writes, and no two nodes were compared after a fault"
+                .to_owned()
+        }
+        0 if !late.is_empty() => format!(
+            "none had settled before a fault, because changes showed late at {}; run for longer, or ignore these fields",
+            listed(&late)
+        ),
+        0 => "no state was read at every node before a fault and compared after it".to_owned(),
+        _ if evidence.has_few_objects() => {
+            format!(
+                "only {count} of them were compared across a fault; try a lower `--rate` or fewer `--clients`"
+            )
+        }
+        _ => format!(
+            "most requests had no effect that was compared: {}",
+            listed(&evidence.mostly_uncompared()?)
+        ),
+    })
 }
 
-fn never_accepted(tracker: &ObjectTracker, history: &History) -> Vec<String> {
+/// Returns the offered requests that were never accepted, and those of them that were never drawn either.
+fn never_accepted(tracker: &ObjectTracker) -> (Vec<String>, Vec<String>) {
     let mut unseen = BTreeSet::new();
     for (kind, offered) in &tracker.offer.0 {
-        unseen.extend(offered.templates().map(|(name, _)| (kind.as_str(), name)));
+        unseen.extend(offered.templates().map(|(name, _)| (kind.clone(), name.to_owned())));
     }
-    for operation in &history.operations {
-        let request = operation.input["kind"].as_str().zip(operation.input["name"].as_str());
-        if let Some(request) = request
-            && answer_and_end(operation).is_some_and(|(answer, _)| !is_rejected(answer))
-        {
-            unseen.remove(&request);
+    for object in &tracker.objects {
+        for name in accepted(object) {
+            unseen.remove(&(object.kind.clone(), name.to_owned()));
         }
     }
-    unseen.iter().map(|(kind, name)| format!("{kind} {name}")).collect()
+    let text = |(kind, name): &(String, String)| format!("{kind} {name}");
+    (unseen.iter().map(text).collect(), unseen.difference(&tracker.drawn).map(text).collect())
 }
 
-fn self_changing(tracker: &ObjectTracker) -> Vec<String> {
+fn late_fields(tracker: &ObjectTracker) -> Vec<String> {
+    fields(tracker, |rules| rules.late.keys().collect())
+}
+
+/// Returns the signatures of some `patterns` of each kind.
+fn fields(tracker: &ObjectTracker, patterns: fn(&PathRules) -> Vec<&String>) -> Vec<String> {
     let mut fields = Vec::new();
     for (kind, rules) in &tracker.rules {
-        fields.extend(rules.self_changing.iter().map(|pattern| signature(kind, pattern)));
+        fields.extend(patterns(rules).into_iter().map(|pattern| signature(kind, pattern)));
     }
     fields
 }
@@ -189,8 +228,19 @@ pub fn listed(items: &[String]) -> String {
 
 fn differences_in(tracker: &ObjectTracker, history: &History) -> Vec<Difference> {
     let mut proofs = Vec::from_iter(&tracker.proofs);
-    proofs.sort_by_key(|(_, proof)| proof.requests.len());
+    proofs.sort_by_key(|(_, proof)| (!lacks_data(&proof.dispute), proof.requests.len()));
     proofs.iter().map(|(signature, proof)| difference(signature, proof, tracker, history)).collect()
+}
+
+/// Returns whether a value has gone, or a list has lost items. Of two nodes, either may be the one that lacks them.
+fn lacks_data(dispute: &Dispute) -> bool {
+    let size = |value: Option<&Value>| match value {
+        None | Some(Value::Null) => 0,
+        Some(Value::Array(items)) => 1 + items.len(),
+        Some(_) => 1,
+    };
+    let [first, second] = dispute.values().map(size);
+    first > second || first < second && !dispute.is_with_baseline()
 }
 
 fn difference(
@@ -200,8 +250,11 @@ fn difference(
     history: &History,
 ) -> Difference {
     let object = &tracker.objects[proof.object];
-    let requests = Vec::from_iter(proof.requests.iter().filter_map(|index| find(history, *index)));
-    let steps = requests.iter().filter_map(|request| Step::deserialize(&request.input).ok());
+    let requests = Vec::from_iter(
+        proof.requests.iter().filter_map(|request| find(history, request.operation)),
+    );
+    let steps = proof.requests.iter().map(|request| request.step.clone());
+    let rules = &tracker.rules[&object.kind];
     let commands = Vec::from_iter(requests.iter().map(|request| command(request).to_owned()));
     let show = tracker.offer.0.get(&object.kind).and_then(|kind| kind.show.as_ref());
     let sentence = format!(
@@ -209,16 +262,21 @@ fn difference(
         pluralized(requests.len(), "request"),
         object.kind,
         object.name,
-        faults(proof, object.first_sign(&proof.dispute, &tracker.rules[&object.kind]), history),
+        faults(proof, object.first_sign(&proof.dispute, rules), history),
         contrast(&proof.dispute),
     );
-    let Dispute { readings, since, .. } = &proof.dispute;
+    let Dispute { readings, since, paths, .. } = &proof.dispute;
     let seconds = readings[1].invoked.0.saturating_sub(since.0) as f64 / 1e9;
-    let sentences = vec![
+    let mut sentences = vec![
         sentence.clone(),
         format!("It stayed so for {seconds:.1} s, with no request to it and no fault."),
     ];
-    let mut operations = BTreeSet::from_iter(proof.requests.iter().copied());
+    if !lacks_data(&proof.dispute) && !paths[0].is_empty() {
+        let line = format!("api.ignore = [{}]", json!(rules.pattern(&paths[0])));
+        sentences.push(format!("If this field may differ, add `{line}` to the system file."));
+    }
+    let mut operations =
+        BTreeSet::from_iter(proof.requests.iter().map(|request| request.operation));
     operations.extend(readings.iter().map(|reading| reading.operation));
     let violation =
         direct_violation(Rule::StateDiffers.code(), Vec::from_iter(operations), sentences);
@@ -241,7 +299,7 @@ pub(super) fn command(request: &Operation) -> &str {
 
 /// Names the faults that ended between the first request and the `first_sign`: ` and a fault (kill n1)`.
 fn faults(proof: &Proof, first_sign: u64, history: &History) -> String {
-    let from = proof.requests.first().copied().unwrap_or_default();
+    let from = proof.requests.first().map_or(0, |request| request.operation);
     let span = from..first_sign;
     let is_end = |event: &&Event| span.contains(&event.index) && event.value["phase"] != "start";
     match Vec::from_iter(history.nemesis.iter().filter(is_end))[..] {
@@ -258,14 +316,14 @@ fn faults(proof: &Proof, first_sign: u64, history: &History) -> String {
 /// Says how two values differ: `` `/messages` went from 2 to 3 on n1``.
 fn contrast(dispute: &Dispute) -> String {
     let Dispute { comparison, readings, paths, .. } = dispute;
-    let values = [0, 1].map(|side| readings[side].state.pointer(&paths[side]));
+    let values = dispute.values();
     let first = value_beside(values[0], values[1]);
     let second = value_beside(values[1], values[0]);
     let [first_node, node] = readings.each_ref().map(|reading| reading.node);
     let field =
         if paths[0].is_empty() { "its state".to_owned() } else { format!("`{}`", paths[0]) };
     match comparison {
-        Comparison::WithBaseline => format!("{field} went from {first} to {second} on {node}"),
+        Comparison::WithBaseline(_) => format!("{field} went from {first} to {second} on {node}"),
         Comparison::BetweenNodes => {
             format!("{field} is {first} on {first_node}, but {second} on {node}")
         }

@@ -1,13 +1,16 @@
 //! `api`: what a server shows of an object that nobody changes must stay the same, on every node and after every fault.
 //!
 //! A client describes its requests in an `offer`, from which `generate` draws a script for each object. The object then
-//! rests, and is only read. `paths` compares two states, and `object` decides what the reads of one object prove. The
-//! `tracker` follows all objects through a history. During a run, the `agenda` chooses the next reads from the tracker.
-//! Afterwards, `judge` turns it into a verdict.
+//! rests, and is only read. `paths` compares two states, and `object` decides what the reads of one object prove, by its
+//! `baseline` and its `changes`. The `tracker` follows all objects through a history. During a run, the `agenda` chooses the
+//! next reads from the tracker. Afterwards, `judge` turns it and its `evidence` into a verdict.
 //!
 //! There is no model: answers to requests are not judged, nor is a state that is equally wrong everywhere from the start.
 
 mod agenda;
+mod baseline;
+mod changes;
+mod evidence;
 mod generate;
 mod judge;
 mod object;
@@ -26,7 +29,7 @@ pub use offer::{
 };
 
 use crate::client::completion_of_error;
-use crate::promise::{find, select};
+use crate::promise::{answer_and_end, find, select};
 use crate::properties::Properties;
 use crate::workload::ClientProgram;
 use crate::{
@@ -35,7 +38,7 @@ use crate::{
 };
 use checker::{CheckResult, Limits};
 use history::{Header, History, NodeId, Operation, value_text};
-use offer::{FUNCTIONS, UNREADABLE};
+use offer::{FUNCTIONS, UNREADABLE, is_rejected};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -101,10 +104,13 @@ impl Workload for Api {
         judge::facts(history)
     }
 
-    /// A difference rests on the offer, on all reads of its object, and on the times of the faults.
+    /// A difference rests on the offer, on all reads of its object, on the later objects that show that the nodes had
+    /// caught up, and on the times of the faults.
     fn excerpt(&self, history: &History, operations: &BTreeSet<u64>) -> Option<History> {
-        let key = &find(history, *operations.last()?)?.key;
-        let mut part = select(history, |operation| operation.key == *key || operation.f == OFFER);
+        let keys =
+            judge::objects_of_proof(history, find(history, *operations.last()?)?.key.as_ref()?);
+        let is_needed = |key: &str| keys.iter().any(|needed| needed == key);
+        let mut part = select(history, |operation| operation.key.as_deref().is_none_or(is_needed));
         part.nemesis.clone_from(&history.nemesis);
         Some(part)
     }
@@ -122,7 +128,9 @@ impl Workload for Api {
 
     /// A state is too long for a line, so only the sentence of a violation quotes the part that differs.
     fn describe(&self, operation: &Operation) -> String {
-        judge::command(operation).to_owned()
+        let is_rejected = operation.f == REQUEST
+            && answer_and_end(operation).is_some_and(|(answer, _)| is_rejected(answer));
+        format!("{}{}", judge::command(operation), if is_rejected { " (rejected)" } else { "" })
     }
 }
 

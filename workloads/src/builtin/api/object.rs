@@ -1,21 +1,20 @@
 //! What the reads of one resting object prove.
 //!
-//! Only reads in a *calm period* count, in which no fault is active. A replica may lag even then, so a difference is at
-//! first only a *dispute*. A run marks its reads as final once the object has looked the same for the recovery limit. A
-//! dispute is proved if final reads still show it.
+//! Only reads in a *calm period* count, in which no fault is active. A replica may lag even then, so a difference from
+//! the baseline or from another node is at first only a *dispute*. A run marks its reads as final once the object has
+//! looked the same for the recovery limit. A dispute is proved if final reads still show it.
 //!
-//! The *baseline* is what the nodes showed in the period of the last accepted request. Some node is up to date then, so
-//! a value that all nodes show is the true one. After a fault, all nodes may be behind. A request of unknown outcome may
-//! take effect at any time, so its object has no baseline.
+//! A server may make no progress during a fault, so the *age* of a state counts only the calm time since the last request.
 
+use super::baseline::{Answers, SteadyState};
+use super::changes::{Change, Changes};
+use super::offer::Step;
 use super::paths::PathRules;
 use history::{Nanos, NodeId};
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
-
-/// After a fault, a field that changes fewer times than this may only be catching up.
-const CHANGES_AFTER_FAULT: u32 = 3;
+use std::time::Duration;
 
 /// The answer to a read.
 #[derive(Clone, Debug)]
@@ -23,13 +22,26 @@ pub(super) struct Reading {
     pub(super) operation: u64,
     pub(super) node: NodeId,
     pub(super) invoked: Nanos,
+    pub(super) period: u64,
+    pub(super) age: Duration,
+    /// An object that was begun after the last request to this one, if the node had shown one before this read.
+    pub(super) later_object: Option<usize>,
     pub(super) is_final: bool,
     pub(super) state: Arc<Value>,
 }
 
+impl Reading {
+    pub(super) fn agrees_at(&self, path: &str, other: &Self, rules: &PathRules) -> bool {
+        let mut paths = BTreeSet::new();
+        rules.collect(path, self.state.pointer(path), other.state.pointer(path), &mut paths);
+        paths.is_empty()
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Comparison {
-    WithBaseline,
+    /// With a baseline of this age.
+    WithBaseline(Duration),
     BetweenNodes,
     BetweenViews,
 }
@@ -45,11 +57,27 @@ pub(super) struct Dispute {
 }
 
 impl Dispute {
+    pub(super) fn is_with_baseline(&self) -> bool {
+        matches!(self.comparison, Comparison::WithBaseline(_))
+    }
+
     pub(super) fn is_proved(&self) -> bool {
         let is_final = |reading: &Reading| reading.is_final && reading.invoked > self.since;
         let [first, second] = &self.readings;
-        is_final(second) && (is_final(first) || self.comparison == Comparison::WithBaseline)
+        is_final(second) && (is_final(first) || self.is_with_baseline())
     }
+
+    pub(super) fn values(&self) -> [Option<&Value>; 2] {
+        [0, 1].map(|side| self.readings[side].state.pointer(&self.paths[side]))
+    }
+}
+
+/// A request that the server has or may have served. A rejected one may have changed the state too.
+#[derive(Clone, Debug)]
+pub(super) struct Request {
+    pub(super) operation: u64,
+    pub(super) step: Step,
+    pub(super) is_accepted: bool,
 }
 
 #[derive(Debug, Default)]
@@ -58,22 +86,26 @@ pub(super) struct ObjectRecord {
     pub(super) kind: String,
     /// The time of the first request.
     pub(super) begun: Nanos,
-    /// The requests that were or may have been accepted.
-    pub(super) requests: Vec<u64>,
+    pub(super) requests: Vec<Request>,
     pub(super) has_unknown_outcome: bool,
-    /// The period in which the last accepted request began.
+    /// The period in which the last request began that was or may have been accepted.
     pub(super) written_in: Option<u64>,
     /// `None` while a request is open.
     pub(super) rests_since: Option<Nanos>,
-    /// The period of `latest` and `changes`.
+    /// The calm time of the run at that moment.
+    pub(super) calm_at_rest: Duration,
+    /// The period of `latest`.
     pub(super) read_in: u64,
-    pub(super) latest: BTreeMap<NodeId, Reading>,
+    pub(super) latest: Answers,
     /// When a node last showed something new.
     pub(super) still_since: Nanos,
-    /// How often each pattern of paths has changed at each node.
-    changes: BTreeMap<String, BTreeMap<NodeId, u32>>,
-    /// `None` for a node that sent the reader elsewhere.
-    baseline: BTreeMap<NodeId, Option<Reading>>,
+    pub(super) changes: Changes,
+    /// The age at which the last of the `changes` was seen.
+    pub(super) changed_at: Duration,
+    direct: Answers,
+    steady: Option<SteadyState>,
+    /// The later objects on which the steady baseline rests.
+    pub(super) later_objects: BTreeSet<usize>,
 }
 
 impl ObjectRecord {
@@ -83,75 +115,115 @@ impl ObjectRecord {
 
     pub(super) fn begin_request(&mut self) {
         self.rests_since = None;
-        self.latest.clear();
-        self.changes.clear();
-        self.baseline.clear();
+        self.latest = Answers::default();
+        self.changes = Changes::default();
+        self.changed_at = Duration::ZERO;
+        self.direct = Answers::default();
+        self.steady = None;
+    }
+
+    fn enter(&mut self, period: u64) {
+        if self.read_in != period {
+            self.read_in = period;
+            self.latest = Answers::default();
+        }
+    }
+
+    fn follows_request(&self) -> bool {
+        self.written_in == Some(self.read_in)
     }
 
     pub(super) fn add_redirect(&mut self, node: NodeId, period: u64) {
-        if self.written_in == Some(period) {
-            self.baseline.entry(node).or_default();
+        self.enter(period);
+        self.latest.0.entry(node).or_default();
+        if self.follows_request() {
+            self.direct.0.entry(node).or_default();
         }
     }
 
-    /// Adds a read that lay wholly in a calm `period`, and ended at `now`.
-    pub(super) fn add(&mut self, mut reading: Reading, period: u64, now: Nanos, rules: &PathRules) {
-        if self.read_in != period {
-            self.read_in = period;
-            self.latest.clear();
-            self.changes.clear();
-        }
+    /// Adds a read that lay wholly in a calm period, and ended at `now`.
+    pub(super) fn add(&mut self, mut reading: Reading, now: Nanos, rules: &PathRules) {
+        self.enter(reading.period);
         // Equal states share their memory.
-        let mut known = self.latest.values().chain(self.baseline.values().flatten());
-        if let Some(equal) = known.find(|known| known.state == reading.state) {
-            reading.state = Arc::clone(&equal.state);
+        let steady = self.steady.iter().flat_map(|steady| steady.first.readings());
+        let known = self.latest.readings().chain(self.direct.readings()).chain(steady);
+        if let Some(equal) = known.map(|known| &known.state).find(|state| **state == reading.state)
+        {
+            reading.state = Arc::clone(equal);
         }
-        let previous = self.latest.insert(reading.node, reading.clone());
-        let changed = previous.map(|previous| rules.differing(&previous.state, &reading.state));
-        if changed.as_ref().is_none_or(|paths| !paths.is_empty()) {
+        match self.latest.0.insert(reading.node, Some(reading.clone())).flatten() {
+            Some(previous) => self.note_changes(&previous, &reading, now, rules),
+            None => self.still_since = now,
+        }
+        if self.follows_request() {
+            self.direct.0.insert(reading.node, Some(reading));
+        }
+    }
+
+    fn note_changes(
+        &mut self,
+        previous: &Reading,
+        reading: &Reading,
+        now: Nanos,
+        rules: &PathRules,
+    ) {
+        let change = Change {
+            after: previous.age,
+            before: reading.age,
+            follows_request: self.follows_request() && !self.has_unknown_outcome,
+            is_caught_up: previous.later_object.is_some(),
+        };
+        let paths = rules.differing(&previous.state, &reading.state);
+        for pattern in BTreeSet::from_iter(paths.iter().map(|path| rules.pattern(path))) {
+            self.changes.add(pattern, reading.node, change);
+            self.changed_at = reading.age;
             self.still_since = now;
         }
-        let patterns = changed.iter().flatten().map(|path| rules.pattern(path));
-        for pattern in BTreeSet::from_iter(patterns) {
-            *self.changes.entry(pattern).or_default().entry(reading.node).or_default() += 1;
-        }
-        if self.written_in == Some(period) {
-            self.baseline.insert(reading.node, Some(reading));
-        }
     }
 
-    /// Returns whether the baseline covers all nodes, of which there are so many.
-    pub(super) fn has_baseline(&self, nodes: usize) -> bool {
-        !self.has_unknown_outcome
-            && self.baseline.len() == nodes
-            && self.baseline.values().any(Option::is_some)
-    }
-
-    /// Returns whether all nodes showed the same in the baseline, so that a change of any field would count.
-    pub(super) fn is_baseline_agreed(&self, rules: &PathRules) -> bool {
-        let baseline = Vec::from_iter(self.baseline.values().flatten());
-        baseline.windows(2).all(|pair| agree_at("", pair[0], pair[1], rules))
-    }
-
-    /// Returns the patterns that have changed on all nodes, and so also on the one that was up to date.
-    pub(super) fn self_changing(&self, nodes: usize) -> Vec<String> {
-        if !self.has_baseline(nodes) {
-            return Vec::new();
+    /// Confirms the steady state by the latest reads of all `nodes`. Another state replaces it, unless it is a baseline.
+    pub(super) fn settle(&mut self, nodes: usize, rules: &PathRules) {
+        let latest = &self.latest;
+        let later = latest.readings().map(|reading| reading.later_object);
+        let Some(later) = later.collect::<Option<Vec<usize>>>() else { return };
+        if self.written_in.is_none() || !latest.is_complete(nodes) || !latest.is_agreed(rules) {
+            return;
         }
-        let answering = self.baseline.values().flatten().count();
-        let least = if self.written_in == Some(self.read_in) { 1 } else { CHANGES_AFTER_FAULT };
-        let changed = self.changes.iter().filter(|(_, counts)| {
-            counts.values().filter(|count| **count >= least).count() >= answering
-        });
-        changed.map(|(pattern, _)| pattern.clone()).collect()
+        if !self.steady.as_mut().is_some_and(|steady| steady.confirm(latest, rules)) {
+            if self.steady_baseline(rules).is_some() && !self.follows_request() {
+                return;
+            }
+            self.steady = Some(SteadyState::new(latest.clone()));
+            self.later_objects.clear();
+        }
+        self.later_objects.extend(later);
+    }
+
+    fn direct_baseline(&self, nodes: usize, rules: &PathRules) -> Option<&Answers> {
+        let is_sure = !self.has_unknown_outcome && rules.lateness().is_none();
+        (is_sure && self.direct.is_complete(nodes)).then_some(&self.direct)
+    }
+
+    /// Returns the steady state with the read at which it had settled.
+    fn steady_baseline(&self, rules: &PathRules) -> Option<(&SteadyState, &Reading)> {
+        let steady = self.steady.as_ref()?;
+        Some((steady, steady.settled(rules, self.has_unknown_outcome)?))
+    }
+
+    /// Returns the period and the time from which on a change of any field would count.
+    pub(super) fn guarded_since(&self, nodes: usize, rules: &PathRules) -> Option<(u64, Nanos)> {
+        if self.direct_baseline(nodes, rules).is_some_and(|direct| direct.is_agreed(rules)) {
+            return self.written_in.zip(self.rests_since);
+        }
+        self.steady_baseline(rules).map(|(_, settled)| (settled.period, settled.invoked))
     }
 
     /// Returns the read that completed a dispute, or that of the baseline if it showed the same already.
     pub(super) fn first_sign(&self, dispute: &Dispute, rules: &PathRules) -> u64 {
         let [first, second] = [0, 1].map(|side| {
             let reading = &dispute.readings[side];
-            match self.baseline.get(&reading.node) {
-                Some(Some(before)) if agree_at(&dispute.paths[side], before, reading, rules) => {
+            match self.direct.0.get(&reading.node) {
+                Some(Some(before)) if before.agrees_at(&dispute.paths[side], reading, rules) => {
                     before.operation
                 }
                 _ => reading.operation,
@@ -160,38 +232,67 @@ impl ObjectRecord {
         first.max(second)
     }
 
-    /// Returns what the latest reads disagree about, with the clearest disputes first.
-    pub(super) fn disputes(&self, rules: &PathRules, uses_baseline: bool) -> Vec<Dispute> {
+    /// Returns where the latest reads differ from a baseline, which the `nodes` have shown.
+    pub(super) fn disputes_with_baseline(&self, nodes: usize, rules: &PathRules) -> Vec<Dispute> {
+        let steady = self.steady_baseline(rules).filter(|_| !self.follows_request());
+        let steady = steady.map(|(steady, _)| (&steady.first, steady.age()));
+        let direct = self.direct_baseline(nodes, rules);
+        let direct = direct.and_then(|direct| Some((direct, direct.oldest()?.age)));
         let mut disputes = Vec::new();
-        let mut add = |comparison, readings: [&Reading; 2], paths| {
-            let readings = readings.map(Reading::clone);
-            disputes.push(Dispute { comparison, readings, paths, since: self.still_since });
-        };
-        let baseline = Vec::from_iter(self.baseline.values().flatten());
-        for reading in self.latest.values() {
-            let own = baseline.iter().find(|before| before.node == reading.node);
-            if uses_baseline && let Some(&before) = own.or(baseline.first()) {
+        for (baseline, age) in steady.into_iter().chain(direct) {
+            for reading in self.latest.readings() {
+                let own = baseline.readings().find(|before| before.node == reading.node);
+                let Some(before) = own.or(baseline.oldest()) else { continue };
                 for path in rules.differing(&before.state, &reading.state) {
-                    if baseline.iter().all(|other| agree_at(&path, before, other, rules)) {
-                        add(Comparison::WithBaseline, [before, reading], [path.clone(), path]);
+                    if baseline.readings().all(|other| before.agrees_at(&path, other, rules)) {
+                        let comparison = Comparison::WithBaseline(age);
+                        disputes.push(self.dispute(
+                            comparison,
+                            [before, reading],
+                            [path.clone(), path],
+                        ));
                     }
                 }
-            }
-            for paths in rules.differing_views(&reading.state) {
-                add(Comparison::BetweenViews, [reading, reading], paths);
-            }
-        }
-        for (first, second) in self.latest.values().zip(self.latest.values().skip(1)) {
-            for path in rules.differing(&first.state, &second.state) {
-                add(Comparison::BetweenNodes, [first, second], [path.clone(), path]);
             }
         }
         disputes
     }
+
+    /// Returns where the latest reads contradict themselves or each other.
+    pub(super) fn disputes_among_reads(&self, rules: &PathRules) -> Vec<Dispute> {
+        let mut disputes = Vec::new();
+        for reading in self.latest.readings() {
+            for paths in rules.differing_views(&reading.state) {
+                disputes.push(self.dispute(Comparison::BetweenViews, [reading, reading], paths));
+            }
+        }
+        for (first, second) in self.latest.readings().zip(self.latest.readings().skip(1)) {
+            for path in rules.differing(&first.state, &second.state) {
+                disputes.push(self.dispute(
+                    Comparison::BetweenNodes,
+                    [first, second],
+                    [path.clone(), path],
+                ));
+            }
+        }
+        disputes
+    }
+
+    fn dispute(
+        &self,
+        comparison: Comparison,
+        readings: [&Reading; 2],
+        paths: [String; 2],
+    ) -> Dispute {
+        Dispute {
+            comparison,
+            readings: readings.map(Reading::clone),
+            paths,
+            since: self.still_since,
+        }
+    }
 }
 
-fn agree_at(path: &str, first: &Reading, second: &Reading, rules: &PathRules) -> bool {
-    let mut paths = BTreeSet::new();
-    rules.collect(path, first.state.pointer(path), second.state.pointer(path), &mut paths);
-    paths.is_empty()
+pub(super) fn between(from: Nanos, to: Nanos) -> Duration {
+    Duration::from_nanos(to.0.saturating_sub(from.0))
 }

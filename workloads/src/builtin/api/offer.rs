@@ -28,6 +28,8 @@ pub(super) const UNREADABLE: &str = "$unreadable";
 pub(super) const UNTOUCHED: &str = "o0";
 /// The field that marks the last request of an object.
 pub(super) const LAST: &str = "last";
+/// The field that marks a request of a given script, and not of a drawn one.
+pub(super) const SCRIPTED: &str = "scripted";
 pub(super) const CREATE: &str = "create";
 pub(super) const DROP: &str = "drop";
 
@@ -172,7 +174,7 @@ impl Offer {
     }
 
     /// Returns the value of the operation that sends `step`.
-    pub(super) fn request(&self, kind: &str, object: &str, step: &Step) -> Value {
+    fn request(&self, kind: &str, object: &str, step: &Step) -> Value {
         let spelling = self.template(kind, &step.name).and_then(|found| found.command.as_ref());
         let mut command = spelling.cloned().unwrap_or_else(|| format!("{} {object}", step.name));
         for (name, value) in &step.args {
@@ -183,6 +185,21 @@ impl Offer {
         }
         let command = command.replace("{object}", object);
         json!({ "kind": kind, "name": step.name, "args": step.args, "command": command.trim() })
+    }
+
+    /// Returns the operation that sends `step`, which may be the object's last.
+    pub(super) fn invocation(
+        &self,
+        kind: &str,
+        object: &str,
+        step: &Step,
+        is_last: bool,
+    ) -> Invocation {
+        let mut value = self.request(kind, object, step);
+        if is_last {
+            value[LAST] = true.into();
+        }
+        Invocation::on_key(REQUEST, object, value)
     }
 
     /// Returns the first request of the first kind, with the first value of each pool.

@@ -3,7 +3,8 @@
 use super::offer::ObjectKind;
 use history::value_text;
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// The path of the groups of views that must be equal.
 const MUST_AGREE: &str = "/must_agree";
@@ -16,13 +17,17 @@ pub(super) struct PathRules {
     arguments: BTreeSet<String>,
     /// The patterns of the paths that were seen to change by themselves.
     pub(super) self_changing: BTreeSet<String>,
+    /// The patterns that showed a request late, each with the longest time for which it was seen to be behind.
+    pub(super) late: BTreeMap<String, Duration>,
+    /// The patterns at which an empty value was seen in two forms.
+    pub(super) respelled: BTreeSet<String>,
 }
 
 impl PathRules {
     pub(super) fn new(kind: &ObjectKind) -> Self {
         let values = kind.templates().flat_map(|(_, template)| template.args.values().flatten());
         let arguments = values.filter_map(Value::as_str).map(escaped).collect();
-        Self { ignored: kind.ignore.clone(), arguments, self_changing: BTreeSet::new() }
+        Self { ignored: kind.ignore.clone(), arguments, ..Self::default() }
     }
 
     /// Returns the path with `*` for each part that varies between objects. A group of views counts as one field.
@@ -43,6 +48,23 @@ impl PathRules {
         let pattern = self.pattern(path);
         self.self_changing.iter().any(|changing| is_within(&pattern, changing))
             || self.ignored.iter().any(covers_path)
+    }
+
+    /// Returns how late any field has shown a request. `None` if all have shown them at once.
+    pub(super) fn lateness(&self) -> Option<Duration> {
+        self.late.values().copied().max()
+    }
+
+    /// Returns whether two values at `path` are both empty, as `[]` and null are. Whether an object or a key of the data
+    /// exists is never a matter of spelling.
+    pub(super) fn is_respelled(&self, path: &str, values: [Option<&Value>; 2]) -> bool {
+        let is_empty = |value: &Option<&Value>| match value {
+            Some(Value::Array(items)) => items.is_empty(),
+            Some(Value::Object(fields)) => fields.is_empty(),
+            Some(value) => value.is_null(),
+            None => !self.pattern(path).ends_with('*'),
+        };
+        !path.is_empty() && values.iter().all(is_empty)
     }
 
     /// Returns the deepest paths at which two states differ.
@@ -141,7 +163,7 @@ fn escaped(key: &str) -> String {
     key.replace('~', "~0").replace('/', "~1")
 }
 
-fn is_within(path: &str, ancestor: &str) -> bool {
+pub(super) fn is_within(path: &str, ancestor: &str) -> bool {
     path.strip_prefix(ancestor).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 

@@ -63,23 +63,50 @@ impl Recording {
     }
 }
 
-/// Makes a history of one object. `n1=5` is a read, `n1!5` a read and then a final one, and `n1=` a redirect.
+/// Makes a history of one object. `n1=5` is a read, `n1!5` a read and then a final one, and `n1=` a redirect. `later` lets all
+/// nodes show a later object, `wait` takes a second, and `new` makes a new object for the reads that follow.
 fn history(words: &str) -> History {
     let mut recording = Recording::default();
     recording.call(NODES[0], &ask_for_offer(), Kind::Ok, offered());
     recording.call(NODES[0], &offer::read("bag", "o0"), Kind::Ok, json!({"id": "o0"}));
     let add = Invocation::on_key(REQUEST, "o1", json!({"kind": "bag", "name": "add"}));
+    let mut object = "o1".to_owned();
     for word in words.replace("kill", "start end").split(' ') {
         match word {
             "add" => recording.call(NODES[0], &add, Kind::Ok, Value::Null),
             "add?" => recording.call(NODES[0], &add, Kind::Info, Value::Null),
             "no" => recording.call(NODES[0], &add, Kind::Ok, rejected("full")),
+            "sort" | "sort-no" => {
+                let sort =
+                    Invocation::on_key(REQUEST, "o1", json!({"kind": "bag", "name": "sort"}));
+                let answer = if word == "sort" { Value::Null } else { rejected("no") };
+                recording.call(NODES[0], &sort, Kind::Ok, answer);
+            }
             "start" | "end" => recording.fault(word),
+            "wait" => recording.now.0 += 1_000_000_000,
+            "later" | "new" => {
+                let name = format!("o{}", recording.events.len());
+                recording.call(
+                    NODES[0],
+                    &Invocation { key: Some(name.clone()), ..add.clone() },
+                    Kind::Ok,
+                    Value::Null,
+                );
+                for node in NODES
+                    .into_iter()
+                    .filter(|node| word == "later" && words.contains(&node.to_string()))
+                {
+                    recording.call(node, &offer::read("bag", &name), Kind::Ok, json!(1));
+                }
+                if word == "new" {
+                    object = name;
+                }
+            }
             _ => {
                 let node = word[..2].parse().unwrap();
                 let state: Value = word[3..].parse().unwrap_or_default();
                 let kind = if word.ends_with('=') { Kind::Fail } else { Kind::Ok };
-                let mut read = offer::read("bag", "o1");
+                let mut read = offer::read("bag", &object);
                 recording.call(node, &read, kind, state.clone());
                 if word.contains('!') {
                     read.value["final"] = true.into();
@@ -111,17 +138,128 @@ fn only_a_lasting_difference_from_a_certain_state_is_a_violation() {
         ("add? n1=2 n2!1 n1!2", Invalid, "its state is 2 on n1, but 1 on n2"),
         ("add n1=2 n2=1 kill n1=2 n2!1 n1!2", Invalid, "to bag o1, its state is 2 on n1"),
         ("add? n1!2 n2!3", Unknown, "was not seen to stay so"),
-        ("add n1=[1,5] n1=[2,5] kill n1![3,5]", Unknown, "bag /*"),
-        (r#"add n1={"t":1,"n":1} n1={"t":2,"n":1} kill n1!{"n":1}"#, Valid, "bag /t"),
         (r#"add n1=[{"seen":1},2] kill n1![{"seen":2},2]"#, Valid, ""),
         (r#"add n1!{"must_agree":{"g":{"x":[1],"y":[]}}}"#, Invalid, "`/must_agree/g/y` is []"),
         (r#"add n1=2 kill n1=2 n1={"$unreadable":"state-too-large"}"#, Unknown, "64 KiB"),
     ] {
-        let history = history(words);
-        let result = judge::judge(&history).unwrap();
-        let said = format!("{result:?} {}", json!(judge::facts(&history)));
-        assert!(result.ruling == verdict && said.contains(text), "{words}: {said}");
+        expect(words, verdict, text);
     }
+}
+
+fn expect(words: &str, verdict: checker::Verdict, text: &str) {
+    let history = history(words);
+    let result = judge::judge(&history).unwrap();
+    let said = format!("{result:?} {}", json!(judge::facts(&history)));
+    assert!(result.ruling == verdict && said.contains(text), "{words}: {said}");
+}
+
+#[test]
+fn a_baseline_is_taken_once_the_state_has_settled_in_any_calm_period() {
+    for (words, verdict, text) in [
+        ("add n1=1 n1=2 kill n1!3", Unknown, "changes showed late at bag /"),
+        ("add n1=1 later n1=2 wait wait n1=2 kill n1!1", Invalid, "went from 2 to 1"),
+        ("add n1=1 later n1=2 wait wait n1=2 kill n1=2", Valid, r#""shown_late",["bag /"]"#),
+        ("add n1=1 wait n1=1 later n1=2 wait n1=2 kill n1!3", Unknown, "showed late"),
+        ("add n1=1 n1=2 wait wait n1=2 kill n1!3", Unknown, "showed late"),
+        ("add kill later n1=2 wait n1=2 kill n1!3", Invalid, "went from 2 to 3"),
+        ("add kill later n1=2 start wait end later n1=2 kill n1!3", Unknown, "before a fault"),
+        ("add kill later n1=1 n1=2 wait n1=2 kill n1=2", Valid, ""),
+        ("add kill later n1=2 n2=1 wait n1=2 n2=1 kill n1=3 n2!3 n1!3", Unknown, "before a fault"),
+        ("add add? later n1=2 wait n1=2 kill n1!3", Unknown, "before a fault"),
+        ("add add? later n1=2 kill later wait n1=2 kill n1=2", Valid, ""),
+        (
+            "add add? later n1=2 kill later wait n1=2 kill n1!3",
+            Unknown,
+            "unknown outcome may explain",
+        ),
+        // A new object shows that the first baseline was hasty, but only for its own field.
+        (r#"add n1={"n":1} kill n1!{"n":2} new n1={"n":1} n1={"n":2}"#, Unknown, "showed late"),
+        (r#"add n1={"n":1} kill n1!{"n":2} new n1={"m":1} n1={"m":2}"#, Invalid, "from 1 to 2"),
+    ] {
+        expect(words, verdict, text);
+    }
+}
+
+#[test]
+fn only_a_field_that_keeps_changing_is_left_out() {
+    let ticks = |count: u64, rest: &str| {
+        let reads = (1..=count).map(|tick| format!(r#"n1={{"t":{tick}{rest}}}"#));
+        Vec::from_iter(reads).join(" wait ")
+    };
+    let n = r#","n":1"#;
+    expect(
+        &format!(r#"add later {} kill n1!{{"n":1}}"#, ticks(6, n)),
+        Valid,
+        r#""self_changing",["bag /t"]"#,
+    );
+    expect(&format!(r#"add later {} kill n1!{{"n":2}}"#, ticks(6, n)), Invalid, "`/n` went");
+    expect(
+        &format!(r#"add later {} kill n1!{{"n":1}}"#, ticks(3, n)),
+        Unknown,
+        r#""self_changing",[]"#,
+    );
+    // A backlog explains any number of changes.
+    expect(&format!(r#"add {} kill n1!{{"n":1}}"#, ticks(6, n)), Unknown, r#""self_changing",[]"#);
+    expect(
+        &format!(r#"add later {} kill n1={{"t":0}}"#, ticks(6, "")),
+        Unknown,
+        "keep changing: bag /t",
+    );
+}
+
+#[test]
+fn a_pass_needs_most_requests_and_a_proof_lists_rejected_ones() {
+    expect(
+        "add sort n1=2 kill n1=2",
+        Valid,
+        "1 of them compared across a fault, with 2 of 2 accepted",
+    );
+    expect("add sort-no n1=2 kill n1=2", Valid, "with 1 of 1 accepted");
+    expect(
+        "no sort-no add? later n1=2 kill later wait n1=2 kill n1=2",
+        Unknown,
+        "no effect that was compared: bag add, bag sort",
+    );
+    expect(&format!("add n1=2 {}kill n1=2", "later ".repeat(10)), Unknown, "only 1 of them");
+    expect("add sort-no n1=2 kill n1!3", Invalid, "After 2 requests");
+}
+
+#[test]
+fn missing_data_comes_first_and_the_form_of_an_empty_value_is_harmless() {
+    let history = history(r#"add n1={"e":[],"m":{"a":{}},"i":1} kill n1!{"e":null,"m":{},"i":2}"#);
+    let found = differences(&history);
+    assert_eq!(Vec::from_iter(found.iter().map(|found| &found.signature)), ["bag /m/*", "bag /i"]);
+    let said = format!("{found:?}");
+    assert_eq!(
+        (said.matches("api.ignore").count(), said.contains(r#"[\"/i\"]"#)),
+        (1, true),
+        "{said}"
+    );
+    expect("add n1=[] kill n1!null", Invalid, "went from [] to null");
+}
+
+#[test]
+fn a_counterexample_keeps_the_objects_on_which_its_baseline_rests() {
+    let history = history("add later kill later n1=2 wait n1=2 kill later n1!3");
+    let operations = judge::judge(&history).unwrap().violations.remove(0).operations;
+    let part = Api.excerpt(&history, &operations.into_iter().collect()).unwrap();
+    assert_eq!(judge::judge(&part).unwrap().ruling, Invalid);
+    assert!(part.operations.len() < history.operations.len());
+}
+
+#[test]
+fn a_request_that_has_had_no_effect_is_preferred() {
+    let offer =
+        json!({"rare": {"requests": {"x": {}}}, "usual": {"weight": 60000, "requests": {"y": {}}}});
+    let caller = Caller { worker: 0, reads_only: false };
+    let mut generator = generator(1, Vec::new());
+    let mut rare = BTreeSet::new();
+    for _ in 0..2000 {
+        let request = generator.next(&caller);
+        rare.extend(request.key.clone().filter(|_| request.value["kind"] == "rare"));
+        generator.complete(&caller, &request, &Completion::Ok(offer.clone()));
+    }
+    assert_eq!(rare.len(), 1);
 }
 
 #[test]
@@ -175,6 +313,7 @@ fn simulate(seed: u64, lag: u64, skipped: &str) -> History {
         }
         for node in NODES {
             let due = agenda.due_read(node, recording.now);
+            let due = due.or_else(|| agenda.watching_read(node, recording.now));
             let Some(mut read) = due.or_else(|| agenda.random_read(node, recording.now)) else {
                 continue;
             };

@@ -1,15 +1,20 @@
 //! Follows all objects through the events of a history, in one pass.
 
-use super::object::{Dispute, ObjectRecord, Reading};
-use super::offer::{LAST, OFFER, Offer, READ, REQUEST, UNREADABLE, UNTOUCHED, is_rejected};
-use super::paths::PathRules;
+use super::baseline::settling_time;
+use super::object::{Comparison, Dispute, ObjectRecord, Reading, Request, between};
+use super::offer::{
+    LAST, OFFER, Offer, READ, REQUEST, SCRIPTED, Step, UNREADABLE, UNTOUCHED, is_rejected,
+};
+use super::paths::{PathRules, is_within};
 use crate::promise::FINAL;
 use crate::{OnlineError, OnlineJudge, is_redirect};
 use checker::registers::Model;
 use history::{Event, Header, Kind, Nanos, NodeId, Process};
+use serde::Deserialize;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The most signatures that are reported. States with random keys could give one for each object.
 const MAX_SIGNATURES: usize = 100;
@@ -18,8 +23,23 @@ const MAX_SIGNATURES: usize = 100;
 #[derive(Debug)]
 pub(super) struct Proof {
     pub(super) object: usize,
-    pub(super) requests: Vec<u64>,
+    pub(super) requests: Vec<Request>,
     pub(super) dispute: Dispute,
+}
+
+/// What an event has ended.
+pub(super) enum Progress {
+    /// The last request of the object.
+    Requests(usize),
+    Read(usize, NodeId),
+}
+
+#[derive(Debug)]
+struct OpenOperation {
+    invocation: Event,
+    period: u64,
+    /// The newest object that its node had shown by then.
+    newest_shown: Option<usize>,
 }
 
 /// Objects are known by their positions in `objects`.
@@ -32,18 +52,24 @@ pub(super) struct ObjectTracker {
     pub(super) objects: Vec<ObjectRecord>,
     positions: HashMap<String, usize>,
     /// The nodes that are asked for states.
-    nodes: BTreeSet<NodeId>,
+    pub(super) nodes: BTreeSet<NodeId>,
     /// How often a fault has begun or ended.
     pub(super) period: u64,
     active_faults: u64,
-    /// The open invocations, each with its period.
-    open: BTreeMap<Process, (Event, u64)>,
+    period_start: Nanos,
+    /// The length of all earlier calm periods.
+    earlier_calm: Duration,
+    open: BTreeMap<Process, OpenOperation>,
+    /// The kind and the name of each request that was sent, unless a script asked for it.
+    pub(super) drawn: BTreeSet<(String, String)>,
     /// The signatures of the unproved disputes of each object.
     pub(super) disputed: BTreeMap<usize, BTreeSet<String>>,
     /// The shortest proof of each signature.
     pub(super) proofs: BTreeMap<String, Proof>,
-    /// The objects that were compared after a fault, with a state of each.
-    pub(super) compared: BTreeMap<usize, Reading>,
+    /// The lasting changes that a request of unknown outcome may explain, by signature.
+    pub(super) doubts: BTreeMap<String, Proof>,
+    /// The last read of each object that showed anything to compare.
+    pub(super) last_contents: BTreeMap<usize, Reading>,
     /// The state of the untouched object, by kind.
     pub(super) untouched: BTreeMap<String, Value>,
     /// The first object with an unreadable state, and the error.
@@ -64,9 +90,18 @@ impl ObjectTracker {
         self.active_faults == 0
     }
 
-    /// Adds the next event. Returns its object if that has now had its last request.
-    pub(super) fn add(&mut self, event: &Event) -> Option<usize> {
+    /// Returns for how long no fault has been active, from the start until `now`.
+    pub(super) fn calm_time(&self, now: Nanos) -> Duration {
+        let in_period =
+            if self.is_calm() { between(self.period_start, now) } else { Duration::ZERO };
+        self.earlier_calm + in_period
+    }
+
+    /// Adds the next event.
+    pub(super) fn add(&mut self, event: &Event) -> Option<Progress> {
         if event.process == Process::Nemesis {
+            self.earlier_calm = self.calm_time(event.time);
+            self.period_start = event.time;
             let change = if event.value["phase"] == "start" { 1 } else { -1 };
             self.active_faults = self.active_faults.saturating_add_signed(change);
             self.period += 1;
@@ -79,7 +114,8 @@ impl ObjectTracker {
                 self.rules.insert(name.clone(), PathRules::new(kind));
             }
         } else {
-            let (invocation, period) = self.open.remove(&event.process)?;
+            let open = self.open.remove(&event.process)?;
+            let invocation = &open.invocation;
             let name = invocation.key.as_ref()?;
             if name == UNTOUCHED && event.kind == Kind::Ok && event.value[UNREADABLE].is_null() {
                 let kind = invocation.value["kind"].as_str()?;
@@ -87,11 +123,13 @@ impl ObjectTracker {
             }
             let position = *self.positions.get(name)?;
             if event.f == REQUEST {
-                self.complete_request(position, invocation.index, period, event);
+                self.complete_request(position, &open, event);
                 let is_last = event.kind == Kind::Ok && invocation.value[LAST] == true;
-                return (is_last || event.kind == Kind::Info).then_some(position);
+                return (is_last || event.kind == Kind::Info)
+                    .then_some(Progress::Requests(position));
             }
-            self.complete_read(position, &invocation, period, event);
+            self.complete_read(position, &open, event);
+            return Some(Progress::Read(position, invocation.node?));
         }
         None
     }
@@ -100,7 +138,9 @@ impl ObjectTracker {
         // The operations of the recovery have no kind.
         let Some(kind) = event.value["kind"].as_str() else { return };
         let Some(name) = &event.key else { return };
-        self.open.insert(event.process, (event.clone(), self.period));
+        let newest_shown = event.node.and_then(|node| self.newest_shown.get(&node).copied());
+        let open = OpenOperation { invocation: event.clone(), period: self.period, newest_shown };
+        self.open.insert(event.process, open);
         if event.f == READ {
             self.nodes.extend(event.node);
             return;
@@ -112,110 +152,171 @@ impl ObjectTracker {
         });
         self.objects[position].begin_request();
         self.disputed.remove(&position);
-    }
-
-    fn complete_request(&mut self, position: usize, operation: u64, period: u64, end: &Event) {
-        let object = &mut self.objects[position];
-        object.rests_since = Some(end.time);
-        object.has_unknown_outcome |= end.kind == Kind::Info;
-        if end.kind != Kind::Fail && !is_rejected(&end.value) {
-            object.requests.push(operation);
-            object.written_in = Some(period);
+        self.last_contents.remove(&position);
+        if let Some(request) =
+            event.value["name"].as_str().filter(|_| event.value[SCRIPTED] != true)
+        {
+            self.drawn.insert((kind.to_owned(), request.to_owned()));
         }
     }
 
-    fn complete_read(&mut self, position: usize, invocation: &Event, period: u64, end: &Event) {
+    fn complete_request(&mut self, position: usize, open: &OpenOperation, end: &Event) {
+        let calm_time = self.calm_time(end.time);
+        let object = &mut self.objects[position];
+        object.rests_since = Some(end.time);
+        object.calm_at_rest = calm_time;
+        object.has_unknown_outcome |= end.kind == Kind::Info;
+        let Ok(step) = Step::deserialize(&open.invocation.value) else { return };
+        if end.kind == Kind::Fail {
+            return;
+        }
+        let is_rejected = is_rejected(&end.value);
+        let is_accepted = end.kind == Kind::Ok && !is_rejected;
+        object.requests.push(Request { operation: open.invocation.index, step, is_accepted });
+        if !is_rejected {
+            object.written_in = Some(open.period);
+        }
+    }
+
+    fn complete_read(&mut self, position: usize, open: &OpenOperation, end: &Event) {
         if let Some(error) = end.value[UNREADABLE].as_str() {
             self.unreadable.get_or_insert((position, error.to_owned()));
             return;
         }
-        let is_calm = self.is_calm() && period == self.period;
-        let object = &mut self.objects[position];
-        let is_at_rest = object.rests_since.is_some_and(|since| since <= invocation.time);
-        let Some(node) = invocation.node else { return };
-        match end.kind {
-            _ if !is_calm || !is_at_rest => {}
-            Kind::Fail if end.error.as_deref().is_some_and(is_redirect) => {
-                object.add_redirect(node, period);
-            }
-            Kind::Ok => {
-                let reading = Reading {
-                    operation: invocation.index,
-                    node,
-                    invoked: invocation.time,
-                    is_final: invocation.value[FINAL] == true,
-                    state: Arc::new(end.value.clone()),
-                };
-                object.add(reading, period, end.time, &self.rules[&object.kind]);
-                self.learn(position);
-                self.compare(position);
-                self.count(position, node);
-            }
-            _ => {}
-        }
-    }
-
-    /// Leaves out the fields that have changed by themselves in this object, also from earlier comparisons.
-    fn learn(&mut self, position: usize) {
+        let OpenOperation { invocation, period, newest_shown } = open;
         let object = &self.objects[position];
-        let rules = self.rules.entry(object.kind.clone()).or_default();
-        let known = rules.self_changing.len();
-        rules.self_changing.extend(object.self_changing(self.nodes.len()));
-        if rules.self_changing.len() == known {
+        let Some(rests_since) = object.rests_since.filter(|since| *since <= invocation.time) else {
+            return;
+        };
+        let Some(node) = invocation.node.filter(|_| self.is_calm() && *period == self.period)
+        else {
+            return;
+        };
+        if end.kind == Kind::Fail && end.error.as_deref().is_some_and(is_redirect) {
+            self.objects[position].add_redirect(node, *period);
+        } else if end.kind == Kind::Ok {
+            let reading = Reading {
+                operation: invocation.index,
+                node,
+                invoked: invocation.time,
+                period: *period,
+                age: self.calm_time(invocation.time).saturating_sub(object.calm_at_rest),
+                later_object: newest_shown
+                    .filter(|newest| self.objects[*newest].begun > rests_since),
+                is_final: invocation.value[FINAL] == true,
+                state: Arc::new(end.value.clone()),
+            };
+            let object = &mut self.objects[position];
+            object.add(reading.clone(), end.time, &self.rules[&object.kind]);
+            self.learn(position);
+            self.note_content(position, reading);
+        } else {
             return;
         }
-        self.proofs.retain(|_, proof| {
-            self.objects[proof.object].kind != object.kind
-                || !rules.is_left_out(&proof.dispute.paths[0])
-        });
-        for position in std::mem::take(&mut self.disputed).into_keys() {
+        let object = &mut self.objects[position];
+        object.settle(self.nodes.len(), &self.rules[&object.kind]);
+        self.compare(position);
+    }
+
+    /// Applies the changes of this object to all of its kind.
+    fn learn(&mut self, position: usize) {
+        let object = &self.objects[position];
+        if !object.latest.is_complete(self.nodes.len()) {
+            return;
+        }
+        let answering = object.latest.readings().count();
+        let busy_for = between(object.begun, object.rests_since.unwrap_or_default());
+        let rules = self.rules.entry(object.kind.clone()).or_default();
+        let known = (rules.self_changing.len(), rules.lateness(), self.proofs.len());
+        rules.self_changing.extend(object.changes.self_changing(answering, busy_for));
+        for (pattern, lateness) in object.changes.late(answering) {
+            let longest = rules.late.entry(pattern).or_default();
+            *longest = lateness.max(*longest);
+        }
+        let changing = &rules.self_changing;
+        rules.late.retain(|pattern, _| !changing.iter().any(|field| is_within(pattern, field)));
+        let stands = |_: &String, proof: &mut Proof| {
+            self.objects[proof.object].kind != object.kind || !is_hasty(&proof.dispute, rules)
+        };
+        self.proofs.retain(stands);
+        self.doubts.retain(stands);
+        let affected = if (rules.self_changing.len(), self.proofs.len()) != (known.0, known.2) {
+            Vec::from_iter(0..self.objects.len())
+        } else if rules.lateness() != known.1 {
+            Vec::from_iter(self.disputed.keys().copied())
+        } else {
+            return;
+        };
+        for position in affected {
             self.compare(position);
         }
     }
 
-    /// Records the disputes of an object, unless they have a proof that is at least as short.
-    fn compare(&mut self, position: usize) {
+    /// Returns what the latest reads of an object disagree about, with the clearest disputes first.
+    pub(super) fn disputes(&self, position: usize) -> Vec<Dispute> {
         let object = &self.objects[position];
         let rules = &self.rules[&object.kind];
-        let uses_baseline = !self.allows_losses && object.has_baseline(self.nodes.len());
+        let mut disputes = object.disputes_among_reads(rules);
+        if !self.allows_losses {
+            let place = if object.has_unknown_outcome { disputes.len() } else { 0 };
+            disputes.splice(place..place, object.disputes_with_baseline(self.nodes.len(), rules));
+        }
+        disputes
+    }
+
+    /// Records the disputes of an object, unless they have a proof that is at least as short.
+    fn compare(&mut self, position: usize) {
+        let found = self.disputes(position);
+        let object = &self.objects[position];
+        let rules = self.rules.entry(object.kind.clone()).or_default();
         let mut disputes = BTreeMap::new();
-        for dispute in object.disputes(rules, uses_baseline) {
-            let signature = signature(&object.kind, &rules.pattern(&dispute.paths[0]));
-            disputes.entry(signature).or_insert(dispute);
+        for dispute in found {
+            let pattern = rules.pattern(&dispute.paths[0]);
+            if rules.is_respelled(&dispute.paths[0], dispute.values()) {
+                rules.respelled.insert(pattern);
+            } else {
+                disputes.entry(signature(&object.kind, &pattern)).or_insert(dispute);
+            }
         }
         self.disputed.remove(&position);
         for (signature, dispute) in disputes {
+            let is_doubt = object.has_unknown_outcome && dispute.is_with_baseline();
             let is_wanted = match self.proofs.get(&signature) {
+                _ if is_doubt => self.proofs.is_empty() && self.doubts.is_empty(),
                 Some(proof) => object.requests.len() < proof.requests.len(),
                 None => self.proofs.len() < MAX_SIGNATURES,
             };
             if is_wanted && dispute.is_proved() {
+                let kept = if is_doubt { &mut self.doubts } else { &mut self.proofs };
                 let requests = object.requests.clone();
-                self.proofs.insert(signature, Proof { object: position, requests, dispute });
+                kept.insert(signature, Proof { object: position, requests, dispute });
             } else if is_wanted {
                 self.disputed.entry(position).or_default().insert(signature);
             }
         }
     }
 
-    /// Notes what the latest read of an object at `node` has tested.
-    fn count(&mut self, position: usize, node: NodeId) {
+    /// Notes that a node has shown an object, unless the state is empty.
+    fn note_content(&mut self, position: usize, reading: Reading) {
         let object = &self.objects[position];
-        let reading = &object.latest[&node];
-        let rules = &self.rules[&object.kind];
-        if !rules.has_content("", &reading.state) {
+        if !self.rules[&object.kind].has_content("", &reading.state) {
             return;
         }
-        let newest = self.newest_shown.entry(node).or_default();
+        let newest = self.newest_shown.entry(reading.node).or_default();
         *newest = position.max(*newest);
-        let is_compared = match self.allows_losses {
-            true => object.latest.len() > 1,
-            false => object.has_baseline(self.nodes.len()) && object.is_baseline_agreed(rules),
-        };
-        if is_compared && object.written_in.is_some_and(|period| period < self.period) {
-            self.compared.insert(position, reading.clone());
+        if !self.allows_losses || object.latest.readings().count() > 1 {
+            self.last_contents.insert(position, reading);
         }
     }
+}
+
+/// Returns whether a dispute rests on a baseline that was taken before its field, as is now known, may have settled.
+fn is_hasty(dispute: &Dispute, rules: &PathRules) -> bool {
+    let Comparison::WithBaseline(age) = dispute.comparison else { return false };
+    let field = rules.pattern(&dispute.paths[0]);
+    rules.late.iter().any(|(late, lateness)| {
+        (is_within(late, &field) || is_within(&field, late)) && age < settling_time(*lateness)
+    })
 }
 
 /// Names a field of a kind of object: `stream /consumers/*`.

@@ -4,23 +4,30 @@ use super::super::super::file::client::ClientKey;
 use super::super::ProtocolSettings;
 use super::super::routing::{Call, Reply, client_limit, unknown};
 use super::answer::AnswerRules;
+use super::condition;
 use super::connection::{Connection, describe_request};
 use super::grpc::Protos;
 use super::request::{self, RequestTemplate};
-use super::response::TOO_LONG;
+use super::response::{Answer, TOO_LONG};
 use super::rules::Purpose;
 use crate::systems::connector::Connector;
-use crate::systems::described::repeats::NUMBER;
+use crate::systems::described::repeats::{CLIENT, NUMBER};
 use history::value_text;
+use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use workloads::{ClientError, WRONG_ANSWER, api};
 
 /// The keys of a request and of a read, beside those that say what is sent.
-const REQUEST_KEYS: &[&str] = &["args", "weight", "ok", "rejected", "refused", "redirect"];
+const REQUEST_KEYS: &[&str] = &["args", "keep", "weight", "ok", "rejected", "refused", "redirect"];
 const READ_KEYS: &[&str] = &["value", "sort", "ok", "missing", "refused", "redirect"];
 /// The placeholder for the name of the object.
 const OBJECT: &str = "object";
+/// The key of a request that names parts of its answer as placeholders.
+const KEEP: &str = "keep";
+
+/// Values of placeholders, by their names.
+type Fields = Map<String, Value>;
 
 /// Returns the table `client.api`. With a `method`, that table is the function `api` of a model.
 pub(super) fn table(client: &ClientKey) -> Option<&ClientKey> {
@@ -47,6 +54,11 @@ impl Api {
         }
         api::Offer::parse(&offer).map_err(|why| table.wrong(&why))?;
         Ok(Self { offer, kinds })
+    }
+
+    /// Forgets the answers of an earlier run, whose objects had the same names.
+    pub(super) fn clear(&self) {
+        self.kinds.values().for_each(|kind| kind.kept.lock().clear());
     }
 
     fn kind(&self, call: &Call<'_>) -> Option<&Kind> {
@@ -82,7 +94,9 @@ impl Api {
         match (call.f, self.kind(call), self.request(call)) {
             (api::OFFER, ..) => Ok(Reply::Done(self.offer.clone())),
             (api::READ, Some(kind), _) => kind.read(connection, connector, call).await,
-            (api::REQUEST, _, Some(request)) => request.change(connection, call).await,
+            (api::REQUEST, Some(kind), Some(request)) => {
+                request.change(connection, call, kind).await
+            }
             _ => Ok(Reply::Error(ClientError::definite("unsupported", "the file lacks it"))),
         }
     }
@@ -109,6 +123,10 @@ struct Kind {
     requests: BTreeMap<String, Endpoint>,
     /// Each read with the field of the state that it fills. A read without a field is the whole state.
     reads: Vec<(Option<String>, Endpoint)>,
+    /// The placeholders that answers fill.
+    kept_names: Vec<String>,
+    /// Their latest values, by object.
+    kept: Mutex<BTreeMap<String, Fields>>,
 }
 
 impl Kind {
@@ -122,20 +140,36 @@ impl Kind {
             None => r#"{ method = "GET", path = "/lists/{object}", missing = 404 }"#,
         };
         let read = table.require(api::READ, example)?;
-        let mut kind = Self { requests: BTreeMap::new(), reads: Vec::new() };
+        let kept = requests(table).filter_map(|request| request.get(KEEP));
+        let kept_names =
+            Vec::from_iter(kept.flat_map(|keep| &keep.children).map(|part| part.name.clone()));
+        let parse = |key, keys| Endpoint::parse(key, keys, &kept_names, settings, protos);
+        let mut reads = Vec::new();
         if read.children.iter().any(|part| part.get("method").is_some()) {
             for part in &read.children {
-                let endpoint = Endpoint::parse(part, READ_KEYS, settings, protos)?;
-                kind.reads.push((Some(part.name.clone()), endpoint));
+                reads.push((Some(part.name.clone()), parse(part, READ_KEYS)?));
             }
         } else {
-            kind.reads.push((None, Endpoint::parse(read, READ_KEYS, settings, protos)?));
+            reads.push((None, parse(read, READ_KEYS)?));
         }
+        let mut by_name = BTreeMap::new();
         for key in requests(table) {
-            kind.requests
-                .insert(key.name.clone(), Endpoint::parse(key, REQUEST_KEYS, settings, protos)?);
+            by_name.insert(key.name.clone(), parse(key, REQUEST_KEYS)?);
         }
-        Ok(kind)
+        Ok(Self { requests: by_name, reads, kept_names, kept: Mutex::default() })
+    }
+
+    /// Returns the placeholders of a call. One that no answer has filled is the object's name, which the server rejects or
+    /// does not find. So every operation reaches the server.
+    fn fields(&self, call: &Call<'_>) -> Fields {
+        let object = call.key.unwrap_or_default();
+        let mut fields =
+            Fields::from_iter(self.kept_names.iter().map(|name| (name.clone(), object.into())));
+        fields.extend(self.kept.lock().get(object).cloned().unwrap_or_default());
+        let args = call.value["args"].to_string().replace("{object}", object);
+        fields.extend(serde_json::from_str::<Fields>(&args).unwrap_or_default());
+        fields.insert(OBJECT.to_owned(), object.into());
+        fields
     }
 
     async fn read(
@@ -145,10 +179,11 @@ impl Kind {
         call: &Call<'_>,
     ) -> Result<Reply, String> {
         let mut state = Value::Null;
+        let fields = self.fields(call);
         for (field, endpoint) in &self.reads {
             connection.reopen_if_closed(connector).await?;
             let id = call.id.successor();
-            match (endpoint.read(connection, &Call { id: &id, ..*call }).await?, field) {
+            match (endpoint.read(connection, &Call { id: &id, ..*call }, &fields).await?, field) {
                 (Reply::Missing, _) => {}
                 (Reply::Done(part), Some(field)) => state[field] = part,
                 (reply, _) => return Ok(reply),
@@ -164,12 +199,15 @@ struct Endpoint {
     rules: AnswerRules,
     /// Whether the lists in the answer have no order.
     needs_sorting: bool,
+    /// The placeholders that the answer fills, each with its JSON pointer or its header.
+    keeps: Vec<(String, String)>,
 }
 
 impl Endpoint {
     fn parse(
         table: &ClientKey,
         keys: &[&str],
+        kept_names: &[String],
         settings: &ProtocolSettings<'_>,
         protos: Option<&Protos>,
     ) -> Result<Self, String> {
@@ -178,17 +216,19 @@ impl Endpoint {
         let mut table = table.clone();
         table.name.clear();
         let template = RequestTemplate::parse(&table, settings, protos)?;
+        let names_object =
+            |name: &str| name == OBJECT || kept_names.iter().any(|kept| kept == name);
         let is_known = |name: &str| {
-            name == OBJECT
+            names_object(name)
                 || template.ids.contains(&name)
                 || table.value["args"].get(name).is_some()
         };
         if let Some(name) = template.fields().find(|name| !is_known(name)) {
-            let known = "there are {object}, {client}, {id}, the names under `args`, the login and the variables";
+            let known = "there are {object}, {client}, {id}, the names under `args` and `keep`, the login and the variables";
             return Err(table.wrong(&format!("unknown name `{{{name}}}`; {known}")));
         }
         let pools = table.value["args"].to_string();
-        if !template.fields().any(|name| name == OBJECT) && !pools.contains("{object}") {
+        if !template.fields().any(names_object) && !pools.contains("{object}") {
             return Err(
                 table.wrong("it must concern one object; put `{object}` into its path or body")
             );
@@ -200,19 +240,37 @@ impl Endpoint {
         let purpose = if keys == READ_KEYS { Purpose::State } else { Purpose::Change };
         let rules =
             AnswerRules::parse(purpose, &table, settings.table, template.output().as_ref())?;
-        Ok(Self { template, rules, needs_sorting })
+        let keeps =
+            table.get(KEEP).map(|keep| parse_keep(keep, &template, settings)).transpose()?;
+        Ok(Self { template, rules, needs_sorting, keeps: keeps.unwrap_or_default() })
     }
 
-    fn fill(&self, call: &Call<'_>) -> Result<hyper::Request<String>, String> {
-        let object = call.key.unwrap_or_default();
-        let args = call.value["args"].to_string().replace("{object}", object);
-        let mut fields: Map<String, Value> = serde_json::from_str(&args).unwrap_or_default();
-        fields.insert(OBJECT.to_owned(), object.into());
-        self.template.fill(call, &fields)
+    /// Returns the placeholders that an accepting answer fills.
+    fn kept_from(&self, answer: &Answer) -> Result<Fields, ClientError> {
+        let mut fields = Fields::new();
+        for (name, place) in &self.keeps {
+            let lack = || {
+                ClientError::wrong_answer(format!(
+                    "no `{place}` for `keep.{name}`; {}",
+                    answer.quoted()
+                ))
+            };
+            match answer.part_at(place) {
+                Some(part) => fields.insert(name.clone(), part),
+                None if answer.is_whole => return Err(lack()),
+                None => return Err(unknown("no-value", answer.quoted())),
+            };
+        }
+        Ok(fields)
     }
 
-    async fn change(&self, connection: &mut Connection, call: &Call<'_>) -> Result<Reply, String> {
-        let request = match self.fill(call) {
+    async fn change(
+        &self,
+        connection: &mut Connection,
+        call: &Call<'_>,
+        kind: &Kind,
+    ) -> Result<Reply, String> {
+        let request = match self.template.fill(call, &kind.fields(call)) {
             Ok(request) => request,
             Err(why) => return Ok(Reply::Error(client_limit(why))),
         };
@@ -220,7 +278,15 @@ impl Endpoint {
         let command = describe_request(&request, &shown);
         let answer = connection.ask(request, &shown).await?;
         let mut result = match self.rules.reply_to_change(&answer) {
-            Reply::Done(_) => json!({}),
+            Reply::Done(_) if self.keeps.is_empty() => json!({}),
+            Reply::Done(_) => match self.kept_from(&answer) {
+                Ok(fields) => {
+                    let object = call.key.unwrap_or_default().to_owned();
+                    kind.kept.lock().entry(object).or_default().extend(fields);
+                    json!({})
+                }
+                Err(error) => return Ok(Reply::Error(error)),
+            },
             // The store may have rejected the request for being a repeat.
             Reply::Mismatch if call.is_repeat => {
                 return Ok(Reply::Error(ClientError::definite(answer.code(), answer.quoted())));
@@ -232,27 +298,54 @@ impl Endpoint {
         Ok(Reply::Done(result))
     }
 
-    async fn read(&self, connection: &mut Connection, call: &Call<'_>) -> Result<Reply, String> {
-        let answer = match connection.ask(self.fill(call)?, &self.template.shown_headers()).await {
+    async fn read(
+        &self,
+        connection: &mut Connection,
+        call: &Call<'_>,
+        fields: &Fields,
+    ) -> Result<Reply, String> {
+        let request = self.template.fill(call, fields)?;
+        let answer = match connection.ask(request, &self.template.shown_headers()).await {
             Err(why) if why == TOO_LONG => return Ok(Reply::Error(unknown(api::TOO_LARGE, why))),
             answered => answered?,
         };
         let not_json = || Reply::Error(unknown(api::NOT_JSON, answer.quoted()));
         // As a `read`, a state would have its texts turned into numbers.
         Ok(match self.rules.reply("state", &answer) {
-            Reply::Done(mut state) if answer.json.is_some() => {
+            Reply::Done(mut state) => {
                 if self.needs_sorting {
                     sort_lists(&mut state);
                 }
                 Reply::Done(state)
             }
-            Reply::Done(_) | Reply::Empty => not_json(),
+            Reply::Empty => Reply::Done("".into()),
             Reply::Error(error) if error.code == WRONG_ANSWER && answer.json.is_none() => {
                 not_json()
             }
             other => other,
         })
     }
+}
+
+fn parse_keep(
+    keep: &ClientKey,
+    template: &RequestTemplate,
+    settings: &ProtocolSettings<'_>,
+) -> Result<Vec<(String, String)>, String> {
+    if !keep.value.is_object() {
+        return Err(keep.wrong(r#"expected a table, such as { handle = "/id" }"#));
+    }
+    let mut places = Vec::new();
+    for part in &keep.children {
+        let name = part.name.as_str();
+        let is_built_in = [OBJECT, CLIENT, NUMBER, "key", "value", "user", "password", "database"]
+            .contains(&name);
+        if is_built_in || settings.variables.contains_key(name) {
+            return Err(part.wrong("this placeholder exists already; choose another name"));
+        }
+        places.push((part.name.clone(), condition::place(part, template.output().as_ref())?));
+    }
+    Ok(places)
 }
 
 fn sort_lists(value: &mut Value) {

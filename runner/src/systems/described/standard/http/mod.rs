@@ -207,6 +207,9 @@ impl Protocol for Http {
         if is_only_client && let Some(versions) = &self.operations.versions {
             versions.clear();
         }
+        if is_only_client && let Some(api) = &self.operations.api {
+            api.clear();
+        }
         Box::new(RoutingClient::new(&self.operations, &self.hosts, settings, observers))
     }
 

@@ -309,3 +309,26 @@ async fn a_described_api_is_offered_requested_and_read() {
         assert!(told.contains(outcome), "{f}: {told}");
     }
 }
+
+#[tokio::test]
+async fn a_request_uses_a_part_of_an_earlier_answer_and_a_state_may_be_text() {
+    let file = r#"client = { protocol = "http", api.list = {
+        read = { method = "GET", path = "/{object}" },
+        create = { method = "PUT", path = "/{object}", keep.handle = "/id" },
+        push = { method = "POST", path = "/{handle}/push" },
+    } }"#;
+    let system = load(file, &[]).unwrap();
+    let servers = [r#"{"id": "x 1"}"#, "items: a b"].map(|body| Server::http(&answer(200, body)));
+    let mut clients =
+        servers.each_ref().map(|server| TestClient::new(&system, "api", &[server.address]));
+    for (server, f, name, object, outcome) in [
+        (0, "request", "create", "o1", "PUT /o1"),
+        (1, "request", "push", "o1", "POST /x%201/push"),
+        (1, "request", "push", "o2", "POST /o2/push"),
+        (1, "read", "", "o1", r#"ok "items: a b""#),
+        (1, "request", "create", "o3", "wrong-answer"),
+    ] {
+        let told = clients[server].perform(f, object, json!({"kind": "list", "name": name})).await;
+        assert!(told.contains(outcome), "{name} {object}: {told}");
+    }
+}
