@@ -58,6 +58,8 @@ struct NodeAgenda {
     known_kinds: BTreeSet<String>,
     /// Whether the reader has taken an unread object, and has not yet come back for the next.
     is_reading: bool,
+    /// Whether the last urgent read was of a disputed object.
+    has_read_dispute: bool,
 }
 
 /// The reads that a run owes.
@@ -211,8 +213,8 @@ impl Agenda {
         Some(self.take(node, position, now))
     }
 
-    /// Returns the most urgent read at `node`: of a disputed object, or else of the newest unread one. The untouched
-    /// object comes before the first of each kind.
+    /// Returns an urgent read at `node`. Disputed objects take turns with the newest unread one, whose read may be what ends
+    /// a dispute. The untouched object comes before the first of each kind.
     pub fn due_read(&mut self, node: NodeId, now: Nanos) -> Option<DueRead> {
         let own = self.nodes.get_mut(&node)?;
         own.is_reading = false;
@@ -227,7 +229,9 @@ impl Agenda {
         };
         let due = self.tracker.disputed.keys().filter(is_due);
         let longest_due = due.min_by_key(|position| own.last_asked.get(position));
-        let position = *longest_due.or(own.unread.last())?;
+        let disputed = longest_due.filter(|_| !own.has_read_dispute || own.unread.is_empty());
+        own.has_read_dispute = disputed.is_some();
+        let position = *disputed.or(own.unread.last())?;
         let kind = &self.tracker.objects[position].kind;
         if own.known_kinds.insert(kind.clone()) {
             let invocation = offer::read(kind, UNTOUCHED);

@@ -20,7 +20,7 @@ pub(super) struct Evidence<'a> {
     tracker: &'a ObjectTracker,
     /// Only the objects of kinds whose reads show what the requests change.
     pub(super) compared: Vec<ComparedObject<'a>>,
-    /// Whether objects of another kind were compared.
+    /// Whether the reads of another kind show nothing that its requests change.
     pub(super) has_blind_reads: bool,
 }
 
@@ -30,7 +30,7 @@ impl<'a> Evidence<'a> {
         for kind in tracker.rules.keys() {
             let rules = &tracker.rules[kind];
             let mut compared = compared_objects(tracker, kind);
-            let has_objects = !compared.is_empty();
+            let has_objects = !compared.is_empty() || has_only_changing_fields(tracker, kind);
             compared.retain(|compared| rules.has_content("", &compared.reading.state));
             if shows_requests(tracker, kind, &compared) {
                 evidence.compared.extend(compared);
@@ -99,6 +99,17 @@ fn compared_objects<'a>(tracker: &'a ObjectTracker, kind: &str) -> Vec<ComparedO
         }
     }
     compared
+}
+
+/// Returns whether the states of a kind hold nothing but fields that were left out.
+fn has_only_changing_fields(tracker: &ObjectTracker, kind: &str) -> bool {
+    let rules = &tracker.rules[kind];
+    let mut states = tracker
+        .last_contents
+        .iter()
+        .filter(|(position, _)| tracker.objects[**position].kind == kind);
+    !rules.self_changing.is_empty()
+        && states.all(|(_, reading)| !rules.has_content("", &reading.state))
 }
 
 /// Returns whether the `compared` states differ from that of the untouched object. If fields were left out, what remains

@@ -64,7 +64,7 @@ impl Recording {
 }
 
 /// Makes a history of one object. `n1=5` is a read, `n1!5` a read and then a final one, and `n1=` a redirect. `later` lets all
-/// nodes show a later object, `wait` takes a second, and `new` makes a new object for the reads that follow.
+/// nodes show a later object, `wait` takes a second, and `new` makes a new object for the reads until `first`.
 fn history(words: &str) -> History {
     let mut recording = Recording::default();
     recording.call(NODES[0], &ask_for_offer(), Kind::Ok, offered());
@@ -83,6 +83,7 @@ fn history(words: &str) -> History {
                 recording.call(NODES[0], &sort, Kind::Ok, answer);
             }
             "start" | "end" => recording.fault(word),
+            "first" => "o1".clone_into(&mut object),
             "wait" => recording.now.0 += 1_000_000_000,
             "later" | "new" => {
                 let name = format!("o{}", recording.events.len());
@@ -96,7 +97,7 @@ fn history(words: &str) -> History {
                     .into_iter()
                     .filter(|node| word == "later" && words.contains(&node.to_string()))
                 {
-                    recording.call(node, &offer::read("bag", &name), Kind::Ok, json!(1));
+                    recording.call(node, &offer::read("bag", &name), Kind::Ok, json!({"t": 0}));
                 }
                 if word == "new" {
                     object = name;
@@ -198,6 +199,8 @@ fn only_a_field_that_keeps_changing_is_left_out() {
         Unknown,
         r#""self_changing",[]"#,
     );
+    let both = r#"new n1={"n":1} kill n1={"n":1} first n1={"n":1}"#;
+    expect(&format!("add sort later {} {both}", ticks(6, n)), Unknown, "keep changing: bag /t");
     // A backlog explains any number of changes.
     expect(&format!(r#"add {} kill n1!{{"n":1}}"#, ticks(6, n)), Unknown, r#""self_changing",[]"#);
     expect(

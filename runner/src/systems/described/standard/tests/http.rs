@@ -326,7 +326,7 @@ async fn a_request_uses_a_part_of_an_earlier_answer_and_a_state_may_be_text() {
         (1, "request", "push", "o1", "POST /x%201/push"),
         (1, "request", "push", "o2", "POST /o2/push"),
         (1, "read", "", "o1", r#"ok "items: a b""#),
-        (1, "request", "create", "o3", "wrong-answer"),
+        (1, "request", "create", "o3", "info protocol: no `/id` for `keep.handle`"),
     ] {
         let told = clients[server].perform(f, object, json!({"kind": "list", "name": name})).await;
         assert!(told.contains(outcome), "{name} {object}: {told}");
