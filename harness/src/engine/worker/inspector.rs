@@ -23,7 +23,7 @@ const IDLE_TIME: Duration = Duration::from_millis(100);
 /// For how long the first object is watched before the first fault, to see whether it changes late or by itself.
 const FIRST_WATCH: Duration = Duration::from_millis(1100);
 /// The longest time that a round waits for new objects to settle.
-const LONGEST_SETTLING: Duration = Duration::from_secs(5);
+const LONGEST_SETTLING: Duration = Duration::from_secs(10);
 /// How long a round waits for the readers, and for an object to come to rest. No verdict rests on it.
 const STEP_LIMIT: Duration = Duration::from_secs(1);
 /// Proofs take one of so many parts of the work, so that harmless differences leave time for the faults.

@@ -27,8 +27,8 @@ const WATCHED_ONE_IN: usize = 4;
 const LONGEST_TICK: Duration = Duration::from_millis(2500);
 /// How many disputed objects get a control.
 const CONTROLS: usize = 3;
-/// The control of `o7` is `o007`.
-const CONTROL_PREFIX: &str = "o00";
+/// The control of `o7` is `o0c7`. A client may turn names into numbers, so digits alone would not tell the two apart.
+const CONTROL_PREFIX: &str = "o0c";
 
 /// A read that should be made now.
 #[derive(Debug)]

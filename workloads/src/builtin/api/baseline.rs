@@ -5,7 +5,8 @@
 //! a request of unknown outcome.
 //!
 //! A *steady* baseline can be taken in any calm period. All nodes must show it after they have shown a later object, and
-//! again some time afterwards. The later a server has shown changes, the older this baseline must be.
+//! again some time afterwards. The later a server has shown changes, the older this baseline must be. A fault may also hold
+//! up such a server's work for any time. So a late field is certain only if it has settled before any fault met its object.
 
 use super::object::Reading;
 use super::paths::PathRules;
@@ -72,13 +73,12 @@ impl SteadyState {
         is_same
     }
 
-    /// Returns the read from which on this state is a baseline. A request of unknown outcome may take effect at any time,
-    /// so the state must then also have outlasted a fault.
-    pub(super) fn settled(&self, rules: &PathRules, has_unknown_outcome: bool) -> Option<&Reading> {
+    /// Returns the read from which on this state is a baseline.
+    pub(super) fn settled(&self, rules: &PathRules, must_outlast_fault: bool) -> Option<&Reading> {
         let first = self.first.readings().max_by_key(|reading| reading.age)?;
         let age = settling_time(rules.lateness().unwrap_or_default()).max(first.age + HOLD);
         let mut old_enough = self.again.iter().filter(|again| again.age >= age);
-        old_enough.find(|again| !has_unknown_outcome || again.period > first.period)
+        old_enough.find(|again| !must_outlast_fault || again.period > first.period)
     }
 
     /// Returns the age at which all nodes last showed this state.

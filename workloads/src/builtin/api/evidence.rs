@@ -13,6 +13,8 @@ const OBJECTS_FOR_ONE: usize = 10;
 pub(super) struct ComparedObject<'a> {
     pub(super) object: &'a ObjectRecord,
     pub(super) since: Nanos,
+    /// The period of that time.
+    period: u64,
     pub(super) reading: &'a Reading,
 }
 
@@ -56,12 +58,18 @@ impl<'a> Evidence<'a> {
         names.retain(|(_, name)| ![CREATE, DROP].contains(name));
         let total = names.len();
         for ComparedObject { object, .. } in &self.compared {
-            for name in accepted(object) {
+            // A drop has erased the effects of the requests before it.
+            for name in accepted(object).rev().take_while(|name| *name != DROP) {
                 names.remove(&(&object.kind, name));
             }
         }
         let listed = names.iter().map(|(kind, name)| format!("{kind} {name}"));
         (names.len() * 2 > total).then(|| listed.collect())
+    }
+
+    /// Returns whether some compared object had its baseline before any fault met it. What a first fault destroys shows only there.
+    pub(super) fn has_fresh_object(&self) -> bool {
+        self.compared.iter().any(|compared| compared.object.begun_in == Some(compared.period))
     }
 
     /// Returns whether hardly any object was compared that could have been. Scripts may leave nothing to compare.
@@ -76,7 +84,7 @@ impl<'a> Evidence<'a> {
 }
 
 /// Returns the names of the requests that an object has accepted.
-pub(super) fn accepted(object: &ObjectRecord) -> impl Iterator<Item = &str> {
+pub(super) fn accepted(object: &ObjectRecord) -> impl DoubleEndedIterator<Item = &str> {
     let accepted = object.requests.iter().filter(|request| request.is_accepted);
     accepted.map(|request| request.step.name.as_str())
 }
@@ -94,8 +102,8 @@ fn compared_objects<'a>(tracker: &'a ObjectTracker, kind: &str) -> Vec<ComparedO
             true => object.written_in.zip(object.rests_since),
             false => object.guarded_since(tracker.nodes.len(), rules),
         };
-        if let Some((_, since)) = guarded.filter(|(period, _)| *period < reading.period) {
-            compared.push(ComparedObject { object, since, reading });
+        if let Some((period, since)) = guarded.filter(|(period, _)| *period < reading.period) {
+            compared.push(ComparedObject { object, since, period, reading });
         }
     }
     compared

@@ -134,10 +134,15 @@ fn verdict_without_proof(tracker: &ObjectTracker) -> WorkloadVerdict {
         ));
     }
     if let Some(Proof { object, dispute, .. }) = tracker.doubts.values().next() {
-        let name = &tracker.objects[*object].name;
+        let object = &tracker.objects[*object];
+        let cause = if object.has_unknown_outcome {
+            "a request of unknown outcome"
+        } else {
+            "a change that showed late"
+        };
+        let (name, contrast) = (&object.name, contrast(dispute));
         return WorkloadVerdict::Unknown(format!(
-            "in {name}, {}; a request of unknown outcome may explain that",
-            contrast(dispute)
+            "in {name}, {contrast}; {cause} may explain that"
         ));
     }
     let objects = pluralized(tracker.objects.len(), "object");
@@ -172,8 +177,8 @@ fn lack(evidence: &Evidence<'_>, tracker: &ObjectTracker) -> Option<String> {
             "the promise allows lost writes, and no two nodes were compared after a fault"
                 .to_owned()
         }
-        0 if !late.is_empty() => format!(
-            "none had settled before a fault, because changes showed late at {}; run for longer, or ignore these fields",
+        _ if !late.is_empty() && !evidence.has_fresh_object() => format!(
+            "none had settled before its first fault, because changes showed late at {}; run for longer, or ignore these fields",
             listed(&late)
         ),
         0 => "no state was read at every node before a fault and compared after it".to_owned(),
@@ -189,7 +194,7 @@ fn lack(evidence: &Evidence<'_>, tracker: &ObjectTracker) -> Option<String> {
     })
 }
 
-/// Returns the offered requests that were never accepted, and those of them that were never drawn either.
+/// Returns the offered requests that were never accepted, and those of them that were never sent either.
 fn never_accepted(tracker: &ObjectTracker) -> (Vec<String>, Vec<String>) {
     let mut unseen = BTreeSet::new();
     for (kind, offered) in &tracker.offer.0 {
@@ -200,8 +205,14 @@ fn never_accepted(tracker: &ObjectTracker) -> (Vec<String>, Vec<String>) {
             unseen.remove(&(object.kind.clone(), name.to_owned()));
         }
     }
+    let mut sent = tracker.drawn.clone();
+    for object in &tracker.objects {
+        sent.extend(
+            object.requests.iter().map(|request| (object.kind.clone(), request.step.name.clone())),
+        );
+    }
     let text = |(kind, name): &(String, String)| format!("{kind} {name}");
-    (unseen.iter().map(text).collect(), unseen.difference(&tracker.drawn).map(text).collect())
+    (unseen.iter().map(text).collect(), unseen.difference(&sent).map(text).collect())
 }
 
 fn late_fields(tracker: &ObjectTracker) -> Vec<String> {

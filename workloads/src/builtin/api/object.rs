@@ -6,7 +6,7 @@
 //!
 //! A server may make no progress during a fault, so the *age* of a state counts only the calm time since the last request.
 
-use super::baseline::{Answers, SteadyState};
+use super::baseline::{Answers, SteadyState, settling_time};
 use super::changes::{Change, Changes};
 use super::offer::Step;
 use super::paths::PathRules;
@@ -32,15 +32,25 @@ pub(super) struct Reading {
 
 impl Reading {
     pub(super) fn agrees_at(&self, path: &str, other: &Self, rules: &PathRules) -> bool {
+        if Arc::ptr_eq(&self.state, &other.state) {
+            return true;
+        }
         let mut paths = BTreeSet::new();
         rules.collect(path, self.state.pointer(path), other.state.pointer(path), &mut paths);
         paths.is_empty()
+    }
+
+    fn differing(&self, other: &Self, rules: &PathRules) -> BTreeSet<String> {
+        if Arc::ptr_eq(&self.state, &other.state) {
+            return BTreeSet::new();
+        }
+        rules.differing(&self.state, &other.state)
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Comparison {
-    /// With a baseline of this age.
+    /// With a baseline of this age. It counts as zero if a fault had met the object before.
     WithBaseline(Duration),
     BetweenNodes,
     BetweenViews,
@@ -59,6 +69,12 @@ pub(super) struct Dispute {
 impl Dispute {
     pub(super) fn is_with_baseline(&self) -> bool {
         matches!(self.comparison, Comparison::WithBaseline(_))
+    }
+
+    /// Returns whether the baseline was taken before its field is sure to have settled.
+    pub(super) fn is_hasty(&self, rules: &PathRules) -> bool {
+        let Comparison::WithBaseline(age) = self.comparison else { return false };
+        rules.lateness_at(&self.paths[0]).is_some_and(|lateness| age < settling_time(lateness))
     }
 
     pub(super) fn is_proved(&self) -> bool {
@@ -87,6 +103,8 @@ pub(super) struct ObjectRecord {
     /// The time of the first request.
     pub(super) begun: Nanos,
     pub(super) requests: Vec<Request>,
+    /// The period in which the first of them began.
+    pub(super) begun_in: Option<u64>,
     pub(super) has_unknown_outcome: bool,
     /// The period in which the last request began that was or may have been accepted.
     pub(super) written_in: Option<u64>,
@@ -173,7 +191,7 @@ impl ObjectRecord {
             follows_request: self.follows_request() && !self.has_unknown_outcome,
             is_caught_up: previous.later_object.is_some(),
         };
-        let paths = rules.differing(&previous.state, &reading.state);
+        let paths = previous.differing(reading, rules);
         for pattern in BTreeSet::from_iter(paths.iter().map(|path| rules.pattern(path))) {
             self.changes.add(pattern, reading.node, change);
             self.changed_at = reading.age;
@@ -199,20 +217,25 @@ impl ObjectRecord {
         self.later_objects.extend(later);
     }
 
-    fn direct_baseline(&self, nodes: usize, rules: &PathRules) -> Option<&Answers> {
-        let is_sure = !self.has_unknown_outcome && rules.lateness().is_none();
-        (is_sure && self.direct.is_complete(nodes)).then_some(&self.direct)
+    fn direct_baseline(&self, nodes: usize) -> Option<&Answers> {
+        (!self.has_unknown_outcome && self.direct.is_complete(nodes)).then_some(&self.direct)
     }
 
-    /// Returns the steady state with the read at which it had settled.
+    /// Returns the steady state with the read at which it had settled. If some work may yet be done, whether for a request
+    /// of unknown outcome or because a fault has held it up, the state must have outlasted a fault.
     fn steady_baseline(&self, rules: &PathRules) -> Option<(&SteadyState, &Reading)> {
         let steady = self.steady.as_ref()?;
-        Some((steady, steady.settled(rules, self.has_unknown_outcome)?))
+        let settled = steady.settled(rules, self.has_unknown_outcome)?;
+        if rules.lateness().is_some() && self.begun_in != Some(settled.period) {
+            return Some((steady, steady.settled(rules, true)?));
+        }
+        Some((steady, settled))
     }
 
     /// Returns the period and the time from which on a change of any field would count.
     pub(super) fn guarded_since(&self, nodes: usize, rules: &PathRules) -> Option<(u64, Nanos)> {
-        if self.direct_baseline(nodes, rules).is_some_and(|direct| direct.is_agreed(rules)) {
+        let direct = self.direct_baseline(nodes).filter(|_| rules.lateness().is_none());
+        if direct.is_some_and(|direct| direct.is_agreed(rules)) {
             return self.written_in.zip(self.rests_since);
         }
         self.steady_baseline(rules).map(|(_, settled)| (settled.period, settled.invoked))
@@ -234,28 +257,46 @@ impl ObjectRecord {
 
     /// Returns where the latest reads differ from a baseline, which the `nodes` have shown.
     pub(super) fn disputes_with_baseline(&self, nodes: usize, rules: &PathRules) -> Vec<Dispute> {
-        let steady = self.steady_baseline(rules).filter(|_| !self.follows_request());
-        let steady = steady.map(|(steady, _)| (&steady.first, steady.age()));
-        let direct = self.direct_baseline(nodes, rules);
-        let direct = direct.and_then(|direct| Some((direct, direct.oldest()?.age)));
+        let age_of = |reading: &Reading, age| {
+            if self.begun_in == Some(reading.period) { age } else { Duration::ZERO }
+        };
         let mut disputes = Vec::new();
-        for (baseline, age) in steady.into_iter().chain(direct) {
-            for reading in self.latest.readings() {
-                let own = baseline.readings().find(|before| before.node == reading.node);
-                let Some(before) = own.or(baseline.oldest()) else { continue };
-                for path in rules.differing(&before.state, &reading.state) {
-                    if baseline.readings().all(|other| before.agrees_at(&path, other, rules)) {
-                        let comparison = Comparison::WithBaseline(age);
-                        disputes.push(self.dispute(
-                            comparison,
-                            [before, reading],
-                            [path.clone(), path],
-                        ));
-                    }
+        if let Some((steady, settled)) =
+            self.steady_baseline(rules).filter(|_| !self.follows_request())
+        {
+            disputes = self.disputes_with(&steady.first, age_of(settled, steady.age()), rules);
+        }
+        if let Some(direct) = self.direct_baseline(nodes)
+            && let Some(oldest) = direct.oldest()
+        {
+            let found = self.disputes_with(direct, age_of(oldest, oldest.age), rules);
+            disputes.extend(found.into_iter().filter(|dispute| rules.is_prompt(&dispute.paths[0])));
+        }
+        disputes
+    }
+
+    fn disputes_with(&self, baseline: &Answers, age: Duration, rules: &PathRules) -> Vec<Dispute> {
+        let mut disputes = Vec::new();
+        for reading in self.latest.readings() {
+            let own = baseline.readings().find(|before| before.node == reading.node);
+            let Some(before) = own.or(baseline.oldest()) else { continue };
+            for path in before.differing(reading, rules) {
+                if baseline.readings().all(|other| before.agrees_at(&path, other, rules)) {
+                    let paths = [path.clone(), path];
+                    disputes.push(self.dispute(
+                        Comparison::WithBaseline(age),
+                        [before, reading],
+                        paths,
+                    ));
                 }
             }
         }
         disputes
+    }
+
+    /// Returns whether something that the server may still have had to do can explain a dispute.
+    pub(super) fn is_doubtful(&self, dispute: &Dispute, rules: &PathRules) -> bool {
+        self.has_unknown_outcome && dispute.is_with_baseline() || dispute.is_hasty(rules)
     }
 
     /// Returns where the latest reads contradict themselves or each other.
@@ -267,7 +308,7 @@ impl ObjectRecord {
             }
         }
         for (first, second) in self.latest.readings().zip(self.latest.readings().skip(1)) {
-            for path in rules.differing(&first.state, &second.state) {
+            for path in first.differing(second, rules) {
                 disputes.push(self.dispute(
                     Comparison::BetweenNodes,
                     [first, second],

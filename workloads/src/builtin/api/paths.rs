@@ -55,6 +55,23 @@ impl PathRules {
         self.late.values().copied().max()
     }
 
+    /// Returns how late the field at `path`, or one above or below it, has shown a request.
+    pub(super) fn lateness_at(&self, path: &str) -> Option<Duration> {
+        let field = self.pattern(path);
+        let related =
+            self.late.iter().filter(|(late, _)| is_within(late, &field) || is_within(&field, late));
+        related.map(|(_, lateness)| *lateness).max()
+    }
+
+    /// Returns whether the field at `path` is trusted to show requests at once. If separate fields have shown them late, the
+    /// server probably queues its requests, and any field may be late.
+    pub(super) fn is_prompt(&self, path: &str) -> bool {
+        let outermost = self.late.keys().next();
+        let has_one_late_field =
+            self.late.keys().all(|late| outermost.is_some_and(|first| is_within(late, first)));
+        has_one_late_field && self.lateness_at(path).is_none()
+    }
+
     /// Returns whether two values at `path` are both empty, as `[]` and null are. Whether an object or a key of the data
     /// exists is never a matter of spelling.
     pub(super) fn is_respelled(&self, path: &str, values: [Option<&Value>; 2]) -> bool {

@@ -173,8 +173,31 @@ fn a_baseline_is_taken_once_the_state_has_settled_in_any_calm_period() {
             Unknown,
             "unknown outcome may explain",
         ),
+        // One late field leaves the others their direct baseline, but two do not.
+        (r#"add n1={"s":0,"n":1} n1={"s":1,"n":1} kill n1!{"s":1,"n":0}"#, Invalid, "`/n` went"),
+        (
+            r#"add n1={"s":0,"t":0} n1={"s":1,"t":1} kill n1!{"s":1,"t":1,"n":1}"#,
+            Unknown,
+            "first fault",
+        ),
+        // A fault may have held up the work behind a late field.
+        ("add n1=1 n1=2 kill later n1=2 wait wait n1=2 kill n1!3", Unknown, "first fault"),
+        (
+            "add n1=1 n1=2 kill later n1=2 kill later wait wait n1=2 kill n1!3",
+            Unknown,
+            "late may explain",
+        ),
+        (
+            "add n1=1 n1=2 kill later n1=2 kill later wait wait n1=2 kill n1=2",
+            Unknown,
+            "first fault",
+        ),
         // A new object shows that the first baseline was hasty, but only for its own field.
-        (r#"add n1={"n":1} kill n1!{"n":2} new n1={"n":1} n1={"n":2}"#, Unknown, "showed late"),
+        (
+            r#"add n1={"n":1} kill n1!{"n":2} new n1={"n":1} n1={"n":2}"#,
+            Unknown,
+            "late may explain",
+        ),
         (r#"add n1={"n":1} kill n1!{"n":2} new n1={"m":1} n1={"m":2}"#, Invalid, "from 1 to 2"),
     ] {
         expect(words, verdict, text);

@@ -1,7 +1,6 @@
 //! Follows all objects through the events of a history, in one pass.
 
-use super::baseline::settling_time;
-use super::object::{Comparison, Dispute, ObjectRecord, Reading, Request, between};
+use super::object::{Dispute, ObjectRecord, Reading, Request, between};
 use super::offer::{
     LAST, OFFER, Offer, READ, REQUEST, SCRIPTED, Step, UNREADABLE, UNTOUCHED, is_rejected,
 };
@@ -66,7 +65,7 @@ pub(super) struct ObjectTracker {
     pub(super) disputed: BTreeMap<usize, BTreeSet<String>>,
     /// The shortest proof of each signature.
     pub(super) proofs: BTreeMap<String, Proof>,
-    /// The lasting changes that a request of unknown outcome may explain, by signature.
+    /// The lasting changes that unfinished work of the server may explain, by signature.
     pub(super) doubts: BTreeMap<String, Proof>,
     /// The last read of each object that showed anything to compare.
     pub(super) last_contents: BTreeMap<usize, Reading>,
@@ -170,6 +169,7 @@ impl ObjectTracker {
         if end.kind == Kind::Fail {
             return;
         }
+        object.begun_in.get_or_insert(open.period);
         let is_rejected = is_rejected(&end.value);
         let is_accepted = end.kind == Kind::Ok && !is_rejected;
         object.requests.push(Request { operation: open.invocation.index, step, is_accepted });
@@ -221,13 +221,15 @@ impl ObjectTracker {
     /// Applies the changes of this object to all of its kind.
     fn learn(&mut self, position: usize) {
         let object = &self.objects[position];
-        if !object.latest.is_complete(self.nodes.len()) {
+        if object.changes.patterns().next().is_none()
+            || !object.latest.is_complete(self.nodes.len())
+        {
             return;
         }
         let answering = object.latest.readings().count();
         let busy_for = between(object.begun, object.rests_since.unwrap_or_default());
         let rules = self.rules.entry(object.kind.clone()).or_default();
-        let known = (rules.self_changing.len(), rules.lateness(), self.proofs.len());
+        let known = (rules.self_changing.len(), rules.late.clone(), self.proofs.len());
         rules.self_changing.extend(object.changes.self_changing(answering, busy_for));
         for (pattern, lateness) in object.changes.late(answering) {
             let longest = rules.late.entry(pattern).or_default();
@@ -235,14 +237,16 @@ impl ObjectTracker {
         }
         let changing = &rules.self_changing;
         rules.late.retain(|pattern, _| !changing.iter().any(|field| is_within(pattern, field)));
-        let stands = |_: &String, proof: &mut Proof| {
-            self.objects[proof.object].kind != object.kind || !is_hasty(&proof.dispute, rules)
+        let is_hasty = |(_, proof): &(String, Proof)| {
+            self.objects[proof.object].kind == object.kind && proof.dispute.is_hasty(rules)
         };
-        self.proofs.retain(stands);
-        self.doubts.retain(stands);
+        let proofs = std::mem::take(&mut self.proofs).into_iter();
+        let (hasty, sound): (BTreeMap<_, _>, _) = proofs.partition(is_hasty);
+        self.proofs = sound;
+        self.doubts.extend(hasty);
         let affected = if (rules.self_changing.len(), self.proofs.len()) != (known.0, known.2) {
             Vec::from_iter(0..self.objects.len())
-        } else if rules.lateness() != known.1 {
+        } else if rules.late != known.1 {
             Vec::from_iter(self.disputed.keys().copied())
         } else {
             return;
@@ -256,11 +260,12 @@ impl ObjectTracker {
     pub(super) fn disputes(&self, position: usize) -> Vec<Dispute> {
         let object = &self.objects[position];
         let rules = &self.rules[&object.kind];
-        let mut disputes = object.disputes_among_reads(rules);
+        let mut disputes = Vec::new();
         if !self.allows_losses {
-            let place = if object.has_unknown_outcome { disputes.len() } else { 0 };
-            disputes.splice(place..place, object.disputes_with_baseline(self.nodes.len(), rules));
+            disputes = object.disputes_with_baseline(self.nodes.len(), rules);
         }
+        disputes.extend(object.disputes_among_reads(rules));
+        disputes.sort_by_key(|dispute| object.is_doubtful(dispute, rules));
         disputes
     }
 
@@ -280,7 +285,7 @@ impl ObjectTracker {
         }
         self.disputed.remove(&position);
         for (signature, dispute) in disputes {
-            let is_doubt = object.has_unknown_outcome && dispute.is_with_baseline();
+            let is_doubt = object.is_doubtful(&dispute, rules);
             let is_wanted = match self.proofs.get(&signature) {
                 _ if is_doubt => self.proofs.is_empty() && self.doubts.is_empty(),
                 Some(proof) => object.requests.len() < proof.requests.len(),
@@ -308,15 +313,6 @@ impl ObjectTracker {
             self.last_contents.insert(position, reading);
         }
     }
-}
-
-/// Returns whether a dispute rests on a baseline that was taken before its field, as is now known, may have settled.
-fn is_hasty(dispute: &Dispute, rules: &PathRules) -> bool {
-    let Comparison::WithBaseline(age) = dispute.comparison else { return false };
-    let field = rules.pattern(&dispute.paths[0]);
-    rules.late.iter().any(|(late, lateness)| {
-        (is_within(late, &field) || is_within(&field, late)) && age < settling_time(*lateness)
-    })
 }
 
 /// Names a field of a kind of object: `stream /consumers/*`.

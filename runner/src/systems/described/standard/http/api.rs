@@ -12,10 +12,12 @@ use super::response::{Answer, TOO_LONG};
 use super::rules::Purpose;
 use crate::systems::connector::Connector;
 use crate::systems::described::repeats::{CLIENT, NUMBER};
+use crate::systems::{ClientNotes, ClientObservers};
 use history::value_text;
 use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
 use workloads::{ClientError, WRONG_ANSWER, api};
 
 /// The keys of a request and of a read, beside those that say what is sent.
@@ -25,6 +27,8 @@ const READ_KEYS: &[&str] = &["value", "sort", "ok", "missing", "refused", "redir
 const OBJECT: &str = "object";
 /// The key of a request that names parts of its answer as placeholders.
 const KEEP: &str = "keep";
+/// The value of such a placeholder before the answer and after a drop. Servers seldom give out this id, and it fits a number too.
+const UNSET: &str = "2147483647";
 
 /// Values of placeholders, by their names.
 type Fields = Map<String, Value>;
@@ -38,6 +42,8 @@ pub(super) fn table(client: &ClientKey) -> Option<&ClientKey> {
 pub(super) struct Api {
     offer: Value,
     kinds: BTreeMap<String, Kind>,
+    /// Identifies the run of the last client.
+    run: Mutex<Option<Weak<dyn ClientNotes>>>,
 }
 
 impl Api {
@@ -53,12 +59,15 @@ impl Api {
             offer[&kind.name] = offer_of_kind(kind);
         }
         api::Offer::parse(&offer).map_err(|why| table.wrong(&why))?;
-        Ok(Self { offer, kinds })
+        Ok(Self { offer, kinds, run: Mutex::default() })
     }
 
-    /// Forgets the answers of an earlier run, whose objects had the same names.
-    pub(super) fn clear(&self) {
-        self.kinds.values().for_each(|kind| kind.kept.lock().clear());
+    /// Forgets the answers of an earlier run, whose objects had the same names. All clients of a run share their `observers`.
+    pub(super) fn join_run(&self, observers: &ClientObservers) {
+        let run = Arc::downgrade(&observers.notes);
+        if self.run.lock().replace(run.clone()).is_some_and(|last| !last.ptr_eq(&run)) {
+            self.kinds.values().for_each(|kind| kind.kept.lock().clear());
+        }
     }
 
     fn kind(&self, call: &Call<'_>) -> Option<&Kind> {
@@ -159,12 +168,12 @@ impl Kind {
         Ok(Self { requests: by_name, reads, kept_names, kept: Mutex::default() })
     }
 
-    /// Returns the placeholders of a call. One that no answer has filled is the object's name, which the server rejects or
+    /// Returns the placeholders of a call. One that no answer has filled is [`UNSET`], which the server rejects or
     /// does not find. So every operation reaches the server.
     fn fields(&self, call: &Call<'_>) -> Fields {
         let object = call.key.unwrap_or_default();
         let mut fields =
-            Fields::from_iter(self.kept_names.iter().map(|name| (name.clone(), object.into())));
+            Fields::from_iter(self.kept_names.iter().map(|name| (name.clone(), UNSET.into())));
         fields.extend(self.kept.lock().get(object).cloned().unwrap_or_default());
         let args = call.value["args"].to_string().replace("{object}", object);
         fields.extend(serde_json::from_str::<Fields>(&args).unwrap_or_default());
@@ -278,6 +287,11 @@ impl Endpoint {
         let command = describe_request(&request, &shown);
         let answer = connection.ask(request, &shown).await?;
         let mut result = match self.rules.reply_to_change(&answer) {
+            // The server may give the ids of a dropped object to a new one.
+            Reply::Done(_) if call.value["name"] == "drop" => {
+                kind.kept.lock().remove(call.key.unwrap_or_default());
+                json!({})
+            }
             Reply::Done(_) if self.keeps.is_empty() => json!({}),
             Reply::Done(_) => match self.kept_from(&answer) {
                 Ok(fields) => {
@@ -304,11 +318,19 @@ impl Endpoint {
         call: &Call<'_>,
         fields: &Fields,
     ) -> Result<Reply, String> {
-        let request = self.template.fill(call, fields)?;
+        let request = match self.template.fill(call, fields) {
+            Ok(request) => request,
+            Err(why) => return Ok(Reply::Error(client_limit(why))),
+        };
         let answer = match connection.ask(request, &self.template.shown_headers()).await {
             Err(why) if why == TOO_LONG => return Ok(Reply::Error(unknown(api::TOO_LARGE, why))),
             answered => answered?,
         };
+        let is_unset =
+            self.template.fields().any(|name| fields.get(name).is_some_and(|value| value == UNSET));
+        if is_unset && matches!(self.rules.reply_to_change(&answer), Reply::Mismatch) {
+            return Ok(Reply::Missing);
+        }
         let not_json = || Reply::Error(unknown(api::NOT_JSON, answer.quoted()));
         // As a `read`, a state would have its texts turned into numbers.
         Ok(match self.rules.reply("state", &answer) {

@@ -38,7 +38,9 @@ const ERROR_WORDS: [&str; 16] = [
 const NO_ERROR: [&str; 8] =
     ["ok", "success", "none", "noerror", "noerr", "nil", "null", "unspecified"];
 /// The words of an error that only says that a key is missing, or holds another value.
-const DATA_WORDS: [&str; 11] = [
+const DATA_WORDS: [&str; 13] = [
+    "404",
+    "empty",
     "found",
     "exist",
     "missing",
@@ -51,6 +53,10 @@ const DATA_WORDS: [&str; 11] = [
     "condition",
     "conflict",
 ];
+
+/// The words of an error that is about the server, whatever else it says.
+const SERVER_WORDS: [&str; 8] =
+    ["leader", "unexpected", "timeout", "timedout", "unavailable", "busy", "shard", "region"];
 
 /// A field that looks like an error.
 pub(super) struct ErrorField<'a> {
@@ -67,7 +73,8 @@ impl ErrorField<'_> {
     /// Returns whether the error seems to be about the data, and not about the server.
     pub(super) fn is_about_data(&self) -> bool {
         let text = folded(&self.value.to_string());
-        !text.contains("leader") && DATA_WORDS.iter().any(|word| text.contains(word))
+        let has_any = |words: &[&str]| words.iter().any(|word| text.contains(word));
+        has_any(&DATA_WORDS) && !has_any(&SERVER_WORDS)
     }
 }
 
@@ -140,6 +147,22 @@ fn folded(text: &str) -> String {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn an_error_of_the_server_is_not_about_the_data() {
+        for (value, expected) in [
+            (json!("key not found"), true),
+            (json!(404), true),
+            (json!("unexpected EOF"), false),
+            (json!("shard not found"), false),
+        ] {
+            assert_eq!(
+                ErrorField { pointer: String::new(), value: &value }.is_about_data(),
+                expected,
+                "{value}"
+            );
+        }
+    }
 
     #[test]
     fn a_field_is_an_error_by_its_name_and_its_value() {

@@ -207,8 +207,8 @@ impl Protocol for Http {
         if is_only_client && let Some(versions) = &self.operations.versions {
             versions.clear();
         }
-        if is_only_client && let Some(api) = &self.operations.api {
-            api.clear();
+        if let Some(api) = &self.operations.api {
+            api.join_run(observers);
         }
         Box::new(RoutingClient::new(&self.operations, &self.hosts, settings, observers))
     }

@@ -316,6 +316,7 @@ async fn a_request_uses_a_part_of_an_earlier_answer_and_a_state_may_be_text() {
         read = { method = "GET", path = "/{object}" },
         create = { method = "PUT", path = "/{object}", keep.handle = "/id" },
         push = { method = "POST", path = "/{handle}/push" },
+        drop = { method = "DELETE", path = "/{handle}" },
     } }"#;
     let system = load(file, &[]).unwrap();
     let servers = [r#"{"id": "x 1"}"#, "items: a b"].map(|body| Server::http(&answer(200, body)));
@@ -324,7 +325,9 @@ async fn a_request_uses_a_part_of_an_earlier_answer_and_a_state_may_be_text() {
     for (server, f, name, object, outcome) in [
         (0, "request", "create", "o1", "PUT /o1"),
         (1, "request", "push", "o1", "POST /x%201/push"),
-        (1, "request", "push", "o2", "POST /o2/push"),
+        (1, "request", "push", "o2", "POST /2147483647/push"),
+        (1, "request", "drop", "o1", "DELETE /x%201"),
+        (1, "request", "push", "o1", "POST /2147483647/push"),
         (1, "read", "", "o1", r#"ok "items: a b""#),
         (1, "request", "create", "o3", "info protocol: no `/id` for `keep.handle`"),
     ] {
