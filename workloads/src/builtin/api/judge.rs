@@ -239,19 +239,8 @@ pub fn listed(items: &[String]) -> String {
 
 fn differences_in(tracker: &ObjectTracker, history: &History) -> Vec<Difference> {
     let mut proofs = Vec::from_iter(&tracker.proofs);
-    proofs.sort_by_key(|(_, proof)| (!lacks_data(&proof.dispute), proof.requests.len()));
+    proofs.sort_by_key(|(_, proof)| (!proof.dispute.lacks_data(), proof.requests.len()));
     proofs.iter().map(|(signature, proof)| difference(signature, proof, tracker, history)).collect()
-}
-
-/// Returns whether a value has gone, or a list has lost items. Of two nodes, either may be the one that lacks them.
-fn lacks_data(dispute: &Dispute) -> bool {
-    let size = |value: Option<&Value>| match value {
-        None | Some(Value::Null) => 0,
-        Some(Value::Array(items)) => 1 + items.len(),
-        Some(_) => 1,
-    };
-    let [first, second] = dispute.values().map(size);
-    first > second || first < second && !dispute.is_with_baseline()
 }
 
 fn difference(
@@ -282,7 +271,7 @@ fn difference(
         sentence.clone(),
         format!("It stayed so for {seconds:.1} s, with no request to it and no fault."),
     ];
-    if !lacks_data(&proof.dispute) && !paths[0].is_empty() {
+    if !proof.dispute.lacks_data() && !paths[0].is_empty() {
         let line = format!("api.ignore = [{}]", json!(rules.pattern(&paths[0])));
         sentences.push(format!("If this field may differ, add `{line}` to the system file."));
     }

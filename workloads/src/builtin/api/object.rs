@@ -77,6 +77,24 @@ impl Dispute {
         rules.lateness_at(&self.paths[0]).is_some_and(|lateness| age < settling_time(lateness))
     }
 
+    /// Returns whether this looks like work that a fault has held up: a late field has changed, and no data is missing.
+    pub(super) fn is_held_up_work(&self, rules: &PathRules) -> bool {
+        self.comparison == Comparison::WithBaseline(Duration::ZERO)
+            && self.is_hasty(rules)
+            && !self.lacks_data()
+    }
+
+    /// Returns whether a value has gone, or a list has lost items. Of two nodes, either may be the one that lacks them.
+    pub(super) fn lacks_data(&self) -> bool {
+        let size = |value: Option<&Value>| match value {
+            None | Some(Value::Null) => 0,
+            Some(Value::Array(items)) => 1 + items.len(),
+            Some(_) => 1,
+        };
+        let [first, second] = self.values().map(size);
+        first > second || first < second && !self.is_with_baseline()
+    }
+
     pub(super) fn is_proved(&self) -> bool {
         let is_final = |reading: &Reading| reading.is_final && reading.invoked > self.since;
         let [first, second] = &self.readings;
@@ -265,6 +283,7 @@ impl ObjectRecord {
             self.steady_baseline(rules).filter(|_| !self.follows_request())
         {
             disputes = self.disputes_with(&steady.first, age_of(settled, steady.age()), rules);
+            disputes.retain(|dispute| !dispute.is_held_up_work(rules));
         }
         if let Some(direct) = self.direct_baseline(nodes)
             && let Some(oldest) = direct.oldest()
