@@ -195,7 +195,7 @@ test("the logs stand under the proof, and the log of the whole run follows the z
     assert.match(await tab.innerText("#logs .marked"), /★ loses <img src=x> \\u\{1b\}.*bytes in all/);
     assert.match(await tab.innerText("#logs .failure"), /n1 returned 9001/);
     assert.doesNotMatch(await tab.innerText("#logs"), /tick 5/);
-    await tab.locator("#logs summary", { hasText: "n2" }).first().click();
+    await tab.locator("#logs summary", { hasText: "8 more lines from n2" }).click();
     assert.match(await tab.innerText("#logs"), /tick 5/);
     assert.match(await tab.innerText("#log-lines"), /starts[^]*fault partition[^]*loses <img/);
     await tab.keyboard.press("+");
