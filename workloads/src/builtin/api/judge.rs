@@ -7,11 +7,11 @@ use super::paths::PathRules;
 use super::tracker::{ObjectTracker, Proof, signature};
 use crate::decode::unknown_function;
 use crate::promise::{
-    WorkloadVerdict, answer_and_end, direct_violation, find, pluralized, shortened,
+    WorkloadVerdict, answer_and_end, direct_violation, find, pluralized, select, shortened,
 };
 use crate::{DecodeError, Rule};
 use checker::{CheckResult, Violation};
-use history::{Event, History, Nanos, Operation};
+use history::{Event, History, Nanos, Operation, Outcome};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -56,14 +56,33 @@ pub fn compared_periods(history: &History) -> Vec<(Nanos, Nanos)> {
     periods
 }
 
-/// Returns the name of an object, and those of the later objects on which its baseline rests.
-pub(super) fn objects_of_proof(history: &History, name: &str) -> Vec<String> {
-    let ObjectTracker { objects, .. } = track(history);
+/// Returns what a difference of the object `name` rests on: its operations, those of the later objects that show that the
+/// nodes had caught up, and the faults. Other objects showed which fields keep changing, so the offer ignores these.
+pub(super) fn excerpt(history: &History, name: &str) -> History {
+    let ObjectTracker { objects, rules, .. } = track(history);
     let later = objects
         .iter()
         .filter(|object| object.name == name)
         .flat_map(|object| &object.later_objects);
-    later.map(|position| objects[*position].name.clone()).chain([name.to_owned()]).collect()
+    let mut names = BTreeSet::from_iter(later.map(|position| objects[*position].name.as_str()));
+    names.insert(name);
+    let mut part =
+        select(history, |operation| operation.key.as_deref().is_none_or(|key| names.contains(key)));
+    part.nemesis.clone_from(&history.nemesis);
+    for operation in part.operations.iter_mut().filter(|operation| operation.f == OFFER) {
+        let Outcome::Ok { value: Value::Object(kinds), .. } = &mut operation.outcome else {
+            continue;
+        };
+        for (kind, offered) in kinds {
+            let changing = rules.get(kind).into_iter().flat_map(|rules| &rules.self_changing);
+            let mut ignored = offered["ignore"].as_array().cloned().unwrap_or_default();
+            ignored.extend(
+                changing.filter(|pattern| !pattern.is_empty()).map(|pattern| json!(pattern)),
+            );
+            offered["ignore"] = ignored.into();
+        }
+    }
+    part
 }
 
 fn track(history: &History) -> ObjectTracker {

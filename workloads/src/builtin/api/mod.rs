@@ -29,7 +29,7 @@ pub use offer::{
 };
 
 use crate::client::completion_of_error;
-use crate::promise::{answer_and_end, find, select};
+use crate::promise::{answer_and_end, find};
 use crate::properties::Properties;
 use crate::workload::ClientProgram;
 use crate::{
@@ -104,15 +104,8 @@ impl Workload for Api {
         judge::facts(history)
     }
 
-    /// A difference rests on the offer, on all reads of its object, on the later objects that show that the nodes had
-    /// caught up, and on the times of the faults.
     fn excerpt(&self, history: &History, operations: &BTreeSet<u64>) -> Option<History> {
-        let keys =
-            judge::objects_of_proof(history, find(history, *operations.last()?)?.key.as_ref()?);
-        let is_needed = |key: &str| keys.iter().any(|needed| needed == key);
-        let mut part = select(history, |operation| operation.key.as_deref().is_none_or(is_needed));
-        part.nemesis.clone_from(&history.nemesis);
-        Some(part)
+        Some(judge::excerpt(history, find(history, *operations.last()?)?.key.as_ref()?))
     }
 
     /// If two nodes differ, either may be wrong.
