@@ -315,7 +315,12 @@ impl ObjectRecord {
 
     /// Returns whether something that the server may still have had to do can explain a dispute.
     pub(super) fn is_doubtful(&self, dispute: &Dispute, rules: &PathRules) -> bool {
-        self.has_unknown_outcome && dispute.is_with_baseline() || dispute.is_hasty(rules)
+        // Work that an earlier fault has held up may also block that for new objects.
+        let may_be_blocked = self.begun_in != Some(0)
+            && rules.lateness_at(&dispute.paths[0]).is_some()
+            && !dispute.lacks_data();
+        dispute.is_with_baseline() && (self.has_unknown_outcome || may_be_blocked)
+            || dispute.is_hasty(rules)
     }
 
     /// Returns where the latest reads contradict themselves or each other.

@@ -181,6 +181,8 @@ fn a_baseline_is_taken_once_the_state_has_settled_in_any_calm_period() {
             "first fault",
         ),
         // A fault may have held up the work behind a late field.
+        ("kill add n1=1 later n1=2 wait wait n1=2 kill n1!3", Unknown, "late may explain"),
+        ("kill add n1=1 later n1=2 wait wait n1=2 kill n1!null", Invalid, "from 2 to null"),
         ("add n1=1 n1=2 kill later n1=2 wait wait n1=2 kill n1!3", Unknown, "first fault"),
         (
             "add n1=1 n1=2 kill later n1=2 kill later wait wait n1=2 kill n1!null",
