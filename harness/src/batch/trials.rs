@@ -259,7 +259,7 @@ pub(crate) struct SeriesTrials {
 #[derive(Default)]
 struct RunGroup {
     runs: Vec<(RunFolder, Reach)>,
-    /// Each failure of each run, with the number of `runs` that it has been told of.
+    /// Each failed run with one of its failures, and how many of the `runs` are already logged as its trials.
     sought: Vec<(RunFolder, SoughtFailure, usize)>,
 }
 

@@ -85,7 +85,8 @@ impl SeriesJournal {
         let id = RunId { repetition: number, combination: 0 };
         let record = RunRecord::new(id, &command, document, &self.0.folder);
         // Unlike in a night, an unknown run stays unknown if other runs have tested the classes that it lacks.
-        let classes = record.classes.clone().filter(|_| record.verdict != Verdict::Unknown);
+        let classes =
+            if record.verdict == Verdict::Unknown { None } else { record.classes.clone() };
         self.0.runs.push(RunRecord { faults, classes, ..record });
     }
 

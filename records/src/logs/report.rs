@@ -152,7 +152,7 @@ fn node<'a>(lines: &[&'a str], heading: usize) -> Report<'a> {
     with_causes(lines, lines[heading], heading - 1, heading)
 }
 
-/// Parses an exception of Java or JavaScript, whose causes follow its frames.
+/// Parses an exception of Java or JavaScript. These runtimes print the causes after the stack frames.
 fn with_causes<'a>(lines: &[&'a str], error: &'a str, first: usize, heading: usize) -> Report<'a> {
     let mut cause = None;
     let mut next = frames_start(lines, heading + 1);

@@ -99,7 +99,7 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
 struct Exits {
     /// A failure for each exit that nothing explains.
     failures: Vec<DistinctFailure>,
-    /// The same exits in the words of earlier releases, whose ids hash them.
+    /// The same exits, worded as in earlier releases. Old ids are hashes of these texts.
     unexplained: Vec<String>,
     /// The node of the first unexplained exit.
     first_crashed: Option<NodeId>,

@@ -85,7 +85,7 @@ impl Reach {
         Self { classes, is_covered, checks, failures: failures(document) }
     }
 
-    /// Notes that the run was told to end before its plan did. Its verdict does not say so.
+    /// Marks a replay that `--time` ended early. The verdict does not record that limit.
     #[must_use]
     pub fn cut_short(self) -> Self {
         Self { checks: BTreeSet::new(), ..self }

@@ -229,7 +229,8 @@ impl Agenda {
         };
         let due = self.tracker.disputed.keys().filter(is_due);
         let longest_due = due.min_by_key(|position| own.last_asked.get(position));
-        let disputed = longest_due.filter(|_| !own.has_read_dispute || own.unread.is_empty());
+        let is_turn_of_unread = own.has_read_dispute && !own.unread.is_empty();
+        let disputed = if is_turn_of_unread { None } else { longest_due };
         own.has_read_dispute = disputed.is_some();
         let position = *disputed.or(own.unread.last())?;
         let kind = &self.tracker.objects[position].kind;

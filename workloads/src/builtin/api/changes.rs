@@ -1,7 +1,8 @@
 //! Tells a field that shows a request late from one that changes by itself.
 //!
-//! Both change while nobody touches the object. A late field then stays still, so it is compared once it has settled. Only
-//! a field that goes on changing is left out. Either counts only if it changes on every node, and so is no lag of a replica.
+//! Both kinds of field change after the object's last request. A late field stops changing, and is compared once it has
+//! settled. A field that keeps changing is left out. A change counts only if every node shows it, because otherwise a
+//! lagging replica may explain it.
 
 use history::NodeId;
 use std::collections::BTreeMap;

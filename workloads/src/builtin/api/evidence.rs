@@ -20,9 +20,9 @@ pub(super) struct ComparedObject<'a> {
 
 pub(super) struct Evidence<'a> {
     tracker: &'a ObjectTracker,
-    /// Only the objects of kinds whose reads show what the requests change.
+    /// The compared objects. A kind is left out if its reads do not show the effects of its requests.
     pub(super) compared: Vec<ComparedObject<'a>>,
-    /// Whether the reads of another kind show nothing that its requests change.
+    /// Whether some kind was left out for that reason.
     pub(super) has_blind_reads: bool,
 }
 
@@ -132,10 +132,8 @@ fn shows_requests(tracker: &ObjectTracker, kind: &str, compared: &[ComparedObjec
     };
     let have_same_requests =
         compared.iter().all(|other| accepted(other.object).eq(accepted(first.object)));
-    let untouched = tracker
-        .untouched
-        .get(kind)
-        .filter(|_| rules.self_changing.is_empty() || have_same_requests);
+    let may_use_untouched = rules.self_changing.is_empty() || have_same_requests;
+    let untouched = if may_use_untouched { tracker.untouched.get(kind) } else { None };
     differ_from(&first.object.name, &first.reading.state)
         || untouched.is_some_and(|state| differ_from(UNTOUCHED, state))
 }

@@ -36,7 +36,7 @@ struct ApiGenerator {
     in_flight: BTreeMap<usize, BusyObject>,
     /// A read for each object so far.
     reads: Vec<Invocation>,
-    /// The kind and the name of each request whose effect no finished object holds yet.
+    /// The requests that no finished object has accepted since its last drop, by kind and name.
     untried: BTreeSet<(String, String)>,
 }
 

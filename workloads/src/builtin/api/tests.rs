@@ -284,7 +284,9 @@ fn a_request_that_has_had_no_effect_is_preferred() {
     let mut rare = BTreeSet::new();
     for _ in 0..2000 {
         let request = generator.next(&caller);
-        rare.extend(request.key.clone().filter(|_| request.value["kind"] == "rare"));
+        if request.value["kind"] == "rare" {
+            rare.extend(request.key.clone());
+        }
         generator.complete(&caller, &request, &Completion::Ok(offer.clone()));
     }
     assert_eq!(rare.len(), 1);

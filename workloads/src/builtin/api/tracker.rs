@@ -152,9 +152,8 @@ impl ObjectTracker {
         self.objects[position].begin_request();
         self.disputed.remove(&position);
         self.last_contents.remove(&position);
-        if let Some(request) =
-            event.value["name"].as_str().filter(|_| event.value[SCRIPTED] != true)
-        {
+        let is_scripted = event.value[SCRIPTED] == true;
+        if !is_scripted && let Some(request) = event.value["name"].as_str() {
             self.drawn.insert((kind.to_owned(), request.to_owned()));
         }
     }

@@ -62,7 +62,8 @@ impl Api {
         Ok(Self { offer, kinds, run: Mutex::default() })
     }
 
-    /// Forgets the answers of an earlier run, whose objects had the same names. All clients of a run share their `observers`.
+    /// Clears the kept values when a new run begins, because every run uses the same object names.
+    /// All clients of a run share their `observers`, so these identify the run.
     pub(super) fn join_run(&self, observers: &ClientObservers) {
         let run = Arc::downgrade(&observers.notes);
         if self.run.lock().replace(run.clone()).is_some_and(|last| !last.ptr_eq(&run)) {
