@@ -1,10 +1,12 @@
 //! The active message rules and their counters.
 
+use super::calls::CallWatch;
+use super::rivals::Rivals;
 use super::rule::{MessageCounts, MessageFate, MessageRule};
 use crate::network::link::Link;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -12,6 +14,8 @@ use tokio::sync::watch;
 #[derive(Debug)]
 pub(super) struct ActiveRule {
     pub(super) rule: MessageRule,
+    /// Set if the rule holds the requests for votes.
+    pub(super) rivals: Option<Rivals>,
     seed: u64,
     links: BTreeSet<Link>,
     counts: Mutex<BTreeMap<Link, MessageCounts>>,
@@ -61,6 +65,8 @@ impl ActiveRule {
 pub(super) struct ActiveRules {
     /// Whether rules do only what gRPC allows: nothing is repeated, and a stream has its order and no holes.
     pub(super) keeps_grpc_promises: bool,
+    /// Set before the first call, if the calls are watched.
+    pub(super) watch: OnceLock<Arc<CallWatch>>,
     active: Mutex<BTreeMap<u64, Arc<ActiveRule>>>,
     changes: watch::Sender<u64>,
 }
@@ -76,7 +82,17 @@ impl ActiveRules {
             rule.duplicate = 0.0;
             rule.replay = false;
         }
-        let active = ActiveRule { rule, seed, links, counts: Mutex::default() };
+        self.insert(id, ActiveRule { rule, rivals: None, seed, links, counts: Mutex::default() });
+    }
+
+    /// Like [`Self::begin`], for a rule that only holds the requests for votes.
+    pub(super) fn hold_votes(&self, id: u64, links: BTreeSet<Link>) {
+        let rule = MessageRule::default();
+        let rivals = Some(Rivals::default());
+        self.insert(id, ActiveRule { rule, rivals, seed: 0, links, counts: Mutex::default() });
+    }
+
+    fn insert(&self, id: u64, active: ActiveRule) {
         self.active.lock().insert(id, Arc::new(active));
         self.changes.send_modify(|changes| *changes += 1);
     }

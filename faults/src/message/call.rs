@@ -5,7 +5,7 @@
 use super::http2::{self, CallFailure};
 use super::relay_link::RelayLink;
 use super::replies;
-use super::requests::{RequestEnd, Requests};
+use super::requests::{ReadRequest, RequestEnd, Requests};
 use bytes::Bytes;
 use h2::client::SendRequest;
 use h2::server::SendResponse;
@@ -64,9 +64,11 @@ async fn pass_on(
         reset @ CallFailure::Reset(_) => reset,
     };
     let (response, to_target) = opened.map_err(refused)?;
-    let mut requests = Requests::new(Arc::clone(relay), head, sender, body, to_target);
+    let read = ReadRequest::new();
+    let mut requests =
+        Requests::new(&read, Arc::clone(relay), Arc::clone(&head), sender, body, to_target);
     let mut request = pin!(requests.pass_on());
-    let mut reply = pin!(replies::pass_on(relay, response, respond));
+    let mut reply = pin!(replies::pass_on(relay, head.uri.path(), &read, response, respond));
     let mut is_request_open = true;
     loop {
         tokio::select! {

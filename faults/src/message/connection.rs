@@ -53,7 +53,7 @@ struct Connections {
     _pings: JoinSet<()>,
 }
 
-async fn dial(relay: &RelayLink) -> io::Result<TcpStream> {
+pub(super) async fn dial(relay: &RelayLink) -> io::Result<TcpStream> {
     let Some(namespace) = &relay.namespace else { return TcpStream::connect(relay.upstream).await };
     let socket = std::net::TcpStream::from(namespace.stream_socket()?);
     socket.set_ttl(RELAY_TTL.into())?;
@@ -109,6 +109,10 @@ async fn is_http2(relay: &RelayLink, caller: &TcpStream, target: &TcpStream) -> 
         relay.note_untouched("TLS");
     } else if !PREFACE.starts_with(&start[..bytes]) {
         relay.note_untouched("a protocol other than HTTP/2");
+    } else if (1..PREFACE.len()).contains(&bytes)
+        && let Some(watch) = relay.rules.watch.get()
+    {
+        watch.note_unread();
     }
     Ok(start == *PREFACE)
 }

@@ -1,7 +1,7 @@
 //! Splits the data of a call into gRPC messages.
 //!
-//! Each message consists of a one-byte compression flag, a four-byte big-endian length, and the payload. The relay
-//! parses only this framing, never the payload. A message longer than [`MESSAGE_LIMIT_BYTES`] is not reassembled: its
+//! Each message consists of a one-byte compression flag, a four-byte big-endian length, and the payload. This file
+//! parses only that framing. A message longer than [`MESSAGE_LIMIT_BYTES`] is not reassembled: its
 //! bytes are forwarded as they arrive, like non-gRPC data.
 
 use bytes::{Bytes, BytesMut};
@@ -17,6 +17,12 @@ pub(super) fn is_grpc(headers: &http::HeaderMap) -> bool {
     kind.is_some_and(|kind| kind.starts_with(b"application/grpc"))
 }
 
+/// Returns a message without its prefix, or `None` if it is compressed.
+pub(super) fn payload(message: &[u8]) -> Option<&[u8]> {
+    let (prefix, payload) = message.split_at_checked(PREFIX_BYTES)?;
+    (prefix[0] == 0).then_some(payload)
+}
+
 /// A piece of the data, as returned by a [`Framer`].
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Piece {
@@ -24,6 +30,16 @@ pub(super) enum Piece {
     Message(Bytes),
     /// Other bytes: a part of a message that is too long, or data that is not gRPC.
     Part(Bytes),
+}
+
+impl Piece {
+    /// Returns the bytes of a complete message.
+    pub(super) fn message(&self) -> Option<&[u8]> {
+        match self {
+            Self::Message(bytes) => Some(bytes),
+            Self::Part(_) => None,
+        }
+    }
 }
 
 /// Splits data into messages. Concatenating the pieces gives exactly the input.

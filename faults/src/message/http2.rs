@@ -1,5 +1,6 @@
 //! HTTP/2 helpers shared by requests and replies.
 
+use super::frame::{Framer, Piece};
 use bytes::Bytes;
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{Reason, RecvStream, SendStream};
@@ -66,19 +67,28 @@ pub(super) async fn next(from: &mut RecvStream) -> Result<Option<Bytes>, CallFai
     Ok(Some(data))
 }
 
-/// Makes a unary call and discards the reply.
+/// Makes a unary call, and returns the message of the reply if it has one.
 /// Runs `sent` once the whole request has been sent, before it waits for the reply.
 pub(super) async fn call(
     sender: SendRequest<Bytes>,
     head: &Parts,
     message: Bytes,
     sent: impl FnOnce(),
-) -> Result<(), CallFailure> {
+) -> Result<Option<Bytes>, CallFailure> {
     let (response, mut to) = open(sender, head, /* end_of_stream */ false).await?;
     send(&mut to, message).await?;
     to.send_data(Bytes::new(), /* end_of_stream */ true)?;
     sent();
-    let mut answer = response.await?.into_body();
-    while next(&mut answer).await?.is_some() {}
-    Ok(())
+    let (head, mut body) = response.await?.into_parts();
+    let mut framer = Framer::of(&head.headers);
+    let mut answer = None;
+    while let Some(data) = next(&mut body).await? {
+        framer.push(&data);
+        while let Some(piece) = framer.next() {
+            if let Piece::Message(message) = piece {
+                answer = Some(message);
+            }
+        }
+    }
+    Ok(answer)
 }

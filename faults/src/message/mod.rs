@@ -2,14 +2,14 @@
 //!
 //! A relay terminates HTTP/2 on both sides: it is a server for the node that dials it, and a client of the target. It
 //! therefore handles calls and gRPC messages, and not HTTP/2 frames, whose header compression and flow control depend
-//! on the connection. The relay knows where a message begins and ends, but not what it contains. It works for every
-//! system that speaks gRPC without TLS.
+//! on the connection. A rule knows where a message begins and ends, but not what it contains, so it works for every
+//! system that speaks gRPC without TLS. Only `calls` and `rivals` look inside, for a system that claims to speak Raft.
 //!
 //! ```text
 //!     n1 ──dials──▶ relay (n1, n2) ──dials──▶ proxy port (n1, n2) ──▶ n2
 //! ```
 //!
-//! Only connections between nodes are relayed, and only in runs that plan this fault. Client connections are not
+//! Only connections between nodes are relayed, in runs that plan this fault or watch the calls. Client connections are not
 //! relayed, because a duplicated client call would make a correct system without sessions look wrong.
 //!
 //! **The relay is in front of the proxy.** Messages that a relay delays or repeats on the way to the target still have to
@@ -32,6 +32,8 @@
 mod active;
 #[cfg(feature = "mechanisms")]
 mod call;
+#[doc(hidden)]
+pub mod calls;
 #[cfg(feature = "mechanisms")]
 mod connection;
 #[cfg(feature = "mechanisms")]
@@ -48,12 +50,18 @@ mod relays;
 mod replies;
 #[cfg(feature = "mechanisms")]
 mod requests;
+#[cfg(feature = "mechanisms")]
+mod rivals;
 mod rule;
 
+use crate::disk::{Sightings, WatchCommand};
 use crate::network::link::Link;
 pub use crate::released::message::*;
+use history::NodeId;
 #[cfg(feature = "mechanisms")]
 pub use relays::Relays;
+#[cfg(feature = "mechanisms")]
+pub(crate) use rule::MAX_DELAY_MS;
 pub use rule::{MessageCounts, MessageRule};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,5 +88,21 @@ pub trait Messages: Send + Sync {
     #[doc(hidden)]
     fn untouched(&self) -> BTreeSet<(u16, &'static str)> {
         BTreeSet::new()
+    }
+
+    /// Returns whether the messages are read as those of Raft. The next two methods do nothing otherwise.
+    #[doc(hidden)]
+    fn reads_raft(&self) -> bool {
+        false
+    }
+
+    /// Like [`begin`](Self::begin), for a rule that holds the requests for votes until they have a rival.
+    #[doc(hidden)]
+    fn hold_votes(&self, _id: u64, _links: BTreeSet<Link>) {}
+
+    /// Carries out a command about the moments of a node's messages, as a disk does for its own moments.
+    #[doc(hidden)]
+    fn watch(&self, _node: NodeId, _command: &WatchCommand) -> Sightings {
+        Sightings::default()
     }
 }

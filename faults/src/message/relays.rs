@@ -2,9 +2,11 @@
 
 use super::Messages;
 use super::active::ActiveRules;
+use super::calls::CallWatch;
 use super::connection;
 use super::relay_link::RelayLink;
 use super::rule::{MessageCounts, MessageRule};
+use crate::disk::{Sightings, WatchCommand};
 use crate::join::join_thread;
 use crate::netns::{Namespaces, NodeNamespace, address};
 use crate::network::link::Link;
@@ -136,6 +138,12 @@ impl Relays {
         Ok(Self { addresses, links, rules, stop: Some(stop), thread: Some(thread) })
     }
 
+    /// Shows all calls to `watch`. The nodes must not have started yet.
+    #[doc(hidden)]
+    pub fn show_calls_to(&self, watch: Arc<CallWatch>) {
+        self.rules.watch.get_or_init(|| watch);
+    }
+
     /// Returns the address that the link's sender dials to reach the receiver, or `None` if the link has no relay.
     #[must_use]
     pub fn address(&self, link: Link) -> Option<SocketAddr> {
@@ -154,6 +162,9 @@ impl Messages for Relays {
 
     fn release(&self) {
         self.rules.clear();
+        if let Some(watch) = self.rules.watch.get() {
+            watch.release();
+        }
     }
 
     fn can_repeat(&self) -> bool {
@@ -167,6 +178,18 @@ impl Messages for Relays {
             untouched.extend(relay.untouched.lock().iter().map(|protocol| (port, *protocol)));
         }
         untouched
+    }
+
+    fn reads_raft(&self) -> bool {
+        self.rules.watch.get().is_some_and(|watch| watch.reads_raft())
+    }
+
+    fn hold_votes(&self, id: u64, links: BTreeSet<Link>) {
+        self.rules.hold_votes(id, links);
+    }
+
+    fn watch(&self, node: NodeId, command: &WatchCommand) -> Sightings {
+        self.rules.watch.get().map(|watch| watch.command(node, command)).unwrap_or_default()
     }
 }
 

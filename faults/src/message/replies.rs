@@ -3,12 +3,12 @@
 use super::frame::{Framer, Piece, is_grpc};
 use super::http2::{self, CallFailure};
 use super::relay_link::RelayLink;
-use super::requests::RequestEnd;
+use super::requests::{ReadRequest, RequestEnd};
 use bytes::Bytes;
 use h2::client::ResponseFuture;
 use h2::server::SendResponse;
 use h2::{Reason, RecvStream, SendStream};
-use http::Response;
+use http::{HeaderMap, Response};
 use std::future::{Future, poll_fn};
 use std::time::Duration;
 
@@ -18,6 +18,8 @@ const LOST_REPLY_LIMIT: Duration = Duration::from_secs(30);
 /// Forwards the reply until it ends. If the reply is dropped, waits until the caller gives up.
 pub(super) async fn pass_on(
     relay: &RelayLink,
+    path: &str,
+    request: &ReadRequest,
     response: ResponseFuture,
     respond: &mut SendResponse<Bytes>,
 ) -> Result<RequestEnd, CallFailure> {
@@ -37,12 +39,13 @@ pub(super) async fn pass_on(
     };
     let (head, body) = response.into_parts();
     let framer = Framer::of(&head.headers);
+    let mut reply = Reply { path, request, framer, arrived: 0, lost: 0 };
+    reply.show_status(relay, &head.headers);
     let has_no_body = body.is_end_stream();
     let mut to_caller = respond.send_response(Response::from_parts(head, ()), has_no_body)?;
     if has_no_body {
         return Ok(RequestEnd::Sent);
     }
-    let mut reply = Reply { framer, arrived: 0, lost: 0 };
     let outcome = reply.pump(relay, body, &mut to_caller).await;
     if let Err(CallFailure::Reset(reason)) = &outcome {
         to_caller.send_reset(*reason);
@@ -70,13 +73,15 @@ fn reset_reason(reason: Result<Reason, h2::Error>) -> CallFailure {
     reason.map_or_else(CallFailure::from, CallFailure::Reset)
 }
 
-struct Reply {
+struct Reply<'a> {
+    path: &'a str,
+    request: &'a ReadRequest,
     framer: Framer,
     arrived: u64,
     lost: u64,
 }
 
-impl Reply {
+impl Reply<'_> {
     /// Forwards the reply's messages and trailers to the caller, except for the messages that the
     /// rule drops. If it drops all of them, returns `Dropped` and leaves the stream open.
     async fn pump(
@@ -88,8 +93,14 @@ impl Reply {
         while let Some(data) = unless_reset(to, http2::next(&mut body)).await? {
             self.framer.push(&data);
             while let Some(piece) = self.framer.next() {
+                let is_lost = piece.message().is_some() && self.loses(relay);
+                if let Some(watch) = relay.rules.watch.get()
+                    && let Some(Some(call)) = self.request.get()
+                {
+                    watch.note_answer(*call, piece.message(), is_lost);
+                }
                 match piece {
-                    Piece::Message(_) if self.loses(relay) => {
+                    _ if is_lost => {
                         if relay.rules.keeps_grpc_promises {
                             return unless_reset(to, relay.lose_call(self.arrived == 1)).await;
                         }
@@ -104,10 +115,20 @@ impl Reply {
         }
         http2::send(to, self.framer.rest()).await?;
         match body.trailers().await? {
-            Some(trailers) => to.send_trailers(trailers)?,
+            Some(trailers) => {
+                self.show_status(relay, &trailers);
+                to.send_trailers(trailers)?;
+            }
             None => to.send_data(Bytes::new(), true)?,
         }
         Ok(RequestEnd::Sent)
+    }
+
+    /// Shows headers or trailers to the watch. A call that fails at once has its status in the headers.
+    fn show_status(&self, relay: &RelayLink, headers: &HeaderMap) {
+        if let Some(watch) = relay.rules.watch.get() {
+            watch.note_status(relay.link.to, self.path, headers);
+        }
     }
 
     /// Counts a message of the reply, and returns whether it is dropped.

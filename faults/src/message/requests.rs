@@ -12,15 +12,17 @@
 //! sent as a separate call.
 
 use super::active::ActiveRule;
+use super::calls::{RaftCall, RaftRequest};
 use super::frame::{Framer, Piece};
 use super::http2::{self, CallFailure};
 use super::relay_link::RelayLink;
+use super::rivals::HeldVote;
 use bytes::Bytes;
 use h2::client::SendRequest;
 use h2::{Reason, RecvStream, SendStream};
 use http::request::Parts;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
@@ -40,8 +42,12 @@ pub(super) enum RequestEnd {
     Dropped,
 }
 
+/// The request of a call, as the watch has read it. Set by its first bytes, to `None` unless it is one of Raft.
+pub(super) type ReadRequest = OnceLock<Option<RaftCall>>;
+
 /// The forwarding state of one call's request.
-pub(super) struct Requests {
+pub(super) struct Requests<'a> {
+    read: &'a ReadRequest,
     relay: Arc<RelayLink>,
     head: Arc<Parts>,
     sender: SendRequest<Bytes>,
@@ -70,8 +76,9 @@ struct DelayedMessage {
     active: Arc<ActiveRule>,
 }
 
-impl Requests {
+impl<'a> Requests<'a> {
     pub(super) fn new(
+        read: &'a ReadRequest,
         relay: Arc<RelayLink>,
         head: Arc<Parts>,
         sender: SendRequest<Bytes>,
@@ -82,6 +89,7 @@ impl Requests {
         let changes = relay.rules.changes();
         let ended = body.is_end_stream();
         Self {
+            read,
             relay,
             head,
             sender,
@@ -137,7 +145,11 @@ impl Requests {
                 // One piece at a time: a message that waits gets its turn between two oversized ones, and the space
                 // cannot run out within one.
                 piece = next_piece(&mut self.framer, &mut self.body), if !self.ended && has_space => {
-                    match piece? {
+                    let piece = piece?;
+                    if let Some(piece) = &piece && self.watch_or_keep(piece).await {
+                        continue;
+                    }
+                    match piece {
                         Some(Piece::Message(message)) => self.message(message).await?,
                         Some(Piece::Part(bytes)) => self.send_now(bytes).await?,
                         None => self.ended = true,
@@ -145,6 +157,32 @@ impl Requests {
                 }
             }
         }
+    }
+
+    /// Shows the first piece of the request to the watch, and waits while a stop holds it. Returns whether the request is
+    /// one for a vote that the link's rule keeps.
+    async fn watch_or_keep(&mut self, piece: &Piece) -> bool {
+        let Some(watch) = self.relay.rules.watch.get() else { return false };
+        if self.read.get().is_some() {
+            return false;
+        }
+        let link = self.relay.link;
+        let read = || watch.note_request(link, self.head.uri.path(), piece.message());
+        let Some(call) = *self.read.get_or_init(read) else { return false };
+        watch.await_passage(call).await;
+        let Some(active) = self.relay.rules.of(link) else { return false };
+        let (Some(rivals), RaftRequest::Vote { .. }, Piece::Message(message)) =
+            (&active.rivals, call.request, piece)
+        else {
+            return false;
+        };
+        let relay = Arc::clone(&self.relay);
+        let vote = HeldVote { relay, head: Arc::clone(&self.head), message: message.clone(), call };
+        rivals.hold(vote, watch, &active);
+        active.count(link, |counts| counts.dropped_requests += 1);
+        self.arrived += 1;
+        self.lost += 1;
+        true
     }
 
     /// Sends, drops, delays or duplicates one complete message, as the link's rule decides.

@@ -35,6 +35,12 @@ pub enum Moment {
     Connect,
     /// `accept`: a peer opens a connection to the node.
     Accept,
+    /// `vote`: the node has granted a vote. This moment and the next two need a system that claims to speak Raft.
+    Vote,
+    /// `ack`: the node has acknowledged entries.
+    Ack,
+    /// `append`: the node has sent a new entry to one follower, and not yet to the others.
+    Append,
 }
 
 impl Moment {
@@ -111,6 +117,9 @@ impl Moment {
             Self::Log(text) => format!("after the log line `{text}`"),
             Self::Connect => "after a new connection to a peer".to_owned(),
             Self::Accept => "after a new connection from a peer".to_owned(),
+            Self::Vote => "after it granted a vote".to_owned(),
+            Self::Ack => "after it acknowledged entries".to_owned(),
+            Self::Append => "after it sent a new entry to only one follower".to_owned(),
         }
     }
 }
@@ -124,6 +133,9 @@ impl fmt::Display for Moment {
             Self::Log(text) => write!(f, "log {text}"),
             Self::Connect => f.write_str("connect"),
             Self::Accept => f.write_str("accept"),
+            Self::Vote => f.write_str("vote"),
+            Self::Ack => f.write_str("ack"),
+            Self::Append => f.write_str("append"),
         }
     }
 }
@@ -144,6 +156,9 @@ impl TryFrom<String> for Moment {
         Ok(match first_word(&text) {
             ("connect", "") => Self::Connect,
             ("accept", "") => Self::Accept,
+            ("vote", "") => Self::Vote,
+            ("ack", "") => Self::Ack,
+            ("append", "") => Self::Append,
             ("log", line) if !line.is_empty() => Self::Log(line.to_owned()),
             ("before", before) => Self::Between(None, operation(before)?),
             ("after", rest) => {
@@ -160,7 +175,7 @@ impl TryFrom<String> for Moment {
             _ => {
                 return Err(format!(
                     "`{text}` is no moment; write one like \"after rename snap/*, before sync\", \
-                     \"during write *.log\", \"log became leader\", \"connect\" or \"accept\""
+                     \"during write *.log\", \"log became leader\", \"connect\" or \"vote\""
                 ));
             }
         })
@@ -254,6 +269,7 @@ mod tests {
             ("during write *.log", "in the middle of a write to `*.log`"),
             ("log term 4", "after the log line `term 4`"),
             ("accept", "after a new connection from a peer"),
+            ("vote", "after it granted a vote"),
         ] {
             let moment = parse(text).unwrap();
             assert_eq!(moment.describe(), words);

@@ -1,4 +1,4 @@
-//! Collects the moments that a node has reached, from its disk, its log and its links.
+//! Collects the moments that a node has reached, from its disk, its messages, its log and its links.
 
 use crate::disk::{Sightings, WatchCommand};
 use crate::environment::Environment;
@@ -14,8 +14,8 @@ pub(super) enum Stage {
     Restart,
 }
 
-/// Sends a command to the node's disk, and adds all that the node has done since the last call to the catalog. Returns the
-/// moment at which the disk has stopped, or else the first of the `wanted` ones that came, each with its index.
+/// Sends a command to the node's disk and relays, and adds all that the node has done since the last call to the catalog. Returns the
+/// moment at which either has stopped, or else the first of the `wanted` ones that came, each with its index.
 pub(super) async fn watch(
     environment: &dyn Environment,
     node: NodeId,
@@ -24,11 +24,16 @@ pub(super) async fn watch(
     wanted: &[Moment],
 ) -> Option<(usize, Moment)> {
     let log = environment.moments()?;
+    let of_messages = environment.messages().map(|relays| relays.watch(node, &command));
     let Sightings { mut seen, mut reached, .. } = match environment.disks() {
         // A disk that is broken fails the next fault that needs it.
         Some(disks) => disks.watch(node, command).await.unwrap_or_default(),
         None => Sightings::default(),
     };
+    if let Some(of_messages) = of_messages {
+        seen.extend(of_messages.seen);
+        reached = reached.or(of_messages.reached);
+    }
     let mut add = |moment: Moment, log_line: Option<&str>| {
         let is_wanted = |candidate: &Moment| {
             *candidate == moment || log_line.is_some_and(|line| describes_line(candidate, line))

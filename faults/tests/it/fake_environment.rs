@@ -31,6 +31,7 @@ pub(crate) struct FakeState {
     stuck: Option<(&'static str, Option<NodeId>)>,
     /// The counters that every message rule reports.
     pub(crate) messages: MessageCounts,
+    pub(crate) reads_raft: bool,
     leader: Option<NodeId>,
     pub(crate) leader_changes: u64,
     /// Nodes that were removed from the cluster.
@@ -329,6 +330,10 @@ impl Messages for FakeEnvironment {
     fn begin(&self, id: u64, links: BTreeSet<Link>, rule: MessageRule, seed: u64) {
         let drop = rule.drop_request;
         self.log(format!("rule {id} on {} links, seed {seed}, drops {drop}", links.len()));
+    }
+
+    fn reads_raft(&self) -> bool {
+        self.seen.lock().unwrap().reads_raft
     }
 
     fn end(&self, id: u64) -> BTreeMap<Link, MessageCounts> {

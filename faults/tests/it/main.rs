@@ -7,6 +7,7 @@ mod accept;
 mod administration;
 mod admission;
 mod atomic;
+mod calls;
 mod classes;
 mod clock;
 mod detours;

@@ -353,3 +353,38 @@ async fn a_class_without_an_effect_is_not_remembered() {
     let played = serde_json::to_string(&log(&mut environment).played).unwrap();
     assert!(played.contains("kill after kill") && !played.contains("message"), "{played}");
 }
+
+/// Returns the recorded rounds of one source.
+fn rounds_of(environment: &mut FakeEnvironment, source: &str) -> Vec<Vec<Entry>> {
+    let log = log(environment);
+    let rounds = log.strikes.iter().zip(&log.sources).filter(|(_, name)| *name == source);
+    rounds.map(|(round, _)| round.entries.clone()).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_durable_cluster_loses_its_majority_and_either_side_returns_first() {
+    for crash in [3, 0] {
+        let mut environment = cluster(3, crash);
+        explore(&environment, &FEW, 1).await;
+        let leader_returns_first = |round: &Vec<Entry>| {
+            assert_eq!([round[0].target, round[1].target], [Target::Leader, Target::Followers]);
+            round[0].duration < round[1].duration
+        };
+        let orders = rounds_of(&mut environment, "overlap");
+        let orders = BTreeSet::from_iter(orders.iter().map(leader_returns_first));
+        assert_eq!(orders.len(), if crash > 0 { 2 } else { 0 });
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_system_that_speaks_raft_has_its_elections_disturbed() {
+    for reads_raft in [true, false] {
+        let mut environment = cluster(3, 3);
+        environment.seen.get_mut().unwrap().reads_raft = reads_raft;
+        explore(&environment, &["partition", "kill", "message"], 1).await;
+        let options = format!("{:?}", rounds_of(&mut environment, "election"));
+        for part in ["hold", "\"vote\"", "delay_ms"] {
+            assert_eq!(options.contains(part), reads_raft, "{part} in {options}");
+        }
+    }
+}

@@ -3,6 +3,7 @@
 use super::load::Load;
 use super::monitors::audits::Audits;
 use super::monitors::client_notes::RunNotes;
+use super::monitors::fail_fast::RaftWatch;
 use super::monitors::limits::LimitWatch;
 use super::monitors::sampler::Sampler;
 use super::nemesis::NemesisHooks;
@@ -11,6 +12,7 @@ use super::signals::Signals;
 use super::{Host, Options};
 use crate::engine::observer::{ClusterView, Observer};
 use crate::engine::worker::WorkerContext;
+use faults::message::calls::CallWatch;
 use history::{Header, NodeId};
 use records::ExitCause;
 use records::event::{Event, Phase, Sink};
@@ -18,6 +20,7 @@ use records::values::exit::Failure;
 use records::{Observed, RunFolder};
 use runner::deployment::{Deployment, DeploymentRecord, NodeEvent, NodeExit};
 use runner::plans::Plan;
+use runner::recording::calls::CallLog;
 use runner::recording::logs::Stamper;
 use runner::recording::recorder::{Journal, RevisionLog};
 use runner::systems::Companion;
@@ -45,6 +48,9 @@ pub(super) struct RunContext<'a> {
     pub(super) worker_context: WorkerContext,
     pub(super) journal: Arc<Journal>,
     pub(super) revisions: Option<Arc<RevisionLog>>,
+    /// `None` unless the nodes call each other by gRPC.
+    pub(super) calls: Option<CallLog>,
+    pub(super) raft: RaftWatch,
     pub(super) notes: Arc<RunNotes>,
     pub(super) collector: Arc<AssertionCollector>,
     pub(super) observer: Observer,
@@ -106,6 +112,7 @@ impl RunContext<'_> {
             .failure()
             .or_else(|| self.nemesis_hooks.failure())
             .or(revisions)
+            .or_else(|| self.calls.as_ref()?.failure())
             .or_else(|| self.collector.failure());
         match missing {
             None => Ok(()),
@@ -133,6 +140,7 @@ pub(super) fn record_node_events(
     deployment: &Deployment,
     journal: Arc<Journal>,
     collector: Arc<AssertionCollector>,
+    calls: Option<Arc<CallWatch>>,
 ) {
     let restart_codes = deployment.restart_codes();
     deployment.set_listener(Box::new(move |event| {
@@ -141,6 +149,9 @@ pub(super) fn record_node_events(
             NodeEvent::Exit(exit) => {
                 let NodeExit { node, at, status, cause, log, .. } = exit;
                 collector.finish_node(node);
+                if let Some(calls) = &calls {
+                    calls.note_exit(node);
+                }
                 // A system may list exit codes with which a node asks to be restarted.
                 let is_listed =
                     restart_codes.get(&node).is_some_and(|codes| status.is_among(codes));

@@ -33,6 +33,10 @@ const EXAMPLES: &[(&str, &[File])] = &[
     ("nats-queue", embedded!("servers": "nats-queue.toml", "nats_queue_client.py", "protocol.py")),
     ("patroni", embedded!("servers": "patroni.toml")),
     ("rabbitmq", embedded!("servers": "rabbitmq.toml", "rabbitmq_client.py", "protocol.py")),
+    (
+        "raft",
+        embedded!("raft": "raft.toml", "raft.proto", "kv.proto", "raft.py", "storage.py", "state_machine.py", "kv_server.py"),
+    ),
     ("redis-cluster", embedded!("servers": "redis-cluster.toml")),
     ("redis-lock", embedded!("servers": "redis-lock.toml", "redis_lock_client.py", "protocol.py")),
     ("redis-replicas", embedded!("servers": "redis-replicas.toml")),
@@ -59,7 +63,7 @@ pub(crate) struct Args {
     /// The language of the client, or the protocol of a built-in one
     #[arg(long, value_name = "LANGUAGE", default_value = "python")]
     client: Language,
-    /// Write the files for a real server instead: galera, mariadb, mongodb, nats, nats-api, nats-queue, patroni, rabbitmq, redis-cluster, redis-lock, redis-replicas or zookeeper; `tls` for mutual TLS and a token; `api` for many requests without a model; or `model` for a service with operations of its own
+    /// Write the files for a real server instead: galera, mariadb, mongodb, nats, nats-api, nats-queue, patroni, rabbitmq, redis-cluster, redis-lock, redis-replicas or zookeeper; `raft` for a small Raft whose messages are checked; `tls` for mutual TLS and a token; `api` for many requests without a model; or `model` for a service with operations of its own
     #[arg(long, value_name = "NAME", conflicts_with = "client")]
     example: Option<String>,
     /// Write the system file for the containers of this compose file
@@ -150,6 +154,7 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
     let needs_client = outline.as_ref().is_none_or(|outline| outline.built_in.is_none());
     let (mut files, help_page): (Vec<(&str, &str)>, _) = match (&args.example, &outline) {
         (Some(name), _) if name == "model" => (example(name)?.to_vec(), "own-model"),
+        (Some(name), _) if name == "raft" => (example(name)?.to_vec(), "raft"),
         (Some(name), _) if name.ends_with("api") => (example(name)?.to_vec(), "api"),
         (Some(name), _) if name == "tls" => (example(name)?.to_vec(), "protocols"),
         (Some(name), _) => (example(name)?.to_vec(), "system-file"),

@@ -38,6 +38,7 @@ mod packets;
 mod plan;
 mod postgres;
 mod promises;
+mod raft_rules;
 mod recorded;
 mod released;
 mod report;

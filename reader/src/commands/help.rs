@@ -58,7 +58,8 @@ const FOLDERS: &[Folder] = folders! {
         "assertions" or "promises": "your own programs and assertions as the workload";
         "upgrades": "restart the nodes as another version, under load and faults";
         "own-faults": "commands as faults, changes of members, a lost data folder";
-        "moments": "faults at a disk operation, a log line or a connection; crash states";
+        "moments": "faults at a disk operation, a log line or a message; crash states";
+        "raft-rules": "Raft's rules, checked on the messages between nodes";
         "ci": "GitHub, GitLab and cron; nights of many runs; known failures";
         "cargo-test" or "testing": "start a run from `cargo test`";
         "hosts": "nodes on several hosts, through ssh";

@@ -36,6 +36,8 @@ pub use crate::released::checks::*;
 #[doc(hidden)]
 pub use checks::coverage::classes::ClassTests;
 pub use checks::planted::planted;
+#[doc(hidden)]
+pub use checks::raft::RaftRules;
 pub use checks::revisions::{name_lease_bug, revisions};
 #[doc(hidden)]
 pub use checks::shards::ShardComparison;

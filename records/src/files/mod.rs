@@ -3,6 +3,7 @@
 //! Read `observation` first: it is a line of `cluster.jsonl`, which most checks use. `lost_output` and `stall` are values
 //! within other records. The plan and the logs have folders of their own, and `folder` knows where each file lies.
 
+pub mod calls;
 pub mod causes;
 pub mod crash_states;
 pub mod deployment;

@@ -88,10 +88,19 @@ impl std::panic::RefUnwindSafe for JsonLines {}
 /// # Errors
 /// When the file cannot be read or a complete line is malformed. The error names the line.
 pub fn read_lines<H: DeserializeOwned, T: DeserializeOwned>(
-    mut file: impl BufRead,
+    file: impl BufRead,
 ) -> Result<Option<(H, Vec<T>)>, String> {
-    let mut header = None;
     let mut values = Vec::new();
+    let header = visit_lines(file, |value| values.push(value))?;
+    Ok(header.map(|header| (header, values)))
+}
+
+/// Like [`read_lines`], but passes each value to `visit`, and keeps only the header.
+pub(super) fn visit_lines<H: DeserializeOwned, T: DeserializeOwned>(
+    mut file: impl BufRead,
+    mut visit: impl FnMut(T),
+) -> Result<Option<H>, String> {
+    let mut header = None;
     let mut line = Vec::new();
     for number in 1_u64.. {
         line.clear();
@@ -103,8 +112,8 @@ pub fn read_lines<H: DeserializeOwned, T: DeserializeOwned>(
         if number == 1 {
             header = Some(serde_json::from_slice(&line).map_err(with_line_number)?);
         } else {
-            values.push(serde_json::from_slice(&line).map_err(with_line_number)?);
+            visit(serde_json::from_slice(&line).map_err(with_line_number)?);
         }
     }
-    Ok(header.map(|header| (header, values)))
+    Ok(header)
 }

@@ -244,6 +244,12 @@ impl RunFolder {
         self.root.join("revisions.jsonl")
     }
 
+    /// Returns the path of the calls between nodes. The file exists only if the system's file has `grpc_peers`.
+    #[doc(hidden)]
+    pub fn calls(&self) -> PathBuf {
+        self.root.join("calls.jsonl")
+    }
+
     /// Returns the path of the observed maps and replicas. The file exists only in a run with shards.
     #[doc(hidden)]
     pub fn shards(&self) -> PathBuf {
@@ -527,6 +533,7 @@ pub fn about(path: &str) -> &'static str {
         }
         "network.json" => "the packets of each link over time, or the number of messages",
         "messages.jsonl" => "the messages between nodes around the first failure",
+        "calls.jsonl" => "the calls between nodes that failed, and the messages of Raft",
         "capture.pcapng" => "the packets, for Wireshark",
         "assertions.jsonl" => "what nodes and programs asserted, and how the programs ended",
         "disks.json" => "where the simulated disks differed from real ones",

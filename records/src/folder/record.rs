@@ -1,6 +1,6 @@
 //! Reads a file of a run folder, and tells a file that was never written from one that cannot be used.
 
-use super::json_lines::read_lines;
+use super::json_lines::visit_lines;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::fs::File;
@@ -49,6 +49,17 @@ pub fn read_json_lines<T: DeserializeOwned>(
     field: &str,
     version: u32,
 ) -> Record<Vec<T>> {
+    let mut lines = Vec::new();
+    visit_json_lines::<Value, T>(path, field, version, |line| lines.push(line)).map(|_| lines)
+}
+
+/// Like [`read_json_lines`], but passes each line to `visit`. Returns the header, if it is complete.
+pub fn visit_json_lines<H: DeserializeOwned, T: DeserializeOwned>(
+    path: &Path,
+    field: &str,
+    version: u32,
+    visit: impl FnMut(T),
+) -> Record<Option<H>> {
     read(path, |mut file| {
         let mut first = Vec::new();
         file.read_until(b'\n', &mut first).map_err(|error| error.to_string())?;
@@ -56,8 +67,7 @@ pub fn read_json_lines<T: DeserializeOwned>(
         if let Ok(header) = serde_json::from_slice(&first) {
             check_version(&header, field, version)?;
         }
-        let content = read_lines::<Value, T>(first.chain(file))?;
-        Ok(content.map_or_else(Vec::new, |(_, lines)| lines))
+        visit_lines(first.chain(file), visit)
     })
 }
 

@@ -2,6 +2,7 @@
 
 use crate::recording::recorder::RunClock;
 use crate::systems::{NodeSettings, Selection, SharedSystem, System};
+use faults::message::calls::CallWatch;
 use history::{Nanos, NodeId};
 use records::RunFolder;
 use records::values::secrets::Secret;
@@ -43,6 +44,8 @@ pub struct StartSettings {
     pub node: NodeSettings,
     pub slow_node: Option<NodeId>,
     pub relays: bool,
+    /// Sees the calls between the nodes. With it, the local packet network has relays in any case.
+    pub calls: Option<Arc<CallWatch>>,
     pub shared_network: bool,
     /// Whether nodes in namespaces are connected by proxies instead of packets. Only the public settings ask for
     /// that, because their callers cut links through the proxies.
@@ -72,6 +75,7 @@ impl From<Settings> for StartSettings {
             node: settings.node,
             slow_node: settings.slow_node,
             relays: settings.relays,
+            calls: None,
             shared_network: settings.shared_network,
             has_proxies_in_namespaces: true,
             folder: None,

@@ -172,6 +172,7 @@ fn deploy(folder: &Path, machine: &Arc<Machine>) -> Result<Deployment, DeployErr
         node: NodeSettings::default(),
         slow_node: None,
         relays: false,
+        calls: None,
         shared_network: false,
         typed_secrets: Vec::new(),
         has_proxies_in_namespaces: false,

@@ -48,7 +48,7 @@ crate::predecessor! {
         hosts: Option<HostSetup>,
         has_disks: bool,
         recovery_limit: std::time::Duration,
-    } new { typed_secrets: Vec::new(), first_start_node: None, }
+    } new { typed_secrets: Vec::new(), first_start_node: None, calls: None, }
 }
 
 impl StartSettings {

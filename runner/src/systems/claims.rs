@@ -2,6 +2,7 @@
 
 use super::TryBackup;
 use faults::disk::Promises;
+use faults::message::calls::RaftLayout;
 use faults::{Capability, Fault};
 use std::time::Duration;
 
@@ -35,6 +36,8 @@ pub struct FaultProfile {
     pub(crate) survives_downgrade: bool,
     /// Whether the system's file says that its nodes call each other by gRPC without TLS.
     pub(crate) has_grpc_peers: bool,
+    /// Where their messages hold the fields of Raft, if the file claims that they speak it.
+    pub(crate) raft: Option<RaftLayout>,
     /// Whether the messages of such nodes may be repeated, and lost or reordered within a stream.
     pub(crate) survives_replays: bool,
     /// How far the wall clock of a node may be from the true time, if the system claims a bound.
@@ -62,6 +65,7 @@ impl Default for FaultProfile {
             survives_damage_anywhere: false,
             survives_downgrade: false,
             has_grpc_peers: false,
+            raft: None,
             survives_replays: false,
             max_clock_skew: None,
             second_log: None,

@@ -9,6 +9,7 @@ use crate::message::{MessageCounts, MessageRule, Messages};
 use crate::network::link::Link;
 use crate::random::Random;
 use crate::target::Target;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,6 +17,23 @@ use std::time::Duration;
 /// The fault class `message`.
 #[derive(Clone, Copy, Debug)]
 pub struct Message;
+
+/// The options of a fault that holds the requests for votes, in place of a [`MessageRule`].
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct HoldOptions {
+    hold: String,
+}
+
+const VOTES: &str = "votes";
+
+impl Message {
+    /// Returns the options of a fault that holds the requests for votes until they have a rival.
+    #[cfg(feature = "mechanisms")]
+    pub(crate) fn holding_votes() -> Value {
+        json!({ "hold": VOTES })
+    }
+}
 
 impl Fault for Message {
     fn name(&self) -> &'static str {
@@ -60,15 +78,25 @@ impl Fault for Message {
     }
 
     fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
-        rule(entry)?.check()
+        if !is_hold(entry) {
+            return rule(entry)?.check();
+        }
+        let HoldOptions { hold } = entry.options()?;
+        if hold == VOTES { Ok(()) } else { Err(format!("`hold` can only be \"{VOTES}\"")) }
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
-            let rule = rule(context.entry).map_err(EnvironmentError)?;
-            let links =
-                links_touching(&context.environment.nodes(), context.nodes).into_iter().collect();
-            messages(context)?.begin(context.entry.id, links, rule, context.entry.seed);
+            let Context { entry, environment, nodes, .. } = *context;
+            let messages = messages(context)?;
+            let links = links_touching(&environment.nodes(), nodes).into_iter().collect();
+            if !is_hold(entry) {
+                messages.begin(entry.id, links, rule(entry).map_err(EnvironmentError)?, entry.seed);
+            } else if messages.reads_raft() {
+                messages.hold_votes(entry.id, links);
+            } else {
+                return Err(EnvironmentError("`hold` needs `raft` in the system's file".to_owned()));
+            }
             Ok(Value::Null)
         })
     }
@@ -76,7 +104,11 @@ impl Fault for Message {
     fn heal<'a>(&'a self, context: &'a Context<'a>, _seen: &'a Value) -> TryFuture<'a, Evidence> {
         Box::pin(async move {
             let messages = messages(context)?;
-            let mut evidence = prove(&messages.end(context.entry.id));
+            let counts = messages.end(context.entry.id);
+            let mut evidence = prove(&counts);
+            if is_hold(context.entry) {
+                evidence.reason = describe_hold(&counts);
+            }
             let asks_for_repeats =
                 rule(context.entry).is_ok_and(|rule| rule.replay || rule.duplicate > 0.0);
             if asks_for_repeats && !messages.can_repeat() {
@@ -113,6 +145,16 @@ fn draw_share(random: &mut Random, chance_percent: u64, percents: [u32; 3]) -> f
     let equally_weighted = percents.map(|percent| (1, percent));
     let percent = random.weighted(&equally_weighted).unwrap_or(0);
     if happens { f64::from(percent) / 100.0 } else { 0.0 }
+}
+
+fn is_hold(entry: &Entry) -> bool {
+    entry.how.get("hold").is_some()
+}
+
+fn describe_hold(counts: &BTreeMap<Link, MessageCounts>) -> String {
+    let held: u64 = counts.values().map(|link| link.dropped_requests).sum();
+    let delivered: u64 = counts.values().map(|link| link.delayed).sum();
+    format!("{held} requests for votes were held, and {delivered} were delivered beside a rival's")
 }
 
 fn rule(entry: &Entry) -> Result<MessageRule, String> {

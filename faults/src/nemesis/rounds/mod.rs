@@ -1,10 +1,12 @@
 //! Plays rounds. Each begins when the cluster has recovered from the previous one, except within a theme.
 //!
 //! Read `source` and `scheduler` first: they decide which of the `sources` gives the next round. `pacer` fits the drawn
-//! rounds to the system, and `untested` adds attempts for classes that have had no effect. `timed` has the faults that
+//! rounds to the system, `companions` joins some of them, and
+//! `untested` adds attempts for classes that have had no effect. `timed` has the faults that
 //! belong to a certain time. The other rounds follow from the `outcome` of earlier ones, and are made with the
 //! `composer`. `convalescence` keeps the rounds of a theme within the claims.
 
+mod companions;
 mod composer;
 mod convalescence;
 mod outcome;

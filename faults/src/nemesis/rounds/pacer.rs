@@ -5,6 +5,7 @@
 //! miss. If they miss no node, or never take over, there is nothing to measure, and such rounds are played like the rest.
 
 use super::Playback;
+use super::companions;
 use super::untested::UntestedClasses;
 use crate::classes::registry;
 use crate::entry::{Entry, Trigger, whole_milliseconds};
@@ -130,7 +131,9 @@ impl<'a> Pacer<'a> {
         if !self.playback.explores || self.has_opened() {
             return Duration::ZERO;
         }
-        let needed = (TIME_PER_CLASS + self.assumed_failover()) * self.untested.count() as u32;
+        let classes = self.untested.count() as u32;
+        let rounds = if self.shares_openings() { classes.div_ceil(2) } else { classes };
+        let needed = (TIME_PER_CLASS + self.assumed_failover()) * rounds;
         let has_named_classes = self.playback.fits_classes && !self.playback.may_omit;
         if has_named_classes { needed * 3 } else { needed.min(self.settings.work / 2) }
     }
@@ -245,12 +248,40 @@ impl<'a> Pacer<'a> {
             if self.playback.explores && !is_needed {
                 continue;
             }
-            if let Some(schedule) = self.fitted(round, is_new, is_measuring, left) {
+            if let Some(mut schedule) = self.fitted(round, is_new, is_measuring, left) {
                 self.unplayed.retain(|class| !classes.contains(class));
+                if is_new && self.shares_openings() && round.name != Round::FAILOVER {
+                    self.add_companions(&mut schedule, left);
+                }
                 return Some((schedule, is_measuring));
             }
         }
         None
+    }
+
+    /// Returns whether several classes may have their first turn together. One at a time, they would take half of a short
+    /// run, and more on a busy machine.
+    fn shares_openings(&self) -> bool {
+        self.playback.explores && self.playback.may_omit
+    }
+
+    /// Lets further classes have their first turn beside a single fault.
+    fn add_companions(&mut self, schedule: &mut Schedule, left: Duration) {
+        let is_ordinary =
+            |round: &&Round| ![Round::FAILOVER, Round::OUTAGE].contains(&&*round.name);
+        if schedule.entries.len() > 1 {
+            return;
+        }
+        for round in self.rounds.iter().filter(is_ordinary) {
+            let [entry] = &round.schedule.entries[..] else { continue };
+            if self.unplayed.contains(entry.fault.as_str())
+                && let Some(fitted) =
+                    self.fitted(round, /* is_new */ true, /* is_measuring */ false, left)
+                && companions::join(&mut schedule.entries, &fitted.entries[0], self.settings)
+            {
+                self.unplayed.remove(entry.fault.as_str());
+            }
+        }
     }
 
     /// Returns the round's faults with their real times, or `None` if the round should be passed over.

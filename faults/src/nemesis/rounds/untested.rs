@@ -1,9 +1,12 @@
 //! Plans further attempts for the classes that have had no effect.
 
+use crate::classes::Unreachable;
 use crate::entry::{Entry, Trigger};
 use crate::environment::Receipt;
+use crate::fault::Fault;
 use crate::schedule::Schedule;
 use crate::schedule::rounds::Round;
+use crate::target::Target;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -58,7 +61,12 @@ impl<'a> UntestedClasses<'a> {
         let class = open.min_by_key(|class| class.attempts)?;
         let entry = class.entries[class.attempts as usize % class.entries.len()];
         class.attempts += 1;
+        // In many systems only the leader dials, so a cut of the calls to it has nothing to act on.
+        let tries_follower = entry.fault == Unreachable.name()
+            && entry.target == Target::Leader
+            && !class.attempts.is_multiple_of(2);
         let attempt = Entry {
+            target: if tries_follower { Target::Follower } else { entry.target },
             id: 1,
             trigger: Trigger::At { time: Duration::ZERO },
             duration: (entry.duration * class.attempts).min(left),

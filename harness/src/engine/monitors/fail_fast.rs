@@ -1,7 +1,7 @@
 //! `--fail-fast`: checks for violations online, and ends the run at the first one.
 //!
 //! [`watch_nodes`] detects node crashes, malformed answers and diverged replicas, and [`watch_revisions`] revisions that
-//! contradict each other. [`watch`] judges the history while it is recorded.
+//! contradict each other. [`RaftWatch`] judges the messages of Raft, and [`watch`] the history, while they are recorded.
 //!
 //! For most workloads, the online checker processes each event once and keeps only what may still matter, so it takes
 //! little CPU time from the nodes. A violation is found a fraction of a second after the last answer that proves it.
@@ -11,7 +11,9 @@
 use crate::engine::observer::ClusterView;
 use checker::Limits;
 use history::Header;
-use reader::verdicts::{self, Verdict};
+use parking_lot::Mutex;
+use reader::verdicts::{self, RaftRules, Verdict};
+use records::calls::CallRecord;
 use runner::deployment::{Deployment, PanicSearch};
 use runner::recording::recorder::{Recorder, RevisionLog};
 use std::sync::Arc;
@@ -84,6 +86,34 @@ pub(in crate::engine) async fn watch_revisions(log: Option<Arc<RevisionLog>>) {
     let Some(log) = log else { return std::future::pending().await };
     while verdicts::revisions(&log.take_recent()).verdict != Verdict::Invalid {
         tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// Judges the messages of Raft as the relays record them.
+pub(in crate::engine) struct RaftWatch {
+    /// `None` without `--fail-fast`.
+    rules: Option<Arc<Mutex<RaftRules>>>,
+}
+
+impl RaftWatch {
+    pub(in crate::engine) fn new(is_wanted: bool) -> Self {
+        Self { rules: is_wanted.then(Arc::default) }
+    }
+
+    pub(in crate::engine) fn listener(&self) -> impl Fn(&CallRecord) + Send + Sync + use<> {
+        let rules = self.rules.clone();
+        move |record| {
+            if let Some(rules) = &rules {
+                rules.lock().push(record);
+            }
+        }
+    }
+
+    /// Returns once a message has broken a rule.
+    pub(in crate::engine) async fn violation(&self) {
+        while !self.rules.as_ref().is_some_and(|rules| rules.lock().is_broken()) {
+            tokio::time::sleep(PAUSE).await;
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::engine::context::{RunContext, record_node_events};
 use crate::engine::monitors::audits::Audits;
 use crate::engine::monitors::client_notes::RunNotes;
+use crate::engine::monitors::fail_fast::RaftWatch;
 use crate::engine::monitors::limits::LimitWatch;
 use crate::engine::monitors::sampler::{Sampler, note_starvation};
 use crate::engine::nemesis::NemesisHooks;
@@ -25,6 +26,7 @@ use runner::deployment::{
     Clock, Deployment, DeploymentRecord, HostRecord, NodePaths, StartSettings,
 };
 use runner::plans::Plan;
+use runner::recording::calls::CallLog;
 use runner::recording::logs::Stamper;
 use runner::recording::recorder::{Journal, JsonLines, Recorder, RevisionLog, RunClock};
 use runner::systems::{
@@ -64,6 +66,11 @@ pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'
     let mut settings = settings(plan, folder, &nodes, options, clock.clone())?;
     let companion = companion(&*settings.system, plan)?;
     settings.node.companion = companion.as_ref().map(|companion| companion.address);
+    let raft = RaftWatch::new(options.fail_fast);
+    let claims = &settings.system.profile().faults;
+    let calls = CallLog::start(claims, folder, clock.clone(), raft.listener())?;
+    settings.calls = calls.as_ref().map(|calls| Arc::clone(&calls.watch));
+    let call_watch = settings.calls.clone();
     let header = header(plan, workload);
     let recorder = Recorder::start_on(clock, start_file(&folder.history(), Ok)?, &header)?;
     let client_profile = &settings.system.profile().clients;
@@ -94,7 +101,7 @@ pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'
     if let Some(sampler) = &sampler {
         sampler.include(deployment.clone());
     }
-    record_node_events(&deployment, Arc::clone(&journal), Arc::clone(&collector));
+    record_node_events(&deployment, Arc::clone(&journal), Arc::clone(&collector), call_watch);
     let record = record_deployment(plan, folder, &deployment)?;
 
     let observer = observer(plan, &deployment, &journal);
@@ -125,6 +132,8 @@ pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'
         worker_context,
         journal,
         revisions,
+        calls,
+        raft,
         notes,
         collector,
         observer,
@@ -377,6 +386,7 @@ fn settings(
         },
         slow_node: plan.slow_node,
         relays: plan.faults.iter().any(|class| faults::registry::needs(class, Capability::Message)),
+        calls: None,
         shared_network: plan.shared_network.is_some(),
         has_proxies_in_namespaces: false,
         first_start_node: crash_states::first_start_node(plan),

@@ -240,6 +240,7 @@ async fn await_end(
     );
     let watch_history = fail_fast::watch(recorder, run.workload, run.header.clone());
     let mut watch_revisions = std::pin::pin!(fail_fast::watch_revisions(run.revisions.clone()));
+    let mut watch_raft = std::pin::pin!(run.raft.violation());
     let fail_fast = run.options.fail_fast;
     let mut watches_history = fail_fast && run.load.has_history();
     let can_ask = run.nemesis_hooks.inquirer().is_some();
@@ -261,6 +262,7 @@ async fn await_end(
             () = &mut end => return Ok(EndReason::Complete),
             () = &mut watch_nodes, if fail_fast => return Ok(EndReason::Violated),
             () = &mut watch_revisions, if fail_fast => return Ok(EndReason::Violated),
+            () = &mut watch_raft, if fail_fast => return Ok(EndReason::Violated),
             () = &mut broken_assertion, if fail_fast => return Ok(EndReason::Violated),
             seen = &mut watch_history, if watches_history => match seen {
                 WatchResult::Violation if can_ask => return Ok(EndReason::WrongAnswer),

@@ -12,6 +12,8 @@ mod stall;
 #[cfg(test)]
 mod tests;
 
+use super::log_text::seconds;
+use crate::verdicts::checks::raft;
 use crate::verdicts::evidence::injection::injections;
 use crate::verdicts::explanation::{effects, scene};
 use crate::verdicts::fact::FactKey;
@@ -78,8 +80,8 @@ impl<'a> Sources<'a> {
     }
 }
 
-/// Adds exhibits to the gravest failure, if that is a crash, a stall or a divergence and has none yet. Every stall gets
-/// its repeated line and the logged errors.
+/// Adds exhibits to the gravest failure, if that is a crash, a stall, a divergence or a broken rule of Raft, and has
+/// none yet. Every stall gets its repeated line and the logged errors.
 pub fn attach(document: &mut VerdictDocument, sources: &Sources<'_>) {
     for check in document.checks.iter_mut().filter(|check| check.is(CheckName::Recovery)) {
         stall::add_log_lines(check, sources);
@@ -94,12 +96,20 @@ pub fn attach(document: &mut VerdictDocument, sources: &Sources<'_>) {
         }
         Some(CheckName::Recovery) => stall::exhibits(check, sources, &scene),
         Some(CheckName::Replicas) => divergence::exhibits(check, sources, &scene),
+        Some(CheckName::Raft) => Vec::from_iter(raft_messages(check)),
         _ => return,
     };
     // A table with one row has only the heads of its columns.
     exhibits.retain(|exhibit| exhibit.table.len() > 1 || !exhibit.lines.is_empty());
     quotes::shorten_paths(&mut exhibits, sources.folder);
     check.set(EXHIBITS, exhibits);
+}
+
+/// Returns the messages of the first proof of the check `raft`.
+fn raft_messages(check: &Check) -> Option<Exhibit> {
+    let proof = check.get(raft::PROOFS)?.into_iter().next()?;
+    let lines = proof.steps.iter().map(|step| format!("{} s  {step}", seconds(step.time)));
+    Some(Exhibit::of_lines("The messages that prove it".to_owned(), lines.collect()))
 }
 
 pub(super) fn stored(checks: &[Check]) -> Vec<Exhibit> {

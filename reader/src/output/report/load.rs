@@ -271,6 +271,7 @@ fn files(folder: &RunFolder, nodes: u16) -> Vec<String> {
         folder.shards(),
         folder.revisions(),
         folder.messages(),
+        folder.calls(),
         folder.network_json(),
         folder.capture(),
         folder.assertions(),

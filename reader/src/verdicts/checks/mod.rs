@@ -17,6 +17,7 @@ pub(crate) mod power;
 pub(super) mod progress;
 mod promises;
 pub(crate) mod protocol;
+pub(crate) mod raft;
 pub(crate) mod recovery;
 pub(crate) mod replicas;
 mod restores;
@@ -41,6 +42,7 @@ const CHECKS: &[fn(&Evidence<'_>) -> Option<Check>] = &[
     |evidence| evidence.search.cloned(),
     |evidence| promises::assertions::check(evidence.statements, &evidence.facts),
     |evidence| promises::programs::check(evidence.statements, &evidence.facts),
+    raft,
     crashes,
     recovery,
     coverage::check,
@@ -68,9 +70,14 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Vec<Check> {
         .collect()
 }
 
+/// A single node sends no messages.
+fn raft(evidence: &Evidence<'_>) -> Option<Check> {
+    if evidence.plan?.nodes > 1 { evidence.further.raft.clone() } else { None }
+}
+
 fn crashes(evidence: &Evidence<'_>) -> Option<Check> {
     let plan = evidence.plan?;
-    let mut check = crashes::crashes(&evidence.facts);
+    let mut check = evidence.further.failed_calls.add_to(crashes::crashes(&evidence.facts));
     check.hints.extend(crashes::order_hint(&evidence.facts, &plan.kinds));
     Some(coverage::upgrades::name_in_crashes(check, &evidence.facts, plan, evidence.receipts))
 }

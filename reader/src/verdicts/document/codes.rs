@@ -21,6 +21,7 @@ pub enum CheckName {
     Coverage,
     Power,
     Replicas,
+    Raft,
     Restores,
     States,
     Clients,

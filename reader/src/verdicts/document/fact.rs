@@ -98,6 +98,10 @@ pub(crate) struct Remark {
 
 // Any check
 
+/// The rule of Raft that was broken first, as a sentence.
+pub(crate) const RAFT_PROMISE: FactKey<String> = FactKey::new("broken_rule");
+/// The kinds of failure that a check has not sought throughout the run.
+pub(crate) const UNTESTED_KINDS: FactKey<Vec<String>> = FactKey::new("untested_kinds");
 /// A shorter text than the message, if exhibits show the details.
 pub(crate) const HEADLINE: FactKey<String> = FactKey::new("headline");
 /// The codes or symptoms of the failures that differ from the first.

@@ -1,10 +1,11 @@
 //! The input of every check.
 //!
 //! `facts` has the history and the observations, `injection` reads the faults from their receipts, `leaders` counts
-//! the changes of leader, and `damage` describes the records that are not whole.
+//! the changes of leader, `failed_calls` the errors between nodes, and `damage` describes the records that are not whole.
 
 pub(super) mod damage;
 pub(crate) mod facts;
+pub(super) mod failed_calls;
 #[doc(hidden)]
 pub mod injection;
 mod leaders;
@@ -12,6 +13,7 @@ mod leaders;
 use super::Check;
 use damage::Damage;
 use facts::Facts;
+use failed_calls::FailedCalls;
 use faults::{MomentLog, Receipt};
 use records::crash_states::StateRecord;
 use records::inventory::Inventory;
@@ -56,6 +58,9 @@ pub struct FurtherRecords {
     pub(crate) moments: Option<MomentLog>,
     /// How many messages the nodes sent each other, if they were counted.
     pub(crate) messages: Option<u64>,
+    /// The result of the check `raft`, which is made while its records are read. `None` without that claim.
+    pub(crate) raft: Option<Check>,
+    pub(crate) failed_calls: FailedCalls,
     pub(crate) limits: Vec<LimitNote>,
     pub(crate) has_simulated_disks: bool,
     /// The failures of the harness or its environment that the run has stored.

@@ -48,6 +48,9 @@ pub fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
             _ => "Every node serves clients again whenever all faults have ended.",
         },
         Some(Replicas) => "Nodes agree on their log and on the state that it leads to.",
+        Some(Raft) => {
+            check.get_str(fact::RAFT_PROMISE).unwrap_or("The nodes keep the rules of Raft.")
+        }
         Some(Shards) => "Each group has one leader per term, and its replicas agree on its state.",
         Some(Restores) => {
             "A backup restores a state that the cluster had while the backup was taken."

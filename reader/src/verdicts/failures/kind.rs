@@ -23,7 +23,7 @@ pub enum FailureKind {
     Undecided,
     /// The kind has the code of this reason.
     Reason(Reason),
-    /// The name of a check that has no reasons, or a code that a later version has written.
+    /// The name of a check that has no reasons, a rule of Raft, or a code that a later version has written.
     Other(String),
 }
 

@@ -56,6 +56,9 @@ pub struct Reach {
     pub(crate) is_covered: bool,
     /// The checks that reached a verdict. Empty if the run was cut short, or its clients saw too little.
     pub(crate) checks: BTreeSet<String>,
+    /// The kinds of failure that these checks have not sought throughout the run.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) untested_kinds: BTreeSet<String>,
     pub(crate) failures: Vec<DistinctFailure>,
 }
 
@@ -82,7 +85,9 @@ impl Reach {
         if named(CheckName::Coverage).is_some_and(|check| check.has(fact::ALL_SYNCED)) {
             classes.insert(PowerLoss.name().to_owned());
         }
-        Self { classes, is_covered, checks, failures: failures(document) }
+        let untested = document.checks.iter().filter_map(|check| check.get(fact::UNTESTED_KINDS));
+        let untested_kinds = untested.flatten().collect();
+        Self { classes, is_covered, checks, untested_kinds, failures: failures(document) }
     }
 
     /// Marks a replay that `--time` ended early. The verdict does not record that limit.

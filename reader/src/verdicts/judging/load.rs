@@ -8,16 +8,17 @@ use super::stocktaking::{LoadedRecords, history_entries};
 use crate::verdicts::evidence::damage::Dependents;
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::evidence::{Evidence, FurtherRecords};
-use crate::verdicts::{CheckName, Verdict, VerdictDocument};
+use crate::verdicts::{CheckName, RaftRules, Verdict, VerdictDocument};
 use faults::Receipt;
 use history::{Header, History, HistoryError, Order, read_jsonl_parallel};
+use records::calls::{CallRecord, CallsHeader};
 use records::deployment::DeploymentRecord;
 use records::event::Phase;
 use records::inventory;
 use records::limits::LimitNote;
 use records::plan::PlanRecord;
 use records::plan::built_in;
-use records::record::{read_json, read_json_lines};
+use records::record::{read_json, read_json_lines, visit_json_lines};
 use records::recovery::WaitRecord;
 use records::values::exit::{Exit, Failure};
 use records::{Observation, Observed, Record, Revision, RunFolder, Statement};
@@ -164,6 +165,7 @@ impl CheckInput {
         let mut recorded = Self::of_history(folder.name(), history);
         recorded.notes.splice(..0, plan.warning.clone());
         recorded.read_records(folder, &plan, &mut loaded);
+        recorded.read_calls(folder, &mut loaded);
         recorded.read_figures(folder);
         recorded.plan = Some(plan);
         recorded.compare_with_verdict(folder, loaded);
@@ -199,6 +201,25 @@ impl CheckInput {
         let disks = loaded.take(folder.disks(), All, records::disks::read(folder), Vec::len);
         further.has_simulated_disks = disks.is_some();
         further.limits.extend(disks.into_iter().flatten().map(LimitNote::from));
+    }
+
+    /// Judges the calls between nodes as they are read, because they may be too many to keep.
+    fn read_calls(&mut self, folder: &RunFolder, loaded: &mut LoadedRecords) {
+        let mut rules = RaftRules::default();
+        let mut count = 0;
+        let failed_calls = &mut self.further.failed_calls;
+        let visit = |record: CallRecord| {
+            count += 1;
+            rules.push(&record);
+            failed_calls.push(&record);
+        };
+        let header: Record<Option<CallsHeader>> =
+            visit_json_lines(&folder.calls(), "calls", CallsHeader::FORMAT, visit);
+        let header =
+            loaded.take(folder.calls(), Dependents::Only(&[CheckName::Raft]), header, |_| count);
+        if header.flatten().is_some_and(|header| header.raft) {
+            self.further.raft = Some(rules.check());
+        }
     }
 
     /// Reads the files that only add figures to a verdict, so that a warning suffices if one is unreadable.

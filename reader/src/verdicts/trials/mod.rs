@@ -49,7 +49,8 @@ impl SoughtFailure {
             return TrialOutcome::Failed;
         }
         let is_hidden = run.failures.iter().any(|other| self.may_be_hidden_by(other));
-        if is_hidden || !self.needs.is_subset(&run.classes) {
+        let is_left_out = run.untested_kinds.contains(&self.failure.signature.kind.to_string());
+        if is_hidden || is_left_out || !self.needs.is_subset(&run.classes) {
             return TrialOutcome::Untested;
         }
         let is_outlasted =

@@ -3,7 +3,7 @@
 use super::TrialOutcome::{Failed, Passed, Untested};
 use super::*;
 use crate::verdicts::failures::Signature;
-use crate::verdicts::{Check, Verdict, VerdictDocument};
+use crate::verdicts::{Check, Verdict, VerdictDocument, fact};
 
 /// Parses a kind. It may end in `+` if the cluster had all resting keys, and in `!` if it came before all others.
 fn failure(text: &str) -> DistinctFailure {
@@ -33,6 +33,7 @@ fn a_run_fails_passes_or_does_not_test() {
         ("stale-read", "", "linearizable", Untested),
         ("stale-read", "", "end", Untested),
         ("stale-read", "", "need", Untested),
+        ("raft-kept-tail", "", "", Untested),
         ("stale-read", "crash!", "", Passed),
         ("stale-read", "crash", "coverage", Passed),
         ("stale-read", "crash!", "coverage", Untested),
@@ -56,6 +57,7 @@ fn a_run_fails_passes_or_does_not_test() {
         let checks = ["linearizable", "crashes", "recovery", "coverage", "power"].map(|name| {
             let verdict = if lacks.contains(name) { Verdict::Unknown } else { Verdict::Valid };
             Check::new(name, verdict, "")
+                .with(fact::UNTESTED_KINDS, vec!["raft-kept-tail".to_owned()])
         });
         let mut document = VerdictDocument::of("run", checks.to_vec());
         let kills = document.coverage.faults.entry("kill".into()).or_default();

@@ -99,6 +99,11 @@ impl Deployment {
     /// Notes that a fault of this class begins or ends.
     pub(in crate::deployment) fn note_fault(&self, class: &str, event: &Value) {
         let Ok(FaultEvent { id, phase, nodes }) = FaultEvent::deserialize(event) else { return };
+        if let Some(calls) = &self.inner.settings.calls
+            && phase == FaultPhase::Start
+        {
+            calls.note_fault(class, &nodes);
+        }
         let class = faults::registry::by_name(class);
         let kills = class.is_some_and(|class| class.takes_down() && !class.only_stops());
         let mut faults = self.inner.active_faults.lock();

@@ -71,8 +71,12 @@ impl Sandbox {
         if let Some(why) = obstacle(&live) {
             return Err(Error::other(why));
         }
-        let mut settings =
-            StartSettings { capture: None, slow_node: None, ..live.inner.settings.clone() };
+        let mut settings = StartSettings {
+            calls: None,
+            capture: None,
+            slow_node: None,
+            ..live.inner.settings.clone()
+        };
         settings.nodes.values_mut().for_each(|paths| paths.log = folder.log.path());
         let traffic = traffic::start(&settings, Box::new(BTreeMap::new)).map_err(Error::other)?;
         let supervisor = Supervisor::start_own(is_embedded, None).map_err(Error::other)?;

@@ -43,7 +43,7 @@ pub(super) struct PacketTraffic {
     /// `None` if the clients are programs.
     client_proxies: Option<Proxies>,
     forwarders: Forwarders,
-    /// Set if the plan has faults that act on individual messages.
+    /// Set if the plan has faults that act on individual messages, or if the calls are watched.
     relays: Option<Relays>,
     network: Arc<PacketNetwork>,
     addresses: BTreeMap<NodeId, FixedAddresses>,
@@ -59,8 +59,12 @@ impl PacketTraffic {
         create_machines(network.namespaces(), &*settings.system, &settings.nodes);
         let addresses = numbered(nodes, &settings.system.profile().nodes);
         let mut traffic = Self::around(Arc::new(network), addresses, nodes, settings)?;
-        if settings.relays {
-            traffic.relays = Some(traffic.start_relays(settings.system.profile())?);
+        if settings.relays || settings.calls.is_some() {
+            let relays = traffic.start_relays(settings.system.profile())?;
+            if let Some(calls) = &settings.calls {
+                relays.show_calls_to(Arc::clone(calls));
+            }
+            traffic.relays = Some(relays);
         }
         Ok(traffic)
     }

@@ -116,6 +116,13 @@ impl Machines {
         if self.is_emulated {
             return Ok((system.check_prerequisites()?, None));
         }
+        if system.profile().faults.raft.is_some() {
+            self.allow(&faults::Message, system).map_err(|why| {
+                Failure::usage(format!("the messages of `raft` cannot be read: {why}")).hint(
+                    "without `raft` in the system's file, only the clients' answers are judged",
+                )
+            })?;
+        }
         let Some((first_host, first_facts)) = self.hosts.first() else {
             return Ok((system.check_prerequisites()?, local::check(system)?));
         };

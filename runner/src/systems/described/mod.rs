@@ -106,6 +106,7 @@ pub(super) fn create_for(
     let variant = Variant::parse(&words, bin, &description.lifecycle.variables)?;
     let mut system = DescribedSystem::new(name, description, variant, None);
     system.add_protocol(selection.isolation, client).map_err(|why| unusable(name, &why))?;
+    system.add_raft().map_err(|why| unusable(name, &why))?;
     check_bin(&system, selection)?;
     if let Some(class) = system.lifecycle.class_deleting_nothing() {
         let why =
@@ -253,6 +254,15 @@ impl DescribedSystem {
             main_kind.has_probe = nodes.has_leaders;
         }
         self.protocol = Some(protocol);
+        Ok(())
+    }
+
+    /// Finds the messages of Raft in the files that the key `raft` names.
+    fn add_raft(&mut self) -> Result<(), String> {
+        if let Some(table) = &self.description.raft {
+            let layout = standard::http::raft_layout(&self.protocol_settings(table, None))?;
+            self.profile.faults.raft = Some(layout);
+        }
         Ok(())
     }
 

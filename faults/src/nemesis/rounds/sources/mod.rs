@@ -3,8 +3,10 @@
 //! `themes` is the main one, and knows no bug. The others do what chance would seldom do within a run: they walk through
 //! all moments, cause many elections, or search for the length of an absence.
 
+mod elections;
 mod lags;
 mod maintenance;
+mod overlaps;
 mod planned;
 mod promotion;
 mod silences;
@@ -20,11 +22,11 @@ use crate::schedule::settings::Settings;
 
 pub(super) const STRIKE: &str = "strike";
 
-/// Each source with its shares of the time, in percent. Of several obligations, the first in this list is played.
+/// Each source with its shares of the time. Only their ratios count, among the sources that have a round to offer. Of several obligations, the first in this list is played.
 ///
 /// The columns are a plain run, a plain run of one node that can lose power, and exploring runs of a cluster, of one node,
 /// and of one node that can lose power. Such a node has little else to fear.
-pub(super) const SOURCES: [Row; 11] = [
+pub(super) const SOURCES: [Row; 13] = [
     row::<planned::Replay>("replay", [0; 5]),
     row::<planned::Outage>("outage", [0; 5]),
     row::<strikes::Strikes>(STRIKE, [20, 90, 10, 15, 45]),
@@ -36,6 +38,8 @@ pub(super) const SOURCES: [Row; 11] = [
     row::<silences::Silences>("silence", [0, 0, 30, 0, 0]),
     row::<swaps::Swaps>("swap", [0, 0, 3, 0, 0]),
     row::<stretches::Stretches>("stretch", [0, 0, 2, 20, 15]),
+    row::<overlaps::Overlaps>("overlap", [0, 0, 60, 0, 0]),
+    row::<elections::Elections>("election", [0, 0, 100, 0, 0]),
 ];
 
 pub(super) struct Row {

@@ -3,10 +3,11 @@
 //! Text and tables are written here. The scripts draw everything else into empty elements, from data that the
 //! document contains as JSON. The document only refers to the files next to it and to nothing on the network.
 //!
-//! `failure` is the first screen, and `details` the last sections.
+//! `failure` is the first screen, `raft` the section on the rules of Raft, and `details` the last sections.
 
 mod details;
 mod failure;
+mod raft;
 
 use super::build::timeline;
 use super::clock::micros;
@@ -51,6 +52,7 @@ pub(super) fn body(page: &Page, logs: &Excerpt, inputs: &Inputs) -> Markup {
         main {
             (failure::first_screen(page, inputs))
             (failure::exchange_table(page))
+            (raft::section(&page.checks))
             (logs.section())
             (messages::section(folder))
             (failure::checks(page))

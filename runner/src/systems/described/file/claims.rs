@@ -1,6 +1,7 @@
 //! The keys that say what a system claims to survive, beyond `survives`.
 
 use super::Description;
+use super::client::ClientKey;
 use super::clocks::ClockClaim;
 use super::entry::{Entry, Parsed};
 use crate::systems::Profile;
@@ -145,6 +146,14 @@ pub(super) fn survives_replays(entry: &Entry<'_>, file: &mut Description) -> Par
     if file.claims.survives_replays && !file.claims.has_grpc_peers {
         return Err(entry.wrong("only gRPC messages can be replayed; add `grpc_peers = true`"));
     }
+    Ok(())
+}
+
+pub(super) fn raft(entry: &Entry<'_>, file: &mut Description) -> Parsed {
+    if !file.claims.has_grpc_peers {
+        return Err(entry.wrong("only gRPC messages can be read; add `grpc_peers = true`"));
+    }
+    file.raft = Some(ClientKey::of_entry(entry)?.into_table("proto"));
     Ok(())
 }
 

@@ -16,10 +16,7 @@ pub(super) fn read(entry: &Entry<'_>, file: &mut Description) -> Parsed {
     let value: Value = entry.parse()?;
     // A table names a protocol, unless it is a command for a container: `{ in = …, run = … }`.
     if value.is_object() && value["in"].is_null() && value["run"].is_null() {
-        let name = entry.key.name;
-        let place = (name.to_owned(), entry.key_offset);
-        let written = entry.value.get_ref();
-        file.protocol = Some(ClientKey::new(entry.context.text, place, name, written, &value));
+        file.protocol = Some(ClientKey::of_entry(entry)?);
     } else if entry.context.client == ClientKind::Program {
         file.client = Some(entry.command(Scope::Run)?);
     } else {
@@ -29,7 +26,7 @@ pub(super) fn read(entry: &Entry<'_>, file: &mut Description) -> Parsed {
     Ok(())
 }
 
-/// The table `client`, or a key within it. It may hold a password, so neither `Debug` nor an error shows its value.
+/// The table `client` or `raft`, or a key within it. It may hold a password, so neither `Debug` nor an error shows its value.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct ClientKey {
     /// The name with those of the tables around it, as in `client.read.path`.
@@ -48,6 +45,22 @@ impl fmt::Debug for ClientKey {
 }
 
 impl ClientKey {
+    pub(super) fn of_entry(entry: &Entry<'_>) -> Parsed<Self> {
+        let name = entry.key.name;
+        let place = (name.to_owned(), entry.key_offset);
+        Ok(Self::new(entry.context.text, place, name, entry.value.get_ref(), &entry.parse()?))
+    }
+
+    /// Returns a table as it is, and any other value as the key `name` of a table.
+    pub(super) fn into_table(self, name: &str) -> Self {
+        if self.value.is_object() {
+            return self;
+        }
+        let value = serde_json::json!({ name: self.value });
+        let children = vec![Self { name: name.to_owned(), ..self.clone() }];
+        Self { value, children, ..self }
+    }
+
     /// Builds a key, with the keys of its table or the items of its list as children. `path` is its dotted name, and
     /// `offset` its position in `text`. `written` and `value` are the same value, with and without positions. The items
     /// of a list share its path and name.

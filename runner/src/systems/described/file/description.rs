@@ -26,6 +26,8 @@ pub(in crate::systems) struct Description {
     pub(in super::super) client: Option<Command>,
     /// The key `client`, if it names a protocol instead of a command.
     pub(in super::super) protocol: Option<client::ClientKey>,
+    /// The key `raft`, as a table.
+    pub(in super::super) raft: Option<client::ClientKey>,
     pub(in super::super) capabilities: Vec<Capability>,
     /// The fault classes that the system does not claim to survive.
     pub(in super::super) does_not_survive: Vec<String>,

@@ -174,6 +174,10 @@ pub(super) static KEYS: &[Key] = &[
         .example("survives_replays = true")
         .rules(&[MayNameVariable, NotForContainers(NO_RELAYS)])
         .meaning("[claim](faults.md#messages): messages between nodes may be repeated, and lost or reordered within a stream"),
+    Key::of_system("raft", claims::raft)
+        .example(r#"raft = "raft.proto", or a table with proto = "raft.proto" and other names"#)
+        .rules(&[MayNameVariable, NotForContainers(NO_RELAYS)])
+        .meaning("[claim](../test/raft-rules.md): the nodes speak Raft, with the messages of this `.proto` file"),
     Key::of_system("reach", |entry, file| set(&mut file.reach, general::reach(entry)))
         .example(r#"reach = ["127.0.0.1:9000"], TCP ports outside the test's network"#)
         .meaning("TCP ports [outside the test](../internals/networks.md#packets) that nodes and clients may call"),

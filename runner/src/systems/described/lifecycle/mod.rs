@@ -52,7 +52,7 @@ pub struct Lifecycle {
     pub hosts: Arc<HostNames>,
     /// The warning about the first `stop` command that failed. The end of a run takes it.
     pub(crate) failed_stop: Mutex<Option<String>>,
-    /// The files that the gRPC client has read.
+    /// The files that the gRPC client and the key `raft` have read.
     pub(crate) proto_files: Mutex<Vec<PathBuf>>,
 }
 

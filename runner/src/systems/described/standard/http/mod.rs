@@ -19,6 +19,8 @@ mod response;
 mod rules;
 mod versions;
 
+pub(in crate::systems) use grpc::raft_layout;
+
 use super::super::file::client::ClientKey;
 use super::super::file::workloads::{DEFAULT_WORKLOADS, missing_operation};
 use super::super::repeats::{NUMBER, RequestId};

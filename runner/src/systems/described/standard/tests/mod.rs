@@ -4,6 +4,7 @@ mod cuts;
 mod grpc;
 mod http;
 mod mistakes;
+mod raft;
 mod redis;
 mod repeats;
 mod servers;

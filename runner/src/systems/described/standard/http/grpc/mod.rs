@@ -1,7 +1,7 @@
 //! Calls of gRPC with one request. The rest of the client sees their messages as JSON, and a stream as one message.
 //!
 //! `protos` finds the user's files, and `source` parses each. `json` converts messages, and `fields` checks the names
-//! that a system file uses.
+//! that a system file uses. `raft` finds the messages of Raft in the files of the peers.
 //!
 //! A call goes directly over HTTP/2. A gRPC library makes up statuses such as `UNAVAILABLE` when a connection breaks,
 //! and a file may list that status as a refusal. Here, every status comes from the server.
@@ -9,9 +9,11 @@
 pub(super) mod fields;
 mod json;
 mod protos;
+mod raft;
 mod source;
 
 pub(super) use protos::{KEYS, Protos};
+pub(in crate::systems) use raft::raft_layout;
 
 use super::super::routing::{ANSWER_LIMIT_BYTES, NOT_PROCESSED};
 use super::response::{Answer, TOO_LONG, unpack};

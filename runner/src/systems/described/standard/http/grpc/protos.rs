@@ -16,7 +16,7 @@ pub(in super::super) const KEYS: [&str; 2] = ["proto", "include"];
 
 /// The compiled files.
 pub(in super::super) struct Protos {
-    methods: Vec<MethodDescriptor>,
+    pub(super) methods: Vec<MethodDescriptor>,
     /// The files that were read, including the imported ones.
     pub(in super::super) files: Vec<PathBuf>,
 }
@@ -36,7 +36,8 @@ impl Protos {
                 let why = "is a folder, or another file of that name hides it; check `include`";
                 return Err(key.wrong(&format!("{} {why}", file.display())));
             };
-            compiler.open_file(name).map_err(|error| key.wrong(&folders.explain(&error)))?;
+            let explain = |error| key.wrong(&folders.explain(&error, &settings.table.name));
+            compiler.open_file(name).map_err(explain)?;
         }
         let mut methods = Vec::new();
         for service in compiler.descriptor_pool().services() {
@@ -49,19 +50,24 @@ impl Protos {
         Ok(Self { methods, files: files.collect() })
     }
 
-    /// Returns the method that `key` names, as in `Get`, `KV/Get` or `store.KV/Get`.
+    /// Like [`Self::any_method`], for a method that a client can call.
     pub(in super::super) fn method(&self, key: &ClientKey) -> Result<MethodDescriptor, String> {
+        let method = self.any_method(key)?;
+        if method.is_client_streaming() {
+            let remedy = "name a method with one request, or write a client program";
+            return Err(key.wrong(&format!("`{}` takes a stream; {remedy}", key.text()?)));
+        }
+        Ok(method)
+    }
+
+    /// Returns the method that `key` names, as in `Get`, `KV/Get` or `store.KV/Get`.
+    pub(super) fn any_method(&self, key: &ClientKey) -> Result<MethodDescriptor, String> {
         let name = key.text()?;
         let suffix = format!(".{}", name.trim_start_matches('/').replace('/', "."));
         let mut found = self.methods.clone();
         found.retain(|method| format!(".{}", method.full_name()).ends_with(&suffix));
         let why = match &found[..] {
-            [method] if !method.is_client_streaming() => {
-                return Ok(method.clone());
-            }
-            [_] => format!(
-                "`{name}` takes a stream; name a method with one request, or write a client program"
-            ),
+            [method] => return Ok(method.clone()),
             [] => format!("unknown method `{name}`; there are {}", names(&self.methods)),
             _ => format!("several services have `{name}`; write one of {}", names(&found)),
         };
@@ -79,7 +85,7 @@ impl Protos {
     }
 }
 
-fn names(methods: &[MethodDescriptor]) -> String {
+pub(super) fn names(methods: &[MethodDescriptor]) -> String {
     Vec::from_iter(methods.iter().map(Protos::wire_name)).join(", ")
 }
 
@@ -147,14 +153,14 @@ impl Folders {
         imports.found.iter().find(|(found, _)| found == name).map(|(_, path)| path.clone())
     }
 
-    fn explain(&self, error: &Error) -> String {
+    fn explain(&self, error: &Error, table: &str) -> String {
         // Only the debug format has the file and the line.
         let error = format!("{error:?}");
         let absent = self.imports.borrow().absent.join("', '");
         if absent.is_empty() || !error.contains("is not defined") {
             return error;
         }
-        let remedy = "list the folder in which that path begins under `client.include`";
+        let remedy = format!("list the folder in which that path begins under `{table}.include`");
         format!("{error}; import '{absent}' not found; {remedy}")
     }
 }

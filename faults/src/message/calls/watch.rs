@@ -1,0 +1,174 @@
+//! Turns what the relays forward into [`CallRecord`]s.
+
+use super::layout::{Decoded, RaftLayout};
+use super::record::{CallEvent, CallRecord, Position, RaftAnswer, RaftCall, RaftRequest};
+use super::stops::Stops;
+use crate::classes::{OwnClass, registry};
+use crate::disk::{Sightings, WatchCommand};
+use crate::fault::Capability;
+use crate::message::frame::payload;
+use crate::moments::Moment;
+use crate::network::link::Link;
+use history::{Nanos, NodeId};
+use http::HeaderMap;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+
+/// The size limit of a run's records, in bytes. They are estimated by the next two figures.
+const SIZE_LIMIT: usize = 500_000_000;
+const RECORD_BYTES: usize = 250;
+const ENTRY_BYTES: usize = 50;
+/// How many characters of a method and of a status message are recorded.
+const TEXT_LIMIT: usize = 200;
+/// `OK`, and the statuses that only say that the caller has given up: `CANCELLED` and `DEADLINE_EXCEEDED`.
+const NO_FAILURES: [u16; 3] = [0, 1, 4];
+
+type Clock = Box<dyn Fn() -> Nanos + Send + Sync>;
+type Sink = Box<dyn Fn(&CallRecord) + Send + Sync>;
+
+/// Watches the calls between the nodes of one run.
+pub struct CallWatch {
+    raft: Option<RaftLayout>,
+    clock: Clock,
+    sink: Sink,
+    /// The estimated size of the records so far. The lock keeps them in the order of their times.
+    size: Mutex<usize>,
+    /// The last entry that each node has sent.
+    newest: Mutex<BTreeMap<NodeId, Position>>,
+    stops: Stops,
+}
+
+impl std::fmt::Debug for CallWatch {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("CallWatch").field("raft", &self.raft).finish_non_exhaustive()
+    }
+}
+
+impl CallWatch {
+    /// Creates a watch that passes each record to `sink`. Without a layout, it records only failed calls.
+    pub fn new(raft: Option<RaftLayout>, clock: Clock, sink: Sink) -> Self {
+        let stops = Stops::default();
+        Self { raft, clock, sink, size: Mutex::new(0), newest: Mutex::default(), stops }
+    }
+
+    /// Returns whether the messages are read as those of Raft.
+    pub fn reads_raft(&self) -> bool {
+        self.raft.is_some()
+    }
+
+    /// Records that the process of a node has ended.
+    pub fn note_exit(&self, node: NodeId) {
+        self.record_for_raft(CallEvent::Exit { node });
+    }
+
+    /// Records a fault that is about to begin, if Raft's rules do not hold under it. The commands of a system's own class
+    /// could do anything, unless they only take a snapshot or transfer the leadership.
+    pub fn note_fault(&self, fault: &str, targets: &[NodeId]) {
+        let Some(class) = registry::by_name(fault) else { return };
+        let is_harmless = ["snapshot", "transfer"].contains(&fault);
+        let nodes = if class.damages_files() || fault == OwnClass::WIPE {
+            targets.to_vec()
+        } else if class.power() == Capability::Membership || (class.is_own() && !is_harmless) {
+            Vec::new()
+        } else {
+            return;
+        };
+        if !targets.is_empty() {
+            self.record_for_raft(CallEvent::Forgetting { fault: fault.to_owned(), nodes });
+        }
+    }
+
+    /// Records that messages may have passed unread.
+    pub(in crate::message) fn note_unread(&self) {
+        self.record_for_raft(CallEvent::Unread);
+    }
+
+    /// Records the first message of a request, which is `None` if it is too long to be read. Returns the call if it is a
+    /// request for a vote or an append.
+    pub(in crate::message) fn note_request(
+        &self,
+        link: Link,
+        path: &str,
+        message: Option<&[u8]>,
+    ) -> Option<RaftCall> {
+        let Link { from, to } = link;
+        match self.raft.as_ref()?.request(path, message.and_then(payload)) {
+            Decoded::Raft(term, request, entries) => {
+                let call = RaftCall { sent: (self.clock)(), from, to, term, request };
+                self.record(CallEvent::Request { call, entries });
+                return Some(call);
+            }
+            Decoded::Other => self.record(CallEvent::Other { from, to }),
+            Decoded::Unreadable => self.record(CallEvent::Unread),
+        }
+        None
+    }
+
+    /// Waits until no stop holds a request. The first append with a new entry is itself a moment, and passes.
+    pub(in crate::message) async fn await_passage(&self, call: RaftCall) {
+        self.stops.await_passage(Link::new(call.from, call.to)).await;
+        let RaftRequest::Append { count: 1.., last, .. } = call.request else { return };
+        let mut newest = self.newest.lock();
+        if newest.get(&call.from).is_none_or(|sent| *sent < last) {
+            newest.insert(call.from, last);
+            self.stops.note(call.from, Moment::Append);
+        }
+    }
+
+    /// Records the message that answers a call, which is `None` if it is too long to be read.
+    pub(in crate::message) fn note_answer(
+        &self,
+        call: RaftCall,
+        message: Option<&[u8]>,
+        is_withheld: bool,
+    ) {
+        let Some(layout) = &self.raft else { return };
+        let read = message.and_then(payload).and_then(|bytes| layout.answer(call.request, bytes));
+        let Some(answer) = read else { return self.record(CallEvent::Unread) };
+        self.record(CallEvent::Answer { call, answer: RaftAnswer { is_withheld, ..answer } });
+        match call.request {
+            _ if !answer.is_accepted => {}
+            RaftRequest::Vote { .. } => self.stops.note(call.to, Moment::Vote),
+            RaftRequest::Append { count: 1.., .. } => self.stops.note(call.to, Moment::Ack),
+            RaftRequest::Append { .. } => {}
+        }
+    }
+
+    /// Records a failure, if these headers or trailers from `node` end a call with one.
+    pub(in crate::message) fn note_status(&self, node: NodeId, path: &str, headers: &HeaderMap) {
+        let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
+        let Some(Ok(status)) = header("grpc-status").map(str::parse::<u16>) else { return };
+        if !NO_FAILURES.contains(&status) {
+            let shortened = |text: &str| text.chars().take(TEXT_LIMIT).collect();
+            let text = shortened(header("grpc-message").unwrap_or_default());
+            self.record(CallEvent::Failure { node, method: shortened(path), status, text });
+        }
+    }
+
+    pub(in crate::message) fn command(&self, node: NodeId, command: &WatchCommand) -> Sightings {
+        self.stops.command(node, command)
+    }
+
+    pub(in crate::message) fn release(&self) {
+        self.stops.release_all();
+    }
+
+    fn record_for_raft(&self, event: CallEvent) {
+        if self.reads_raft() {
+            self.record(event);
+        }
+    }
+
+    fn record(&self, event: CallEvent) {
+        let mut size = self.size.lock();
+        if *size >= SIZE_LIMIT {
+            return;
+        }
+        *size += RECORD_BYTES;
+        if let CallEvent::Request { entries, .. } = &event {
+            *size += entries.len() * ENTRY_BYTES;
+        }
+        let event = if *size < SIZE_LIMIT { event } else { CallEvent::Full };
+        (self.sink)(&CallRecord { time: (self.clock)(), event });
+    }
+}

@@ -1,0 +1,103 @@
+//! Lets the absence of a leader overlap with that of other nodes, so that no majority exists for a while.
+//!
+//! If a leader is lost alone, its successor soon overwrites its unfinished work, and buries it under new work. Here the
+//! leader goes on taking requests while nobody can replace it. Either it then returns to a bare majority, or its
+//! successor has just begun when it is deposed too.
+
+use super::composer::{BRIEF, Composer, LEAD_IN};
+use super::promotion;
+use super::source::{Proposal, RoundSource, RunState};
+use crate::entry::{LoadMix, ScheduledFault, Trigger, whole_milliseconds};
+use crate::moments::MomentLog;
+use crate::network::link::Heal;
+use crate::target::Target;
+use std::ops::Range;
+use std::time::Duration;
+
+/// A round is played only if the run lasts at least this many failover times.
+const LEAST_FAILOVERS: u32 = 20;
+
+/// Which of the absent nodes return first.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FirstBack {
+    Leader,
+    Followers,
+}
+
+#[derive(Default)]
+pub(super) struct Overlaps {
+    /// The two orders take turns.
+    last: Option<FirstBack>,
+}
+
+impl RoundSource for Overlaps {
+    fn propose(&mut self, run: &mut RunState<'_>, _log: &mut MomentLog) -> Option<Proposal> {
+        let has_failovers = run.pacer.has_measured() || run.composer.environment.leader().is_some();
+        if !has_failovers {
+            return None;
+        }
+        let first_back = match self.last {
+            Some(FirstBack::Leader) => FirstBack::Followers,
+            Some(FirstBack::Followers) => FirstBack::Leader,
+            None => run.composer.pick(&[FirstBack::Leader, FirstBack::Followers])?,
+        };
+        let round = overlap(&mut run.composer, first_back)?;
+        let proposal = run.fit(round)?;
+        self.last = Some(first_back);
+        Some(proposal)
+    }
+}
+
+/// Returns the round, or `None` if the system does not claim to survive it or the run is too short.
+fn overlap(composer: &mut Composer<'_>, first_back: FirstBack) -> Option<Vec<ScheduledFault>> {
+    let mut cut = composer.entry(&[(1, "partition")], None)?;
+    // Otherwise the nodes would wait for TCP to retransmit.
+    cut.heal = Some(Heal::Cut);
+    composer.add_load(&mut cut, LoadMix::Growth);
+    let settings = composer.settings_of(&cut);
+    let failover = composer.failover;
+    let is_claimed = settings.nodes >= 3 && settings.budget.survives_outage(settings.nodes);
+    if !is_claimed || failover * LEAST_FAILOVERS > settings.work {
+        return None;
+    }
+    let overlap = composer.random.between(failover, failover * 2);
+    let (leader_away, followers_away) = match first_back {
+        FirstBack::Leader => (overlap, overlap + failover * 2),
+        FirstBack::Followers => (overlap + failover * 3 / 2, overlap),
+    };
+    let duration = whole_milliseconds(leader_away);
+    let mut round =
+        composer.round(&ScheduledFault { duration, ..cut.clone() }, &[Target::Leader])?;
+    let mut absence = composer.entry(&promotion::CLASSES, Some(&cut))?;
+    absence.heal = absence.heal.and(cut.heal);
+    let duration = whole_milliseconds(followers_away);
+    composer
+        .add(&mut round, ScheduledFault { id: 2, duration, target: Target::Followers, ..absence });
+    if first_back == FirstBack::Leader {
+        return Some(round);
+    }
+    depose_next(composer, &mut round, overlap..leader_away, failover * 2);
+    // The first leader is back, and has just met its second successor.
+    if failover * LEAST_FAILOVERS * 3 <= settings.work {
+        depose_next(composer, &mut round, leader_away..leader_away + failover * 2, failover);
+    }
+    Some(round)
+}
+
+/// Adds a fault like the round's first one, which hits the next leader soon after its election `within` these times.
+fn depose_next(
+    composer: &mut Composer<'_>,
+    round: &mut Vec<ScheduledFault>,
+    within: Range<Duration>,
+    duration: Duration,
+) {
+    let trigger = Trigger::OnLeaderChange {
+        armed: whole_milliseconds(LEAD_IN + within.start),
+        after: whole_milliseconds(composer.any_magnitude(BRIEF, composer.failover / 2)),
+        latest: whole_milliseconds(LEAD_IN + within.end),
+    };
+    let id = round.len() as u64 + 1;
+    let duration = whole_milliseconds(duration);
+    let entry = ScheduledFault { id, trigger, duration, ..composer.copy(&round[0]) };
+    composer.add(round, entry);
+}

@@ -1,0 +1,207 @@
+//! The rules of votes, leaders and terms (§5.1 and §5.2).
+
+use super::proof::RaftMessage;
+use super::results::{RuleResults, forget_oldest};
+use super::rule::RaftRule::{DoubleVote, TermWentBack, UnelectedLeader};
+use faults::message::calls::{RaftAnswer, RaftCall, RaftRequest};
+use history::NodeId;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How many terms are remembered.
+pub(super) const TERM_LIMIT: usize = 1024;
+/// How many of its latest terms are remembered for each node.
+const OWN_TERM_LIMIT: usize = 16;
+
+#[derive(Debug, Default)]
+pub(super) struct Elections {
+    /// The nodes that have stood or granted a vote, so no learners. There may be more voters, so a majority of these is never
+    /// more than a true one.
+    voters: BTreeSet<NodeId>,
+    /// The term and the name of the first leader, and whether it has asked for votes. If not, it has founded the cluster
+    /// alone, and adds the other members while it leads.
+    first_leader: Option<((i64, NodeId), bool)>,
+    /// The last term that each node may have won.
+    last_leads: BTreeMap<NodeId, i64>,
+    terms: BTreeMap<i64, Election>,
+    /// The highest term that was dropped from `terms`.
+    forgotten_term: Option<i64>,
+    /// For each node, the first message by which it has committed itself to each of its latest terms.
+    own_terms: BTreeMap<NodeId, BTreeMap<i64, RaftMessage>>,
+}
+
+#[derive(Debug, Default)]
+struct Election {
+    /// The first vote of each node. Leading counts as a vote, but a candidate may safely give up and vote for another.
+    votes: BTreeMap<NodeId, RaftMessage>,
+    /// The votes that have reached each candidate, by voter.
+    received: BTreeMap<NodeId, BTreeMap<NodeId, RaftMessage>>,
+    /// The request with the longest log of each candidate. One that crashes before it has stored its term may stand again.
+    candidacies: BTreeMap<NodeId, RaftMessage>,
+    /// The first append of each node.
+    leaders: BTreeMap<NodeId, RaftMessage>,
+    has_double_vote: bool,
+}
+
+impl Elections {
+    /// Returns how many voters the cluster has at least, while `leader` leads `term`.
+    pub(super) fn voters(&self, term: i64, leader: NodeId) -> usize {
+        let is_founder = self.first_leader == Some(((term, leader), false));
+        if is_founder { 1 } else { self.voters.len() }
+    }
+
+    pub(super) fn candidacy(&self, term: i64, node: NodeId) -> Option<&RaftMessage> {
+        self.terms.get(&term)?.candidacies.get(&node)
+    }
+
+    /// Returns the last term that a node may have won.
+    pub(super) fn last_possible_lead(&self, node: NodeId) -> Option<i64> {
+        self.last_leads.get(&node).copied()
+    }
+
+    fn note_possible_lead(&mut self, node: NodeId, term: i64) {
+        let last = self.last_leads.entry(node).or_insert(term);
+        *last = term.max(*last);
+    }
+
+    pub(super) fn on_request(&mut self, message: RaftMessage, results: &mut RuleResults) {
+        let RaftCall { from, term, request, .. } = message.call;
+        if let RaftRequest::Vote { last } = request {
+            self.voters.insert(from);
+            let Some(election) = self.election(term) else { return };
+            let known = election.candidacies.entry(from).or_insert(message);
+            if matches!(known.call.request, RaftRequest::Vote { last: earlier } if earlier.index < last.index)
+            {
+                *known = message;
+            }
+            return;
+        }
+        self.note_term(message);
+        self.note_possible_lead(from, term);
+        let has_stood = self.candidacy(term, from).is_some();
+        self.first_leader.get_or_insert(((term, from), has_stood));
+        let voters = self.voters(term, from);
+        let Some(election) = self.election(term) else { return };
+        if !election.leaders.contains_key(&from) {
+            election.judge_leader(message, voters, results);
+            election.leaders.insert(from, message);
+        }
+    }
+
+    pub(super) fn on_answer(
+        &mut self,
+        message: RaftMessage,
+        answer: RaftAnswer,
+        results: &mut RuleResults,
+    ) {
+        // A safe variant may store its term only before it grants a vote or takes entries.
+        let is_binding = answer.is_accepted
+            && !matches!(message.call.request, RaftRequest::Append { count: 0, .. });
+        self.judge_term(message, answer, is_binding, results);
+        if !is_binding {
+            return;
+        }
+        self.note_term(message);
+        let RaftCall { from, to, term, request, .. } = message.call;
+        let RaftRequest::Vote { .. } = request else { return };
+        self.voters.insert(to);
+        self.note_possible_lead(from, term);
+        if let Some(election) = self.election(term) {
+            election.judge_vote(message, results);
+            if !answer.is_withheld {
+                election.received.entry(from).or_default().insert(to, message);
+            }
+        }
+    }
+
+    /// Returns `None` for a term that is forgotten.
+    fn election(&mut self, term: i64) -> Option<&mut Election> {
+        if Some(term) > self.forgotten_term {
+            self.terms.entry(term).or_default();
+            self.forgotten_term =
+                forget_oldest(&mut self.terms, TERM_LIMIT).or(self.forgotten_term);
+        }
+        self.terms.get_mut(&term)
+    }
+
+    fn note_term(&mut self, message: RaftMessage) {
+        let terms = self.own_terms.entry(message.sender()).or_default();
+        terms.entry(message.call.term).or_insert(message);
+        forget_oldest(terms, OWN_TERM_LIMIT);
+    }
+
+    /// Compares an answer with the terms that its node had shown before the call began. A request may be old, so it never
+    /// shows that a term went back.
+    fn judge_term(
+        &self,
+        message: RaftMessage,
+        answer: RaftAnswer,
+        is_binding: bool,
+        results: &mut RuleResults,
+    ) {
+        let RaftCall { to: node, sent, term: asked_term, .. } = message.call;
+        // A refusal may leave its term out, or repeat that of the request.
+        let term = match answer.term {
+            _ if is_binding => asked_term,
+            own if own > 0 && own != asked_term => own,
+            _ => return,
+        };
+        let earlier = self.own_terms.get(&node).into_iter().flatten();
+        let highest = earlier.rev().find(|(_, shown)| shown.time < sent);
+        if let Some((&shown_term, shown)) = highest
+            && results.judges(TermWentBack, node)
+            && term < shown_term
+        {
+            let and = results.and(node, shown, &message);
+            let action = if is_binding { "accepted a request of" } else { "answered in" };
+            let headline =
+                format!("{node} was in term {shown_term}{and} then {action} term {term}");
+            results.accuse(TermWentBack, node, headline, &[*shown, message]);
+        }
+    }
+}
+
+impl Election {
+    /// Judges a granted vote, or the first append of a leader. Either is a vote for the caller.
+    fn judge_vote(&mut self, message: RaftMessage, results: &mut RuleResults) {
+        let voter = message.sender();
+        let first = *self.votes.entry(voter).or_insert(message);
+        let is_double = first.call.from != message.call.from;
+        self.has_double_vote |= is_double;
+        if results.judges(DoubleVote, voter) && is_double {
+            let action = |vote: RaftMessage| match vote.answer {
+                Some(_) => format!("voted for {} in term {}", vote.call.from, vote.call.term),
+                None => format!("led term {}", vote.call.term),
+            };
+            let and = results.and(voter, &first, &message);
+            let headline = format!("{voter} {}{and} {}", action(first), action(message));
+            results.accuse(DoubleVote, voter, headline, &[first, message]);
+        }
+    }
+
+    /// Judges the first append of a node in this term.
+    fn judge_leader(&mut self, message: RaftMessage, voters: usize, results: &mut RuleResults) {
+        let RaftCall { from: leader, term, .. } = message.call;
+        let received = Vec::from_iter(self.received.get(&leader).into_iter().flatten());
+        let votes = received.len() + 1;
+        if 2 * votes > voters {
+            results.judges(UnelectedLeader, leader);
+            return self.judge_vote(message, results);
+        }
+        if self.has_double_vote || !results.judges(UnelectedLeader, leader) {
+            return;
+        }
+        let mut messages = Vec::from_iter(self.candidacies.get(&leader).copied());
+        messages.extend(received.iter().map(|(_, vote)| **vote));
+        let rival = self.leaders.values().next();
+        messages.extend(rival);
+        messages.push(message);
+        let support = match (self.candidacies.contains_key(&leader), votes) {
+            (false, _) => "without asking for votes in it".to_owned(),
+            (true, 1) => "with no vote of that term but its own".to_owned(),
+            (true, _) => format!("with {votes} of {voters} votes of that term"),
+        };
+        let beside = rival.map(|rival| format!(", beside {}", rival.call.from)).unwrap_or_default();
+        let headline = format!("{leader} led term {term} {support}{beside}");
+        results.accuse(UnelectedLeader, leader, headline, &messages);
+    }
+}

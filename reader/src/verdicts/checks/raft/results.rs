@@ -1,0 +1,107 @@
+//! What the rules have found so far, and which of them can still be judged.
+
+use super::proof::{ProofStep, RaftMessage, RaftProof};
+use super::rule::RaftRule;
+use history::{Nanos, NodeId};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How far a rule was judged.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct RuleCoverage {
+    /// How many messages could have broken the rule.
+    pub(crate) messages: u64,
+    /// Why later messages were not judged, or not those of every node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) left_out: Option<String>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct RuleResults {
+    pub(super) proofs: Vec<RaftProof>,
+    pub(super) coverage: BTreeMap<RaftRule, RuleCoverage>,
+    /// The rules that are broken, or can no longer be judged.
+    closed: BTreeSet<RaftRule>,
+    /// The nodes that a fault may have made forget their promises.
+    excused: BTreeSet<NodeId>,
+    /// When the last process of each node ended.
+    exits: BTreeMap<NodeId, Nanos>,
+}
+
+impl RuleResults {
+    /// Returns whether a message of `node` is judged by a rule, and counts it if so.
+    pub(super) fn judges(&mut self, rule: RaftRule, node: NodeId) -> bool {
+        let is_open = !self.closed.contains(&rule) && !self.excused.contains(&node);
+        self.coverage.entry(rule).or_default().messages += u64::from(is_open);
+        is_open
+    }
+
+    pub(super) fn judges_any(&self) -> bool {
+        self.closed.len() < RaftRule::ALL.len()
+    }
+
+    /// Records that `node` has broken a rule. Later violations of it may be consequences, so they are not sought.
+    pub(super) fn accuse(
+        &mut self,
+        rule: RaftRule,
+        node: NodeId,
+        headline: String,
+        messages: &[RaftMessage],
+    ) {
+        let mut steps = Vec::from_iter(messages.iter().map(RaftMessage::step));
+        if let [first, .., last] = messages
+            && let Some(time) = self.exit_between(node, first, last)
+        {
+            steps.push(ProofStep { time, from: node, to: None, text: "restarts".to_owned() });
+        }
+        steps.sort_by_key(|step| step.time);
+        self.proofs.push(RaftProof { rule, node, headline, steps });
+        self.closed.insert(rule);
+        self.leave_out(|other| other.rests_on(rule), &format!("after {}", rule.title()));
+    }
+
+    /// Returns the words that join two actions of a node: `, restarted, and` or `, and`.
+    pub(super) fn and(
+        &self,
+        node: NodeId,
+        first: &RaftMessage,
+        last: &RaftMessage,
+    ) -> &'static str {
+        if self.exit_between(node, first, last).is_some() { ", restarted, and" } else { ", and" }
+    }
+
+    fn exit_between(&self, node: NodeId, first: &RaftMessage, last: &RaftMessage) -> Option<Nanos> {
+        self.exits.get(&node).copied().filter(|exit| (first.time..=last.time).contains(exit))
+    }
+
+    pub(super) fn note_exit(&mut self, node: NodeId, time: Nanos) {
+        self.exits.insert(node, time);
+    }
+
+    /// Stops judging some rules. `why` completes "Not judged …".
+    pub(super) fn leave_out(&mut self, is_affected: impl Fn(RaftRule) -> bool, why: &str) {
+        for rule in RaftRule::ALL.into_iter().filter(|rule| is_affected(*rule)) {
+            if self.closed.insert(rule) {
+                self.coverage.entry(rule).or_default().left_out = Some(why.to_owned());
+            }
+        }
+    }
+
+    /// Stops judging these nodes by any rule.
+    pub(super) fn excuse(&mut self, nodes: &[NodeId], why: &str) {
+        self.excused.extend(nodes);
+        for rule in RaftRule::ALL.into_iter().filter(|rule| !self.closed.contains(rule)) {
+            let left_out = &mut self.coverage.entry(rule).or_default().left_out;
+            left_out.get_or_insert_with(|| format!("{why}, on the nodes that it hit"));
+        }
+    }
+}
+
+/// Keeps a table within a limit, by forgetting its lowest keys. Returns the highest key that it forgot.
+pub(super) fn forget_oldest<K: Ord, V>(table: &mut BTreeMap<K, V>, limit: usize) -> Option<K> {
+    let mut forgotten = None;
+    while table.len() > limit {
+        forgotten = table.pop_first().map(|(key, _)| key);
+    }
+    forgotten
+}
