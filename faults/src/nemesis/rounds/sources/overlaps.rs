@@ -4,7 +4,7 @@
 //! leader goes on taking requests while nobody can replace it. Either it then returns to a bare majority, or its
 //! successor has just begun when it is deposed too.
 
-use super::composer::{BRIEF, Composer, LEAD_IN};
+use super::composer::{Composer, LEAD_IN};
 use super::promotion;
 use super::source::{Proposal, RoundSource, RunState};
 use crate::entry::{LoadMix, ScheduledFault, Trigger, whole_milliseconds};
@@ -63,7 +63,7 @@ fn overlap(composer: &mut Composer<'_>, first_back: FirstBack) -> Option<Vec<Sch
     let overlap = composer.random.between(failover, failover * 2);
     let (leader_away, followers_away) = match first_back {
         FirstBack::Leader => (overlap, overlap + failover * 2),
-        FirstBack::Followers => (overlap + failover * 3 / 2, overlap),
+        FirstBack::Followers => (overlap + failover * 5 / 2, overlap),
     };
     let duration = whole_milliseconds(leader_away);
     let mut round =
@@ -76,7 +76,7 @@ fn overlap(composer: &mut Composer<'_>, first_back: FirstBack) -> Option<Vec<Sch
     if first_back == FirstBack::Leader {
         return Some(round);
     }
-    depose_next(composer, &mut round, overlap..leader_away, failover * 2);
+    depose_next(composer, &mut round, overlap..leader_away, failover * 3);
     // The first leader is back, and has just met its second successor.
     if failover * LEAST_FAILOVERS * 3 <= settings.work {
         depose_next(composer, &mut round, leader_away..leader_away + failover * 2, failover);
@@ -91,9 +91,11 @@ fn depose_next(
     within: Range<Duration>,
     duration: Duration,
 ) {
+    let failover = composer.failover;
+    // Clients may still wait for the earlier leader, so the new one needs some time to get any work.
     let trigger = Trigger::OnLeaderChange {
         armed: whole_milliseconds(LEAD_IN + within.start),
-        after: whole_milliseconds(composer.any_magnitude(BRIEF, composer.failover / 2)),
+        after: whole_milliseconds(composer.random.between(failover / 8, failover)),
         latest: whole_milliseconds(LEAD_IN + within.end),
     };
     let id = round.len() as u64 + 1;
