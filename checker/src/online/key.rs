@@ -4,7 +4,7 @@ use super::allowance::Allowance;
 use super::frontier::Frontier;
 use super::linearize::{Scratch, linearize_returned};
 use super::open_calls::{OpenCall, OpenCalls};
-use super::timeline::{CallId, NextEvent, Outcome, PendingCall, Timeline};
+use super::timeline::{CallId, NextEvent, OutcomeSoFar, PendingCall, Timeline};
 use crate::{Halt, Spec};
 
 /// The unprocessed events, the open calls and the configurations of one key.
@@ -66,8 +66,8 @@ impl<S: Spec> Key<S> {
         // The bit of the process's previous call, if that call ended just as this call started.
         let previous = pending.previous.and_then(|previous| self.timeline.bit(previous));
         let ret = match pending.outcome {
-            Outcome::Answered(ret) => Some(ret),
-            Outcome::Open | Outcome::Unknown | Outcome::Failed => None,
+            OutcomeSoFar::Answered(ret) => Some(ret),
+            OutcomeSoFar::Open | OutcomeSoFar::Unknown | OutcomeSoFar::Failed => None,
         };
         let answered = ret.is_some();
         let call = OpenCall::new(pending.index, pending.op, ret, previous);

@@ -120,7 +120,7 @@ use linearize::Scratch;
 use retired_set::{RetiredSet, key_number};
 use std::collections::HashMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use timeline::{CallId, Outcome};
+use timeline::{CallId, OutcomeSoFar};
 
 /// Checks a history while it is being recorded. The module documentation explains how.
 pub struct Checker<S: Spec> {
@@ -197,9 +197,9 @@ impl<S: Spec> Checker<S> {
                 self.update_key(place, |key| key.timeline.answer(call, process, time, ret));
                 Ok(())
             }
-            Notice::Fail { process } => self.end_call(process, Outcome::Failed),
+            Notice::Fail { process } => self.end_call(process, OutcomeSoFar::Failed),
             Notice::Unknown { process } => {
-                self.end_call(process, Outcome::Unknown)?;
+                self.end_call(process, OutcomeSoFar::Unknown)?;
                 self.retired_processes.insert(process.into());
                 Ok(())
             }
@@ -322,7 +322,7 @@ impl<S: Spec> Checker<S> {
         Ok((place, call))
     }
 
-    fn end_call(&mut self, process: u64, with: Outcome<S::Ret>) -> Result<(), Refusal> {
+    fn end_call(&mut self, process: u64, with: OutcomeSoFar<S::Ret>) -> Result<(), Refusal> {
         let (place, call) = self.take_open_call(process)?;
         self.update_key(place, |key| key.timeline.end(call, with));
         Ok(())

@@ -18,7 +18,7 @@ use std::collections::VecDeque;
 pub(super) type CallId = u32;
 
 /// The outcome of a call so far.
-pub(super) enum Outcome<R> {
+pub(super) enum OutcomeSoFar<R> {
     Open,
     Answered(R),
     Unknown,
@@ -30,7 +30,7 @@ pub(super) enum Outcome<R> {
 pub(super) struct PendingCall<S: SequentialSpec> {
     pub(super) index: u64,
     pub(super) op: S::Op,
-    pub(super) outcome: Outcome<S::Ret>,
+    pub(super) outcome: OutcomeSoFar<S::Ret>,
     /// The touching predecessor: the call of the same process that ended when this call started.
     pub(super) previous: Option<CallId>,
 }
@@ -89,7 +89,7 @@ impl<S: SequentialSpec> Timeline<S> {
             self.entries.len() as CallId - 1
         });
         self.entries[id as usize] =
-            CallEntry::Pending(PendingCall { index, op, outcome: Outcome::Open, previous });
+            CallEntry::Pending(PendingCall { index, op, outcome: OutcomeSoFar::Open, previous });
         self.events.push_back(Event::Invoke(id));
         id
     }
@@ -99,11 +99,11 @@ impl<S: SequentialSpec> Timeline<S> {
         self.advance_time(time);
         self.latest_return_time = time;
         self.latest_returns.push((process, id));
-        self.end(id, Outcome::Answered(ret));
+        self.end(id, OutcomeSoFar::Answered(ret));
     }
 
     /// Ends an open call with this outcome.
-    pub(super) fn end(&mut self, id: CallId, with: Outcome<S::Ret>) {
+    pub(super) fn end(&mut self, id: CallId, with: OutcomeSoFar<S::Ret>) {
         if let CallEntry::Pending(call) = &mut self.entries[id as usize] {
             call.outcome = with;
         }
@@ -112,8 +112,10 @@ impl<S: SequentialSpec> Timeline<S> {
     /// Ends the history. The outcome of every open call becomes unknown.
     pub(super) fn end_history(&mut self) {
         for entry in &mut self.entries {
-            if let CallEntry::Pending(call @ PendingCall { outcome: Outcome::Open, .. }) = entry {
-                call.outcome = Outcome::Unknown;
+            if let CallEntry::Pending(call @ PendingCall { outcome: OutcomeSoFar::Open, .. }) =
+                entry
+            {
+                call.outcome = OutcomeSoFar::Unknown;
             }
         }
         self.events.extend(self.latest_returns.drain(..).map(|(_, id)| Event::Return(id)));
@@ -142,7 +144,7 @@ impl<S: SequentialSpec> Timeline<S> {
                 }
                 (
                     Event::Invoke(_),
-                    CallEntry::Pending(PendingCall { outcome: Outcome::Open, .. }),
+                    CallEntry::Pending(PendingCall { outcome: OutcomeSoFar::Open, .. }),
                 ) => {
                     return None;
                 }
@@ -150,7 +152,7 @@ impl<S: SequentialSpec> Timeline<S> {
             }
             self.events.pop_front();
             if let CallEntry::Pending(call) = self.free_entry(id)
-                && !matches!(call.outcome, Outcome::Failed)
+                && !matches!(call.outcome, OutcomeSoFar::Failed)
             {
                 return Some(NextEvent::Invoke(id as CallId, call));
             }

@@ -23,13 +23,13 @@ const CHAIN_ELECTIONS: u64 = 16;
 /// Up to this many refusals of a request, a redirection is followed without waiting for a tick.
 const IMMEDIATE_REDIRECTIONS: u32 = 2;
 
-enum Work {
+enum PendingCall {
     Client { tag: u64, coordinator: Box<Coordinator> },
     Chain { duty: Option<Duty>, request: Box<Request> },
 }
 
 struct Task {
-    work: Work,
+    work: PendingCall,
     deadline: Time,
     /// When to send the request again.
     due: Time,
@@ -80,7 +80,7 @@ impl Calls {
         TransactionId { node, serial: (self.boot, self.counter) }
     }
 
-    fn add(&mut self, work: Work, deadline: Time) {
+    fn add(&mut self, work: PendingCall, deadline: Time) {
         self.counter += 1;
         let task = Task {
             work,
@@ -111,7 +111,7 @@ impl Calls {
         }
         let id = self.next_id(context.settings.id);
         let coordinator = Box::new(Coordinator::new(id, session, transaction));
-        self.add(Work::Client { tag, coordinator }, deadline);
+        self.add(PendingCall::Client { tag, coordinator }, deadline);
     }
 
     /// Starts a chain of requests, unless its duty is running already.
@@ -119,7 +119,7 @@ impl Calls {
         if self.tasks.len() < TASKS_MAX && duty.clone().is_none_or(|duty| self.running.insert(duty))
         {
             self.add(
-                Work::Chain { duty, request: Box::new(request) },
+                PendingCall::Chain { duty, request: Box::new(request) },
                 context.after_elections(CHAIN_ELECTIONS),
             );
         }
@@ -152,8 +152,8 @@ impl Calls {
         for id in std::mem::take(&mut self.ready) {
             let Some(task) = self.tasks.get_mut(&id) else { continue };
             let (request, is_committing) = match &mut task.work {
-                Work::Chain { request, .. } => (Request::clone(request), false),
-                Work::Client { coordinator, .. } => {
+                PendingCall::Chain { request, .. } => (Request::clone(request), false),
+                PendingCall::Client { coordinator, .. } => {
                     // Without a session, a write that may have committed is not sent again.
                     let may_have_committed = !task.doubts.is_empty();
                     if may_have_committed && coordinator.can_take_effect_twice() {
@@ -169,7 +169,7 @@ impl Calls {
             let Some(shard) = request.addressee(map) else { continue };
             let Some(to) = leader_of(shard) else { continue };
             // While a transaction waits for a lock, its prepared shards must not abort it.
-            if let (Work::Client { coordinator, .. }, Hindrance::Blocked(_)) =
+            if let (PendingCall::Client { coordinator, .. }, Hindrance::Blocked(_)) =
                 (&task.work, task.hindrance)
             {
                 for (shard, id) in coordinator.prepared_shards(map) {
@@ -221,13 +221,15 @@ impl Calls {
             self.guesses.insert(group, Guess::After(node));
         }
         match task.work {
-            Work::Chain { duty, .. } => drop(duty.map(|duty| self.running.remove(&duty))),
+            PendingCall::Chain { duty, .. } => drop(duty.map(|duty| self.running.remove(&duty))),
             // `doubts` are the attempts that may have committed the transaction.
-            Work::Client { tag, coordinator } if task.doubts.is_empty() => {
+            PendingCall::Client { tag, coordinator } if task.doubts.is_empty() => {
                 coordinator.aborts().into_iter().for_each(|abort| self.start(None, abort, context));
                 context.output.outcomes.push((tag, Outcome::NotApplied(task.hindrance)));
             }
-            Work::Client { tag, .. } => context.output.outcomes.push((tag, Outcome::Unknown)),
+            PendingCall::Client { tag, .. } => {
+                context.output.outcomes.push((tag, Outcome::Unknown))
+            }
         }
     }
 
@@ -264,7 +266,7 @@ impl Calls {
                 // A refused attempt did not commit, unless its leader was deposed meanwhile.
                 if refusal != Refusal::Deposed {
                     task.doubts.remove(&call.number);
-                } else if let Work::Client { coordinator, .. } = &task.work
+                } else if let PendingCall::Client { coordinator, .. } = &task.work
                     && coordinator.can_take_effect_twice()
                 {
                     // The write may have committed and must not be repeated, so the task ends.
@@ -306,7 +308,7 @@ impl Calls {
         // The task is put back at the end, so an early return ends it.
         let Some(mut task) = self.tasks.remove(&call.task) else { return };
         match &mut task.work {
-            Work::Chain { duty, request } => {
+            PendingCall::Chain { duty, request } => {
                 let Some(next) = follow_up(request, response) else {
                     if let Some(duty) = duty.take() {
                         self.running.remove(&duty);
@@ -320,7 +322,7 @@ impl Calls {
                 **request = next;
                 task.deadline = context.after_elections(CHAIN_ELECTIONS);
             }
-            Work::Client { tag, coordinator } => {
+            PendingCall::Client { tag, coordinator } => {
                 if let Some((response, aborts)) = coordinator.advance(response) {
                     // This attempt at the transaction is over. Another sending may have committed
                     // it.

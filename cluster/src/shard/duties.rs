@@ -6,7 +6,7 @@
 use super::handover::Cursor;
 use super::machine::Machine;
 use super::map::{End, GroupId, Handover};
-use super::protocol::{Request, Response, Step};
+use super::protocol::{HandoverStep, Request, Response};
 use super::seeded_bugs::SeededBugs;
 use super::transaction::TransactionId;
 use crate::bug::LayerBug;
@@ -66,9 +66,9 @@ impl Handover {
         let (duty, step) = match self.is_switched {
             false => (
                 Duty::Fill(target),
-                Step::Begin { start: self.target.range.start.clone(), piece_bytes },
+                HandoverStep::Begin { start: self.target.range.start.clone(), piece_bytes },
             ),
-            true => (Duty::Clear(target), Step::Clear),
+            true => (Duty::Clear(target), HandoverStep::Clear),
         };
         (duty, Request::Handover { source, target, step })
     }
@@ -93,16 +93,18 @@ pub(super) fn follow_up(request: &Request, response: Response) -> Option<Request
         }
         Request::Handover { source, target, step } => {
             let step = match (step, response) {
-                (_, Response::Needs(Cursor::Done)) | (Step::Clear, Response::Done) => return None,
-                (_, Response::Needs(cursor)) => Step::Fetch(cursor),
-                (Step::Fetch(from), Response::Fetched(items, to)) => {
-                    Step::Load { from: from.clone(), to, items }
+                (_, Response::Needs(Cursor::Done)) | (HandoverStep::Clear, Response::Done) => {
+                    return None;
+                }
+                (_, Response::Needs(cursor)) => HandoverStep::Fetch(cursor),
+                (HandoverStep::Fetch(from), Response::Fetched(items, to)) => {
+                    HandoverStep::Load { from: from.clone(), to, items }
                 }
                 // The source gives out the remaining pieces only after it has drained and frozen.
-                (Step::Fetch(_), Response::NotYet) => Step::Drain,
-                (Step::Clear, _) => Step::Clear,
+                (HandoverStep::Fetch(_), Response::NotYet) => HandoverStep::Drain,
+                (HandoverStep::Clear, _) => HandoverStep::Clear,
                 // Ask the target what it needs next.
-                _ => Step::Progress,
+                _ => HandoverStep::Progress,
             };
             Some(Request::Handover { source: *source, target: *target, step })
         }

@@ -20,7 +20,7 @@ use super::finished::Finished;
 use super::machine::Machine;
 use super::map::{End, GroupId};
 use super::pieces::{Item, take_piece};
-use super::protocol::{Response, Step};
+use super::protocol::{HandoverStep, Response};
 use super::seeded_bugs::SeededBugs;
 use super::sessions::Sessions;
 use crate::bug::LayerBug;
@@ -91,8 +91,8 @@ impl Machine {
     }
 
     /// Checks whether a step has to wait until the source is frozen.
-    pub(super) fn is_blocked(&self, step: &Step) -> bool {
-        matches!(step, Step::Fetch(_)) && self.phase() == Phase::Draining
+    pub(super) fn is_blocked(&self, step: &HandoverStep) -> bool {
+        matches!(step, HandoverStep::Fetch(_)) && self.phase() == Phase::Draining
     }
 
     /// Executes a step of the handover to `target`.
@@ -102,21 +102,21 @@ impl Machine {
     pub(super) fn hand_over(
         &mut self,
         target: GroupId,
-        step: &Step,
+        step: &HandoverStep,
         bugs: &mut SeededBugs,
     ) -> Response {
         let is_current = target == self.last_target;
         let outgoing = if is_current { self.outgoing.as_mut() } else { None };
         match (step, outgoing) {
-            (Step::Progress, _) => return Response::Needs(self.incoming.clone()),
-            (Step::Load { from, to, items }, _) => {
+            (HandoverStep::Progress, _) => return Response::Needs(self.incoming.clone()),
+            (HandoverStep::Load { from, to, items }, _) => {
                 if *from == self.incoming {
                     items.iter().for_each(|item| self.insert(item.clone()));
                     self.incoming = to.clone();
                 }
                 return Response::Needs(self.incoming.clone());
             }
-            (&Step::Begin { ref start, piece_bytes }, _) if target > self.last_target => {
+            (&HandoverStep::Begin { ref start, piece_bytes }, _) if target > self.last_target => {
                 self.last_target = target;
                 self.outgoing = self.range.as_ref().map(|own| Outgoing {
                     range: KeyRange { start: start.clone(), end: own.end.clone() },
@@ -124,19 +124,25 @@ impl Machine {
                     piece_bytes,
                 });
             }
-            (Step::Drain, Some(outgoing)) if outgoing.phase == Phase::Copying => {
+            (HandoverStep::Drain, Some(outgoing)) if outgoing.phase == Phase::Copying => {
                 outgoing.phase = Phase::Draining;
             }
-            (Step::Fetch(cursor), Some(outgoing)) => {
+            (HandoverStep::Fetch(cursor), Some(outgoing)) => {
                 let outgoing = outgoing.clone();
                 return self.fetch(cursor, &outgoing, bugs);
             }
-            (Step::Clear, Some(outgoing)) if outgoing.phase == Phase::Frozen => {
+            (HandoverStep::Clear, Some(outgoing)) if outgoing.phase == Phase::Frozen => {
                 let start = outgoing.range.start.clone();
                 return self.clear(&start, bugs);
             }
             // The step was executed before, or its handover is over.
-            (Step::Begin { .. } | Step::Drain | Step::Fetch(_) | Step::Clear, _) => {}
+            (
+                HandoverStep::Begin { .. }
+                | HandoverStep::Drain
+                | HandoverStep::Fetch(_)
+                | HandoverStep::Clear,
+                _,
+            ) => {}
         }
         Response::Done
     }

@@ -43,12 +43,12 @@ pub(crate) enum Request {
     /// Asks the deciding shard for its decision. An undecided transaction is aborted.
     Settle { id: TransactionId, at: End, participant: End },
     /// A step of the handover from one group to another.
-    Handover { source: GroupId, target: GroupId, step: Step },
+    Handover { source: GroupId, target: GroupId, step: HandoverStep },
 }
 
 /// A step of a handover. `Progress` and `Load` go to the target, and the others to the source.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) enum Step {
+pub(crate) enum HandoverStep {
     /// Starts to note the changes of the keys from `start` on, and sets the size of the pieces.
     Begin { start: Bytes, piece_bytes: usize },
     /// Asks what the target needs next.
@@ -68,7 +68,8 @@ impl Request {
     pub(super) fn is_read(&self) -> bool {
         matches!(
             self,
-            Request::Read(_) | Request::Handover { step: Step::Progress | Step::Fetch(_), .. }
+            Request::Read(_)
+                | Request::Handover { step: HandoverStep::Progress | HandoverStep::Fetch(_), .. }
         )
     }
 
@@ -92,9 +93,11 @@ impl Request {
             Request::Resolve { at, .. }
             | Request::Delivered { at, .. }
             | Request::Settle { at, .. } => before(at),
-            Request::Handover { target, step: Step::Progress | Step::Load { .. }, .. } => {
-                numbered(target)
-            }
+            Request::Handover {
+                target,
+                step: HandoverStep::Progress | HandoverStep::Load { .. },
+                ..
+            } => numbered(target),
             Request::Handover { source, .. } => numbered(source),
         }
     }

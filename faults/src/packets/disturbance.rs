@@ -2,7 +2,7 @@
 
 use super::connections::key;
 use super::frame::Packet;
-use super::lane::{Parcel, QUEUE_LIMIT_BYTES};
+use super::lane::{PacketInFlight, QUEUE_LIMIT_BYTES};
 use crate::environment::{Disturbance, PacketCounts};
 use crate::network::link::Link;
 use crate::random::Random;
@@ -19,7 +19,7 @@ struct Active {
     links: BTreeMap<Link, (Random, PacketCounts)>,
     /// The ends of the connection that a disturbance of one connection has picked.
     connection: Option<[SocketAddrV4; 2]>,
-    held: Vec<Parcel>,
+    held: Vec<PacketInFlight>,
     held_bytes: usize,
 }
 
@@ -34,7 +34,7 @@ pub(super) enum Interception {
 /// A packet that waits so that others can pass it.
 #[derive(Debug)]
 struct Delayed {
-    parcel: Parcel,
+    parcel: PacketInFlight,
     /// The disturbance that delays the packet.
     id: u64,
     /// How many packets had gone on over the link when this one was delayed.
@@ -52,7 +52,7 @@ pub(super) struct Disturbances {
     /// How many packets have gone on without a delay, for each disturbed link.
     passed: BTreeMap<Link, u64>,
     /// The packets of connections whose hold has ended.
-    released: VecDeque<Parcel>,
+    released: VecDeque<PacketInFlight>,
 }
 
 impl Disturbances {
@@ -98,7 +98,7 @@ impl Disturbances {
         &mut self,
         link: Link,
         packet: &Packet,
-        parcel: impl Fn() -> Parcel,
+        parcel: impl Fn() -> PacketInFlight,
     ) -> Option<Interception> {
         // Only TCP segments belong to a connection.
         packet.segment?;
@@ -138,7 +138,7 @@ impl Disturbances {
         &mut self,
         link: Link,
         now: Instant,
-        parcel: impl Fn() -> Parcel,
+        parcel: impl Fn() -> PacketInFlight,
     ) -> usize {
         let mut copies = 1;
         for (&id, Active { disturbance, percent, links, .. }) in &mut self.active {
@@ -177,7 +177,7 @@ impl Disturbances {
     }
 
     /// Takes a packet whose hold has ended, or else a delayed packet that is due.
-    pub(super) fn pop(&mut self, now: Instant) -> Option<Parcel> {
+    pub(super) fn pop(&mut self, now: Instant) -> Option<PacketInFlight> {
         if let Some(parcel) = self.released.pop_front() {
             return Some(parcel);
         }

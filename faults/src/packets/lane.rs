@@ -11,7 +11,7 @@ pub(super) const QUEUE_LIMIT_BYTES: usize = 4 << 20;
 
 /// A packet that the switch has taken from its sender and not yet delivered.
 #[derive(Clone, Debug)]
-pub(super) struct Parcel {
+pub(super) struct PacketInFlight {
     pub(super) link: Link,
     pub(super) packet: Packet,
     /// The id of the packet's connection, if it is tracked.
@@ -31,7 +31,7 @@ pub(super) struct Lane {
     since: Instant,
     /// When a link with a limited rate has sent everything that is queued.
     busy_until: Instant,
-    queue: VecDeque<(Instant, Parcel)>,
+    queue: VecDeque<(Instant, PacketInFlight)>,
     queued_bytes: usize,
 }
 
@@ -73,7 +73,7 @@ impl Lane {
     }
 
     /// Queues a packet. Returns `false` if the lane is full.
-    pub(super) fn push(&mut self, parcel: Parcel, now: Instant) -> bool {
+    pub(super) fn push(&mut self, parcel: PacketInFlight, now: Instant) -> bool {
         if self.queued_bytes + parcel.frame.len() > QUEUE_LIMIT_BYTES {
             return false;
         }
@@ -86,7 +86,7 @@ impl Lane {
 
     /// Returns the random delay of a packet that is sent at `busy_until`. It depends only on the
     /// rule, the link and the time slot.
-    fn extra_delay(&self, parcel: &Parcel) -> Duration {
+    fn extra_delay(&self, parcel: &PacketInFlight) -> Duration {
         let rule_age = self.busy_until.saturating_duration_since(self.since);
         let slot = rule_age.as_millis() / SLOT.as_millis();
         let link_number = u32::from(parcel.link.from.0) << 16 | u32::from(parcel.link.to.0);
@@ -94,7 +94,7 @@ impl Lane {
     }
 
     /// Takes the first packet, if it may leave.
-    pub(super) fn pop(&mut self, now: Instant) -> Option<Parcel> {
+    pub(super) fn pop(&mut self, now: Instant) -> Option<PacketInFlight> {
         self.next_due().filter(|due| *due <= now)?;
         let (_, parcel) = self.queue.pop_front()?;
         self.queued_bytes -= parcel.frame.len();
@@ -110,7 +110,7 @@ impl Lane {
     }
 
     /// Drops the packets that `is_lost` chooses.
-    pub(super) fn lose(&mut self, mut is_lost: impl FnMut(&Parcel) -> bool) {
+    pub(super) fn lose(&mut self, mut is_lost: impl FnMut(&PacketInFlight) -> bool) {
         self.queue.retain(|(_, parcel)| !is_lost(parcel));
         self.queued_bytes = self.queue.iter().map(|(_, parcel)| parcel.frame.len()).sum();
     }

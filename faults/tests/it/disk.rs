@@ -237,7 +237,7 @@ fn after_a_failed_sync_the_new_bytes_are_in_memory_alone() {
 
 /// A write to a file, or a sync of the file.
 #[derive(Clone, Copy, Debug)]
-enum Step {
+enum FileOperation {
     Write { offset: usize, value: u8, length: usize },
     Sync { fails: bool },
 }
@@ -246,10 +246,10 @@ const PAGE: usize = 4096;
 const PAGES: usize = 6;
 
 /// Returns the content of the file after these steps, as processes see it.
-fn written(steps: &[Step]) -> Vec<u8> {
+fn written(steps: &[FileOperation]) -> Vec<u8> {
     let mut bytes = vec![0; PAGES * PAGE];
     for step in steps {
-        if let Step::Write { offset, value, length } = *step {
+        if let FileOperation::Write { offset, value, length } = *step {
             bytes[offset..offset + length].fill(value);
         }
     }
@@ -258,15 +258,15 @@ fn written(steps: &[Step]) -> Vec<u8> {
 
 /// Returns the number of steps up to the last sync that persisted this page. Only the first sync after a write to the
 /// page can persist it, and only if that sync succeeds.
-fn on_disk(steps: &[Step], page: usize) -> usize {
+fn on_disk(steps: &[FileOperation], page: usize) -> usize {
     let mut is_dirty = false;
     let mut last = 0;
     for (place, step) in steps.iter().enumerate() {
         match *step {
-            Step::Write { offset, length, .. } => {
+            FileOperation::Write { offset, length, .. } => {
                 is_dirty |= offset < (page + 1) * PAGE && offset + length > page * PAGE;
             }
-            Step::Sync { fails } => {
+            FileOperation::Sync { fails } => {
                 if is_dirty && !fails {
                     last = place + 1;
                 }
@@ -292,15 +292,17 @@ fn a_page_is_on_the_disk_if_the_first_sync_after_a_write_succeeded() {
             let length = 1 + random.below(2 * PAGE as u64) as usize;
             let offset = random.below((PAGES * PAGE - length) as u64) as usize;
             let step = match random.below(4) {
-                0 => Step::Sync { fails: true },
-                1 => Step::Sync { fails: false },
-                _ => Step::Write { offset, value, length },
+                0 => FileOperation::Sync { fails: true },
+                1 => FileOperation::Sync { fails: false },
+                _ => FileOperation::Write { offset, value, length },
             };
             steps.push(step);
             match step {
-                Step::Write { .. } => tree.write(file, offset as u64, &vec![value; length]),
-                Step::Sync { fails: true } => tree.fail_sync(file),
-                Step::Sync { fails: false } => tree.sync_file(file),
+                FileOperation::Write { .. } => {
+                    tree.write(file, offset as u64, &vec![value; length])
+                }
+                FileOperation::Sync { fails: true } => tree.fail_sync(file),
+                FileOperation::Sync { fails: false } => tree.sync_file(file),
             }
             .unwrap();
         }
@@ -309,7 +311,7 @@ fn a_page_is_on_the_disk_if_the_first_sync_after_a_write_succeeded() {
         assert_eq!(tree.read(file, 0, PAGES * PAGE).unwrap(), all, "seed {seed}: {steps:?}");
         // After this sync, the disk has all pages except for those that a failed sync has marked as clean.
         tree.sync_file(file).unwrap();
-        steps.push(Step::Sync { fails: false });
+        steps.push(FileOperation::Sync { fails: false });
         let synced: Vec<u8> =
             (0..PAGES).flat_map(|n| page(written(&steps[..on_disk(&steps, n)]), n)).collect();
         stale += u32::from(synced != all);

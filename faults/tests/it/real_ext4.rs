@@ -31,7 +31,7 @@ const ATTEMPTS: u64 = 50_000_000;
 
 /// An operation. Each one opens and closes its file.
 #[derive(Clone, Copy, Debug)]
-enum Step {
+enum FileOperation {
     /// Creates the file if it is missing. Without an offset, it appends.
     Write {
         file: &'static str,
@@ -58,7 +58,7 @@ enum Step {
     },
 }
 
-fn draw(random: &mut Random, value: u8) -> Step {
+fn draw(random: &mut Random, value: u8) -> FileOperation {
     let mut pick = |names: &[&'static str]| names[random.below(names.len() as u64) as usize];
     let file = pick(&FILES);
     let other = pick(&FILES);
@@ -66,23 +66,23 @@ fn draw(random: &mut Random, value: u8) -> Step {
     let longest = if random.chance(30) { 6000 } else { 300 };
     let place = random.below(9000);
     let length = 1 + random.below(longest) as usize;
-    let write = |truncates, offset| Step::Write { file, truncates, offset, length, value };
+    let write = |truncates, offset| FileOperation::Write { file, truncates, offset, length, value };
     let steps = [
         (14, write(false, None)),
         (10, write(false, Some(place))),
         (10, write(true, None)),
-        (8, Step::SyncWrite(file, value, place, length)),
-        (6, Step::Resize(file, place)),
-        (3, Step::Allocate(file, 1 + place)),
-        (14, Step::Rename(file, other)),
-        (5, Step::Unlink(file)),
-        (4, Step::MakeDirectory),
-        (5, Step::Fsync(file)),
-        (4, Step::Fsync(directory)),
-        (5, Step::Fdatasync(file)),
-        (1, Step::Syncfs),
-        (9, Step::UnaskedCommit),
-        (10, Step::UnaskedWriteback { file, waits: random.chance(70) }),
+        (8, FileOperation::SyncWrite(file, value, place, length)),
+        (6, FileOperation::Resize(file, place)),
+        (3, FileOperation::Allocate(file, 1 + place)),
+        (14, FileOperation::Rename(file, other)),
+        (5, FileOperation::Unlink(file)),
+        (4, FileOperation::MakeDirectory),
+        (5, FileOperation::Fsync(file)),
+        (4, FileOperation::Fsync(directory)),
+        (5, FileOperation::Fdatasync(file)),
+        (1, FileOperation::Syncfs),
+        (9, FileOperation::UnaskedCommit),
+        (10, FileOperation::UnaskedWriteback { file, waits: random.chance(70) }),
     ];
     random.weighted(&steps).unwrap()
 }
@@ -96,9 +96,9 @@ fn place<'a>(tree: &Tree, path: &'a str) -> Result<(u64, &'a str), Errno> {
     Ok((find(tree, directory)?, name))
 }
 
-fn play_in_model(tree: &mut Tree, step: Step) -> Result<(), Errno> {
+fn play_in_model(tree: &mut Tree, step: FileOperation) -> Result<(), Errno> {
     match step {
-        Step::Write { file, truncates, offset, length, value } => {
+        FileOperation::Write { file, truncates, offset, length, value } => {
             let (directory, name) = place(tree, file)?;
             let inode = match tree.lookup(directory, name) {
                 Ok(inode) if truncates => tree.resize(inode, 0).map(|()| inode)?,
@@ -113,38 +113,42 @@ fn play_in_model(tree: &mut Tree, step: Step) -> Result<(), Errno> {
             tree.close(inode);
             Ok(())
         }
-        Step::SyncWrite(file, value, offset, length) => {
+        FileOperation::SyncWrite(file, value, offset, length) => {
             let inode = find(tree, file)?;
             tree.write(inode, offset, &vec![value; length])?;
             tree.sync_range(inode, (offset, length as u64))
         }
-        Step::Resize(file, size) => {
+        FileOperation::Resize(file, size) => {
             let inode = find(tree, file)?;
             tree.resize(inode, size).map(|()| tree.close(inode))
         }
-        Step::Allocate(file, length) => {
+        FileOperation::Allocate(file, length) => {
             let inode = find(tree, file)?;
             tree.allocate(inode, (tree.attributes(inode)?.size, length), false)
         }
-        Step::Rename(from, to) => tree.rename(place(tree, from)?, place(tree, to)?),
-        Step::Unlink(file) => place(tree, file).and_then(|(at, name)| tree.unlink(at, name)),
-        Step::MakeDirectory => tree.make_directory(ROOT, "e", 0o755).map(drop),
-        Step::Fsync(path) if DIRECTORIES.contains(&path) => tree.sync_directory(find(tree, path)?),
-        Step::Fsync(file) => tree.sync_file(find(tree, file)?),
-        Step::Fdatasync(file) => tree.sync_data(find(tree, file)?),
-        Step::Syncfs => {
+        FileOperation::Rename(from, to) => tree.rename(place(tree, from)?, place(tree, to)?),
+        FileOperation::Unlink(file) => {
+            place(tree, file).and_then(|(at, name)| tree.unlink(at, name))
+        }
+        FileOperation::MakeDirectory => tree.make_directory(ROOT, "e", 0o755).map(drop),
+        FileOperation::Fsync(path) if DIRECTORIES.contains(&path) => {
+            tree.sync_directory(find(tree, path)?)
+        }
+        FileOperation::Fsync(file) => tree.sync_file(find(tree, file)?),
+        FileOperation::Fdatasync(file) => tree.sync_data(find(tree, file)?),
+        FileOperation::Syncfs => {
             tree.sync_all();
             Ok(())
         }
-        Step::UnaskedCommit => Ok(()),
-        Step::UnaskedWriteback { file, .. } => find(tree, file).map(drop),
+        FileOperation::UnaskedCommit => Ok(()),
+        FileOperation::UnaskedWriteback { file, .. } => find(tree, file).map(drop),
     }
 }
 
-fn play_on_ext4(root: &Path, step: Step) -> std::io::Result<()> {
+fn play_on_ext4(root: &Path, step: FileOperation) -> std::io::Result<()> {
     let open = |file| File::options().write(true).open(root.join(file));
     match step {
-        Step::Write { file, truncates, offset, length, value } => {
+        FileOperation::Write { file, truncates, offset, length, value } => {
             let file = File::options()
                 .write(true)
                 .create(true)
@@ -152,13 +156,13 @@ fn play_on_ext4(root: &Path, step: Step) -> std::io::Result<()> {
                 .open(root.join(file))?;
             file.write_all_at(&vec![value; length], offset.unwrap_or(file.metadata()?.len()))
         }
-        Step::SyncWrite(file, value, offset, length) => {
+        FileOperation::SyncWrite(file, value, offset, length) => {
             let file =
                 File::options().write(true).custom_flags(libc::O_DSYNC).open(root.join(file))?;
             file.write_all_at(&vec![value; length], offset)
         }
-        Step::Resize(file, size) => open(file)?.set_len(size),
-        Step::Allocate(file, length) => {
+        FileOperation::Resize(file, size) => open(file)?.set_len(size),
+        FileOperation::Allocate(file, length) => {
             let file = open(file)?;
             Ok(nix::fcntl::posix_fallocate(
                 &file,
@@ -166,18 +170,18 @@ fn play_on_ext4(root: &Path, step: Step) -> std::io::Result<()> {
                 length.cast_signed(),
             )?)
         }
-        Step::Rename(from, to) => fs::rename(root.join(from), root.join(to)),
-        Step::Unlink(file) => fs::remove_file(root.join(file)),
-        Step::MakeDirectory => fs::create_dir(root.join("e")),
-        Step::Fsync(path) => File::open(root.join(path))?.sync_all(),
-        Step::Fdatasync(file) => open(file)?.sync_data(),
-        Step::Syncfs => Ok(nix::unistd::syncfs(File::open(root)?)?),
-        Step::UnaskedCommit => {
+        FileOperation::Rename(from, to) => fs::rename(root.join(from), root.join(to)),
+        FileOperation::Unlink(file) => fs::remove_file(root.join(file)),
+        FileOperation::MakeDirectory => fs::create_dir(root.join("e")),
+        FileOperation::Fsync(path) => File::open(root.join(path))?.sync_all(),
+        FileOperation::Fdatasync(file) => open(file)?.sync_data(),
+        FileOperation::Syncfs => Ok(nix::unistd::syncfs(File::open(root)?)?),
+        FileOperation::UnaskedCommit => {
             let other = root.with_file_name("other");
             File::create(&other)?.sync_all()?;
             fs::remove_file(other)
         }
-        Step::UnaskedWriteback { file, waits } => {
+        FileOperation::UnaskedWriteback { file, waits } => {
             let wait = if waits { libc::SYNC_FILE_RANGE_WAIT_AFTER } else { 0 };
             // SAFETY: the arguments are plain numbers.
             let result = unsafe {
@@ -237,15 +241,20 @@ impl Drop for Ext4 {
 }
 
 /// Plays one sequence on both sides. Returns the steps and the two models.
-fn play(root: &Path, seed: u64) -> (Vec<Step>, [Tree; 2]) {
+fn play(root: &Path, seed: u64) -> (Vec<FileOperation>, [Tree; 2]) {
     let mut trees = [Promises::Ext4, Promises::Posix].map(|promises| Tree::new(promises, 1 << 30));
     fs::create_dir_all(root.join("d")).unwrap();
     for tree in &mut trees {
         tree.make_directory(ROOT, "d", 0o755).unwrap();
     }
-    let first =
-        |file, length| Step::Write { file, truncates: false, offset: None, length, value: 99 };
-    let mut steps = vec![first(FILES[0], 5000), first(FILES[1], 100), Step::Syncfs];
+    let first = |file, length| FileOperation::Write {
+        file,
+        truncates: false,
+        offset: None,
+        length,
+        value: 99,
+    };
+    let mut steps = vec![first(FILES[0], 5000), first(FILES[1], 100), FileOperation::Syncfs];
     let mut random = Random::new(seed, 1);
     steps.extend((1..=4 + random.below(11) as u8).map(|value| draw(&mut random, value)));
     steps.retain(|&step| {

@@ -6,7 +6,7 @@
 //! | offset | content |
 //! |---|---|
 //! | 0 | the numbers of [`Word`] |
-//! | `MESSAGE` | JSON: first the [`Job`], then the [`Outcome`] |
+//! | `MESSAGE` | JSON: first the [`Job`], then the [`GuestOutcome`] |
 //! | `ARCHIVE` | the run folder |
 
 use super::record::{Setup, Stop};
@@ -68,7 +68,7 @@ pub(super) struct Job {
 
 /// How the run in the machine has ended.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Outcome {
+pub(super) enum GuestOutcome {
     Finished {
         code: u8,
     },
@@ -85,7 +85,7 @@ pub(super) enum Outcome {
     Broken(Failure),
 }
 
-impl From<Failure> for Outcome {
+impl From<Failure> for GuestOutcome {
     fn from(Failure { exit, message, details, hints }: Failure) -> Self {
         Self::Failed { code: exit.code(), message, details, hints }
     }

@@ -1,6 +1,6 @@
 //! Starts QEMU, watches it, and ends it. The emulator dies with this process, however that ends.
 
-use super::channel::{self, Channel, Outcome, Word, memory_file};
+use super::channel::{self, Channel, GuestOutcome, Word, memory_file};
 use super::image::needs::on_path;
 use super::record::{Digests, digest};
 use super::screen::Screen;
@@ -89,7 +89,7 @@ impl Emulator {
         folder: &RunFolder,
         screen: &Screen<'_>,
         signals: &Signals,
-    ) -> Result<Outcome, Failure> {
+    ) -> Result<GuestOutcome, Failure> {
         let failed = |error| Failure::environment(format!("the emulator cannot run: {error}"));
         let mut console = Console::create(folder, Secrets::known()).map_err(failed)?;
         let mut errors = memory_file().map_err(failed)?;
@@ -103,7 +103,7 @@ impl Emulator {
                 Ok(outcome) => return Ok(outcome),
                 Err(error) => format!("has sent no outcome: {error}"),
             },
-            Ending::Interrupted => return Ok(Outcome::Abandoned),
+            Ending::Interrupted => return Ok(GuestOutcome::Abandoned),
             Ending::Broken(why) => why,
         };
         let mut said = String::new();
@@ -111,7 +111,7 @@ impl Emulator {
         let failure = Failure::environment(format!("the emulated machine {why}"))
             .details(console.last_lines.into_iter().chain(said.lines().map(str::to_owned)))
             .hint(format!("nothing was judged; the console is in {}", folder.console().display()));
-        Ok(Outcome::Broken(failure))
+        Ok(GuestOutcome::Broken(failure))
     }
 
     /// Starts QEMU, which opens the image, the channel and the serial port through inherited descriptors.

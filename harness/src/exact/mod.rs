@@ -32,7 +32,7 @@ pub(crate) use record::Options;
 pub(crate) use screen::Screen;
 
 use crate::engine::{RunResult, Signals};
-use channel::{Channel, Job, Outcome};
+use channel::{Channel, GuestOutcome, Job};
 use emulator::Emulator;
 use reader::output::report;
 use reader::output::terminal;
@@ -118,11 +118,11 @@ fn emulate(
     }
     record.outputs = comparison::digests(folder);
     record.exit = match outcome {
-        Outcome::Finished { code } | Outcome::Failed { code, .. } => Some(code),
+        GuestOutcome::Finished { code } | GuestOutcome::Failed { code, .. } => Some(code),
         _ => None,
     };
     record.is_complete = record.exit.is_some();
-    if let Outcome::Stopped(stop) = &outcome {
+    if let GuestOutcome::Stopped(stop) = &outcome {
         record.stop = Some(stop.clone());
     }
     if let Some(original) = &args.original {
@@ -152,21 +152,21 @@ fn adopt_verdict(folder: &RunFolder) -> Result<VerdictDocument, Failure> {
 /// Turns the outcome of the machine into the result of the run. A verdict that missing files may explain becomes an
 /// error.
 fn conclude(
-    outcome: Outcome,
+    outcome: GuestOutcome,
     verdict: VerdictDocument,
     record: &Record,
     folder: &RunFolder,
     screen: &Screen<'_>,
 ) -> Result<RunResult, Failure> {
     let exit = match outcome {
-        Outcome::Finished { code } => channel::exit(code),
-        Outcome::Stopped(_) => Exit::Unknown,
-        Outcome::Abandoned => Exit::Interrupted,
-        Outcome::Broken(failure) => {
+        GuestOutcome::Finished { code } => channel::exit(code),
+        GuestOutcome::Stopped(_) => Exit::Unknown,
+        GuestOutcome::Abandoned => Exit::Interrupted,
+        GuestOutcome::Broken(failure) => {
             missing::note(folder, record, &[])?;
             return Err(failure);
         }
-        Outcome::Failed { code, message, details, mut hints } => {
+        GuestOutcome::Failed { code, message, details, mut hints } => {
             hints.extend(missing::note(folder, record, &[&message, &details.join("\n")])?);
             let on_host =
                 |text: &String| text.replace(channel::RUN, &folder.root().to_string_lossy());

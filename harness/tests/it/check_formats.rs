@@ -9,7 +9,7 @@ use serde_json::json;
 use std::io::Write;
 
 /// An event: its process, type, function and value.
-type Step<'a> = (u64, &'a str, &'a str, &'a str);
+type EventFields<'a> = (u64, &'a str, &'a str, &'a str);
 
 /// Returns one history in every format, with the name of the format. The history writes 3, then writes 7, and then
 /// reads `output`.
@@ -22,7 +22,7 @@ fn forms(output: &str) -> [(&'static str, String); 6] {
         (2, "invoke", "read", "nil"),
         (2, "ok", "read", output),
     ];
-    let each = |line: &dyn Fn(&Step) -> String| -> String {
+    let each = |line: &dyn Fn(&EventFields) -> String| -> String {
         steps.iter().map(|step| line(step) + "\n").collect()
     };
     [

@@ -38,12 +38,12 @@ fn place_with(store: &str) -> Option<Place> {
 }
 
 /// A command of the page, with the output that the page shows.
-struct Step {
+struct ShownCommand {
     words: &'static str,
     shown: &'static str,
 }
 
-impl Step {
+impl ShownCommand {
     /// Returns the page's steps: a run without faults, the run that fails, shrinking, and the run after the fix.
     fn all() -> [Self; 4] {
         let blocks: [&str; 4] = code_blocks(PAGE, "console").try_into().unwrap();
@@ -83,7 +83,7 @@ fn the_page_shows_the_files_of_the_example() {
 #[test]
 fn the_bug_is_found_and_shrunk() {
     let Some(place) = place_with(STORE) else { return };
-    let [calm, failing, shrink, _] = Step::all();
+    let [calm, failing, shrink, _] = ShownCommand::all();
     // On a busy machine, a node could miss the store's timeout without any fault, and so show the bug.
     place.file("store.py", STORE.replace("timeout=0.2", "timeout=60"));
     calm.assert_passes(&place.valid(&calm.words.replace("--time 2s", "--min-time 300ms")));
@@ -117,6 +117,6 @@ fn the_bug_is_found_and_shrunk() {
 #[test]
 fn the_fixed_store_passes() {
     let Some(place) = place_with(&fixed_store()) else { return };
-    let [.., fixed] = Step::all();
+    let [.., fixed] = ShownCommand::all();
     fixed.assert_passes(&place.valid(&fixed.words.replace("--time 6s", "--min-time 3s")));
 }

@@ -32,7 +32,7 @@ pub(super) type TextId = u32;
 /// The outcomes of a step, as sorted pairs of a result and a state.
 pub(super) type OutcomeIds = Arc<[(TextId, TextId)]>;
 /// A state, and the number of an [`Input`].
-type Step = (TextId, u32);
+type StateAndInput = (TextId, u32);
 
 /// A function with its argument.
 #[derive(Debug)]
@@ -67,9 +67,9 @@ struct Tables {
     lingering: Vec<(u32, u32)>,
     /// The position that the search has probably reached.
     last_position: usize,
-    outcomes: HashMap<Step, OutcomeIds>,
+    outcomes: HashMap<StateAndInput, OutcomeIds>,
     /// The keys of `outcomes`, in the order in which they were asked.
-    asked: Vec<Step>,
+    asked: Vec<StateAndInput>,
     /// Whether some step may leave several states with the same result.
     is_ambiguous: bool,
     bytes: u64,
@@ -105,7 +105,7 @@ impl Tables {
     /// Returns a missing step, followed by those that the search will probably need in the same state.
     ///
     /// Those are the inputs near `position`, and those of operations that have stayed open for long.
-    fn batch(&mut self, state: TextId, input: u32, position: usize) -> Vec<Step> {
+    fn batch(&mut self, state: TextId, input: u32, position: usize) -> Vec<StateAndInput> {
         self.update_lingering(state, input, position);
         let end = self.sequence.len().min(position + NEIGHBOURS + 1);
         let neighbours = &self.sequence[position.saturating_sub(NEIGHBOURS)..end];
@@ -138,7 +138,7 @@ impl Tables {
 
     /// Writes `steps` as a JSON list, until the text reaches [`REQUEST_BYTES`]. Returns the text
     /// and the number of steps in it.
-    fn request(&self, steps: &[Step]) -> (String, usize) {
+    fn request(&self, steps: &[StateAndInput]) -> (String, usize) {
         let mut request = String::with_capacity(1024);
         let mut count = 0;
         while count < steps.len() && request.len() < REQUEST_BYTES {
@@ -152,7 +152,7 @@ impl Tables {
         (request + "]", count)
     }
 
-    fn describe(&self, (state, input): Step) -> String {
+    fn describe(&self, (state, input): StateAndInput) -> String {
         let state = &self.texts[state as usize];
         let input = &self.inputs[input as usize];
         format!("{} in the state {}", input.text, clipped(state))

@@ -13,7 +13,7 @@ use workloads::{
 };
 
 /// Returns the outcomes of a function with its argument in a state.
-type Step = fn(&Value, &str, &Value) -> Value;
+type Transition = fn(&Value, &str, &Value) -> Value;
 
 fn model(
     first_line: &Value,
@@ -93,7 +93,7 @@ fn writes_and_reads(key: &str, count: u64, last: u64) -> Vec<Value> {
 }
 
 /// Simulates four clients of an object. Some outcomes are unknown, and a few answers are wrong.
-fn random_history(seed: u64, initial: &Value, step: Step, functions: &[&str]) -> History {
+fn random_history(seed: u64, initial: &Value, step: Transition, functions: &[&str]) -> History {
     let mut random = Random::new(seed);
     let mut state = initial.clone();
     let mut events = Vec::new();
@@ -153,7 +153,7 @@ fn counterexample(whole: &History, result: &CheckResult) -> History {
 
 #[test]
 fn a_register_and_a_queue_agree_with_the_built_in_ones() {
-    let objects: [(_, _, Step, &[&str]); 2] = [
+    let objects: [(_, _, Transition, &[&str]); 2] = [
         ("register", Value::Null, register, &["read", "write", "cas"]),
         ("queue", json!([]), queue, &["enqueue", "dequeue"]),
     ];
@@ -436,7 +436,7 @@ fn a_history_without_a_change_or_an_observation_shows_nothing() {
 
 #[test]
 fn a_run_whose_state_may_never_have_changed_shows_nothing() {
-    let review = |step: Step, reads: Value, count: u64| {
+    let review = |step: Transition, reads: Value, count: u64| {
         let operations = json!({"count": [], "take": []});
         let model = model(&json!({"initial": 0, "operations": operations, "reads": reads}), step);
         let answers = [("take", Value::Null, Value::Null), ("count", Value::Null, json!(count))];
@@ -444,11 +444,11 @@ fn a_run_whose_state_may_never_have_changed_shows_nothing() {
         history.header.seed = Some("1".into());
         model.warnings(&history, &options()).err().unwrap_or_default()
     };
-    let never: Step = |state, f, _| match f {
+    let never: Transition = |state, f, _| match f {
         "take" => json!([[null, state]]),
         _ => json!([[state, state]]),
     };
-    let silently: Step = |state, f, _| match f {
+    let silently: Transition = |state, f, _| match f {
         "take" => json!([[null, 1], [null, state]]),
         _ => json!([[state, state]]),
     };

@@ -18,7 +18,7 @@
 //! that are counted, and no other call can undo the violation.
 
 use super::Contradiction;
-use super::timeline::{DrainTiming, NO_CALL, Operations, Step, StepKind, Timeline};
+use super::timeline::{DrainTiming, NO_CALL, Operations, QueueStep, StepKind, Timeline};
 use crate::{Budget, Halt};
 use std::collections::BTreeSet;
 
@@ -143,7 +143,7 @@ fn find_too_many_out(
     let mut latest_removed = (0, 0);
     for (now, (step, is_end)) in (0_u32..).zip(&timeline.events) {
         budget.spend(1)?;
-        let Step { kind, place, .. } = timeline.steps[*step as usize];
+        let QueueStep { kind, place, .. } = timeline.steps[*step as usize];
         if !is_end {
             missing.call_started(kind);
             continue;
@@ -254,7 +254,7 @@ fn find_never_empty(
 fn never_empty_proof(
     operations: &Operations,
     timeline: &Timeline,
-    empty: Step,
+    empty: QueueStep,
     budget: &mut Budget<'_>,
 ) -> Result<Vec<u32>, Halt> {
     let mut missing = MissingItems::new(operations);
@@ -291,10 +291,10 @@ fn proof(
     timeline: &Timeline,
     items: &BTreeSet<u32>,
     budget: &mut Budget<'_>,
-    is_chosen: &dyn Fn(&Step) -> bool,
+    is_chosen: &dyn Fn(&QueueStep) -> bool,
 ) -> Result<Vec<u32>, Halt> {
     budget.spend(timeline.steps.len() as u64)?;
-    let calls_where = |chosen: &dyn Fn(&Step) -> bool| -> BTreeSet<u32> {
+    let calls_where = |chosen: &dyn Fn(&QueueStep) -> bool| -> BTreeSet<u32> {
         let steps = timeline.steps.iter().filter(|step| step.place != NO_CALL && chosen(step));
         steps.map(|step| step.place).collect()
     };

@@ -9,7 +9,7 @@
 //! The instant of each drain is a guess, so a failure proves nothing.
 
 use super::different_items;
-use super::timeline::{DrainTiming, NO_CALL, NO_END, Operations, Step, StepKind, Timeline};
+use super::timeline::{DrainTiming, NO_CALL, NO_END, Operations, QueueStep, StepKind, Timeline};
 use crate::specs::queue::{Op, Queue, Ret};
 use crate::{Answer, Budget, Call, Finding, Halt};
 
@@ -26,7 +26,7 @@ pub(super) fn order(
     budget.spend(steps.len() as u64)?;
     steps.retain(|step| step.kind != StepKind::UnknownDrain);
     steps.sort_unstable_by_key(|step| step.start);
-    let is_drain = |step: &&Step| moments.contains_key(&step.place);
+    let is_drain = |step: &&QueueStep| moments.contains_key(&step.place);
     let drain_starts = Vec::from_iter(steps.iter().filter(is_drain).map(|step| step.start));
     assign_lost_items(&mut steps, operations.items, &drain_starts);
 
@@ -42,7 +42,7 @@ pub(super) fn order(
 
 /// Returns whether a step determines where its call goes in the order. A drain goes where it takes
 /// its last item, and an initial item has no call.
-fn stands_for_call(operations: &Operations, step: &Step) -> bool {
+fn stands_for_call(operations: &Operations, step: &QueueStep) -> bool {
     if step.place == NO_CALL {
         return false;
     }
@@ -55,7 +55,7 @@ fn stands_for_call(operations: &Operations, step: &Step) -> bool {
 /// Lets dequeues of unknown outcome take the items that a later drain did not find.
 ///
 /// Each such dequeue ends just before the first drain that follows both its start and the enqueue.
-fn assign_lost_items(steps: &mut [Step], items: usize, drain_starts: &[u32]) {
+fn assign_lost_items(steps: &mut [QueueStep], items: usize, drain_starts: &[u32]) {
     let lost = lost_items(steps, items);
     let unknown = steps.iter_mut().filter(|step| step.kind == StepKind::UnknownTake);
     for ((enqueued, item), step) in lost.into_iter().zip(unknown) {
@@ -67,7 +67,7 @@ fn assign_lost_items(steps: &mut [Step], items: usize, drain_starts: &[u32]) {
 }
 
 /// Returns the items that no step takes, as sorted pairs `(end of the enqueue, item)`.
-fn lost_items(steps: &[Step], items: usize) -> Vec<(u32, u32)> {
+fn lost_items(steps: &[QueueStep], items: usize) -> Vec<(u32, u32)> {
     let mut is_taken = vec![false; items];
     for step in steps {
         if let StepKind::Take(item) = step.kind {
@@ -82,7 +82,7 @@ fn lost_items(steps: &[Step], items: usize) -> Vec<(u32, u32)> {
     lost
 }
 
-fn plain_call(index: u64, step: &Step) -> Call<Queue<u64>> {
+fn plain_call(index: u64, step: &QueueStep) -> Call<Queue<u64>> {
     let (op, ret) = match step.kind {
         StepKind::Put(item) => (Op::Enqueue(item.into()), Ret::Done),
         StepKind::Take(item) => (Op::Dequeue, Ret::Item(Some(item.into()))),

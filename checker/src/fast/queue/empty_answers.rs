@@ -1,6 +1,6 @@
 //! Guesses when the queue was empty, for each dequeue that returned null.
 
-use super::timeline::{Step, StepKind, Timeline};
+use super::timeline::{QueueStep, StepKind, Timeline};
 use crate::{Budget, Halt};
 use std::ops::Range;
 
@@ -45,7 +45,7 @@ impl EmptyTimes {
     pub(super) fn guess_again(
         &mut self,
         redone: Range<u32>,
-        steps: &[Step],
+        steps: &[QueueStep],
         random_below: &mut dyn FnMut(u64) -> u64,
     ) {
         const MARGIN: u32 = 100;
@@ -53,7 +53,7 @@ impl EmptyTimes {
         let nearby = redone.start..redone.end + MARGIN;
         for (number, answer) in (0..).zip(&mut self.answers) {
             if nearby.contains(&answer.at) && random_below(100) < MOVED_PERCENT {
-                let Step { start, end, .. } = steps[answer.step as usize];
+                let QueueStep { start, end, .. } = steps[answer.step as usize];
                 let from = start.max(redone.start);
                 self.by_position[answer.at as usize].retain(|other| *other != number);
                 answer.at = from + random_below(u64::from(end - from)) as u32;
@@ -78,7 +78,7 @@ fn guess_empty_times(
     let mut answers = Vec::new();
     let mut last: Option<u32> = None;
     for (now, (step, is_end)) in (0_u32..).zip(&timeline.events) {
-        let Step { kind, start, .. } = timeline.steps[*step as usize];
+        let QueueStep { kind, start, .. } = timeline.steps[*step as usize];
         if kind != StepKind::Empty || !is_end {
             continue;
         }

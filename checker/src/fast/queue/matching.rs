@@ -27,7 +27,7 @@
 mod backtracking;
 mod linearize;
 
-use super::timeline::{NO_END, Operations, Step, StepKind, Timeline};
+use super::timeline::{NO_END, Operations, QueueStep, StepKind, Timeline};
 use crate::{Budget, Halt};
 
 /// The backtracking limit per call of the history.
@@ -114,7 +114,7 @@ impl Random {
 
 /// The state of the search for a legal order.
 struct MatchSearch<'a> {
-    steps: &'a [Step],
+    steps: &'a [QueueStep],
     is_used: Vec<bool>,
     /// For each enqueue or dequeue, its index in the list of its item (see [`ByItem`]).
     rank: Vec<u32>,

@@ -270,7 +270,7 @@ struct ItemTimes {
 
 /// A call, or one part of a drain: either taking one item or finding the queue empty.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Step {
+pub(super) struct QueueStep {
     pub(super) kind: StepKind,
     /// The index of the call.
     pub(super) place: u32,
@@ -292,7 +292,7 @@ pub(super) enum DrainTiming<'a> {
 /// All steps, and the order of their starts and ends.
 #[derive(Debug, Default)]
 pub(super) struct Timeline {
-    pub(super) steps: Vec<Step>,
+    pub(super) steps: Vec<QueueStep>,
     /// The step that starts or ends at each position. The flag is true for an end.
     pub(super) events: Vec<(u32, bool)>,
 }
@@ -320,13 +320,13 @@ struct TimedEvent {
 fn split_into_steps(
     operations: &Operations,
     drains: &DrainTiming<'_>,
-) -> (Vec<Step>, Vec<TimedEvent>) {
-    let mut steps: Vec<Step> = Vec::with_capacity(operations.list.len());
+) -> (Vec<QueueStep>, Vec<TimedEvent>) {
+    let mut steps: Vec<QueueStep> = Vec::with_capacity(operations.list.len());
     let mut events = Vec::new();
     // A step with a `moment` starts and ends at that moment. Any other step spans its operation.
     let mut add_step = |kind, operation: &Operation, moment: Option<u64>| {
         let step = steps.len() as u32;
-        steps.push(Step { kind, place: operation.place, start: 0, end: NO_END });
+        steps.push(QueueStep { kind, place: operation.place, start: 0, end: NO_END });
         let tie = if moment.is_some() { TieOrder::Instant } else { TieOrder::Start };
         let time = moment.unwrap_or(operation.start);
         events.push(TimedEvent { time, tie, step, is_end: false });
@@ -366,7 +366,7 @@ impl Timeline {
             let step = timeline.steps.len() as u32;
             let start = timeline.events.len() as u32;
             let OperationKind::One(kind) = operation.kind else { continue };
-            timeline.steps.push(Step { kind, place: NO_CALL, start, end: start + 1 });
+            timeline.steps.push(QueueStep { kind, place: NO_CALL, start, end: start + 1 });
             timeline.events.extend([(step, false), (step, true)]);
         }
         for TimedEvent { step, is_end, .. } in order {

@@ -10,13 +10,13 @@ use std::cell::RefCell;
 
 /// Applies a call to a state, both given by number, and returns the next state. If the last argument
 /// is true, the call must get its recorded answer, or the result is `None`.
-type Step<'a> = &'a dyn Fn(usize, usize, bool) -> Option<usize>;
+type Transition<'a> = &'a dyn Fn(usize, usize, bool) -> Option<usize>;
 
 /// A spec whose states are numbers, and whose operations are the indexes of calls.
 #[derive(Clone)]
 struct Numbered<'a> {
     state: usize,
-    step: Step<'a>,
+    step: Transition<'a>,
 }
 
 impl SequentialSpec for Numbered<'_> {
@@ -54,7 +54,7 @@ pub(super) fn stateright_says<S: Spec>(initial: &S, calls: &[Call<S>]) -> bool {
 }
 
 /// Runs the tester. It has no timestamps and only sees the order of the events.
-fn is_consistent(calls: &[Span], step: Step<'_>) -> bool {
+fn is_consistent(calls: &[Span], step: Transition<'_>) -> bool {
     let mut events: Vec<(u64, bool, usize)> = Vec::new();
     for (place, call) in calls.iter().enumerate() {
         events.push((call.start, false, place));

@@ -8,7 +8,7 @@ type Order = (u32, u32, u32);
 
 /// One transaction came before another, by `ww`, `wr`, `rw`, `process` or `realtime`.
 #[derive(Clone, Copy, Debug)]
-struct Step {
+struct StatedEdge {
     from: u32,
     to: u32,
     kind: &'static str,
@@ -31,7 +31,7 @@ pub(super) fn check(
     let mut supposed = vec![];
     let mut classes = vec![];
     let mut missed = vec![];
-    let mut steps: Vec<Step> = Vec::new();
+    let mut steps: Vec<StatedEdge> = Vec::new();
     for sentence in text.split(". ") {
         if let Some([reader, writer]) =
             fields("* should have seen *'s write, but did not", sentence)
@@ -68,7 +68,7 @@ fn read_step(
     sentence: &str,
     level: Level,
     supposed: &mut Vec<Order>,
-) -> Option<Step> {
+) -> Option<StatedEdge> {
     if let Some([earlier, key, later, rest]) = fields("If * took effect on * before *: *", sentence)
     {
         let step = fact(part, rest)?;
@@ -103,8 +103,9 @@ fn read_step(
 }
 
 /// Returns the step that a clause states, if the operations in the clause are in the counterexample.
-fn fact(part: &Counterexample<'_>, clause: &str) -> Option<Step> {
-    let step = |from, to, kind, order| Step { from: number(from), to: number(to), kind, order };
+fn fact(part: &Counterexample<'_>, clause: &str) -> Option<StatedEdge> {
+    let step =
+        |from, to, kind, order| StatedEdge { from: number(from), to: number(to), kind, order };
     let wrote = |txn, key, value| part.writer(number(key), number(value)) == Some(number(txn));
     if let Some([from, key, text, to, value]) =
         fields("* read * as *, so it must be ordered before *, which wrote *", clause)
@@ -154,7 +155,11 @@ fn counts(level: Level, kind: &str) -> bool {
 }
 
 /// Checks that steps form a cycle that a level forbids, and returns its class.
-fn check_cycle(part: &Counterexample<'_>, steps: &[Step], level: Level) -> Result<usize, String> {
+fn check_cycle(
+    part: &Counterexample<'_>,
+    steps: &[StatedEdge],
+    level: Level,
+) -> Result<usize, String> {
     let pairs = || steps.iter().zip(steps.iter().cycle().skip(1));
     if steps.is_empty() || pairs().any(|(a, b)| a.to != b.from) {
         return Err(format!("{steps:?} is no cycle"));

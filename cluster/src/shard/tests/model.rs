@@ -52,7 +52,7 @@ enum Sender {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-enum Step {
+enum ModelAction {
     Call(Sender),
     LoseReply(Sender),
     Delay(Sender),
@@ -191,7 +191,7 @@ impl Protocol {
 
 impl Model for Protocol {
     type State = Cluster;
-    type Action = Step;
+    type Action = ModelAction;
 
     fn init_states(&self) -> Vec<Cluster> {
         let clients = 0..self.transactions.len();
@@ -212,49 +212,56 @@ impl Model for Protocol {
         }]
     }
 
-    fn actions(&self, cluster: &Cluster, steps: &mut Vec<Step>) {
+    fn actions(&self, cluster: &Cluster, steps: &mut Vec<ModelAction>) {
         let clients = 0..self.transactions.len();
         let duties = self.duties(cluster).into_keys().map(Sender::Duty);
         let aborts = (0..cluster.aborts.len()).map(Sender::Abort);
         let may_fail = cluster.mishaps < self.mishaps;
         for sender in clients.clone().map(Sender::Client).chain(duties).chain(aborts) {
             if may_fail {
-                steps.extend([Step::LoseReply(sender.clone()), Step::Delay(sender.clone())]);
+                steps.extend([
+                    ModelAction::LoseReply(sender.clone()),
+                    ModelAction::Delay(sender.clone()),
+                ]);
             }
-            steps.push(Step::Call(sender));
+            steps.push(ModelAction::Call(sender));
         }
-        steps.extend((0..cluster.late.len()).map(Step::Arrive));
+        steps.extend((0..cluster.late.len()).map(ModelAction::Arrive));
         for client in clients {
-            steps.extend([Step::LearnMap(client), Step::GiveUp(client)]);
-            steps.extend(may_fail.then_some(Step::Retry(client)));
+            steps.extend([ModelAction::LearnMap(client), ModelAction::GiveUp(client)]);
+            steps.extend(may_fail.then_some(ModelAction::Retry(client)));
         }
     }
 
-    fn next_state(&self, before: &Cluster, step: Step) -> Option<Cluster> {
+    fn next_state(&self, before: &Cluster, step: ModelAction) -> Option<Cluster> {
         let mut cluster = before.clone();
-        cluster.mishaps +=
-            u8::from(matches!(step, Step::LoseReply(_) | Step::Delay(_) | Step::Retry(_)));
+        cluster.mishaps += u8::from(matches!(
+            step,
+            ModelAction::LoseReply(_) | ModelAction::Delay(_) | ModelAction::Retry(_)
+        ));
         match step {
-            Step::Call(sender) => self.call(&mut cluster, &sender)?,
-            Step::LoseReply(sender) => {
+            ModelAction::Call(sender) => self.call(&mut cluster, &sender)?,
+            ModelAction::LoseReply(sender) => {
                 let call = self.send(&mut cluster, &sender)?;
                 self.execute(&mut cluster, &call)?;
             }
-            Step::Delay(sender) => {
+            ModelAction::Delay(sender) => {
                 let call = self.send(&mut cluster, &sender)?;
                 cluster.late.push(call);
             }
-            Step::Arrive(place) => {
+            ModelAction::Arrive(place) => {
                 let call = cluster.late.remove(place);
                 self.execute(&mut cluster, &call)?;
             }
-            Step::LearnMap(client) => cluster.attempts[client].as_mut()?.1 = cluster.map.min(1),
-            Step::GiveUp(client) => {
+            ModelAction::LearnMap(client) => {
+                cluster.attempts[client].as_mut()?.1 = cluster.map.min(1)
+            }
+            ModelAction::GiveUp(client) => {
                 let (coordinator, ..) =
                     cluster.attempts[client].take().filter(|attempt| !attempt.2)?;
                 cluster.aborts.extend(coordinator.aborts());
             }
-            Step::Retry(client) => {
+            ModelAction::Retry(client) => {
                 cluster.attempts[client] =
                     Some((self.coordinator(client, cluster.mishaps), 0, false));
             }

@@ -90,7 +90,7 @@ pub(crate) struct World {
 
 /// A step of the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum ModelAction {
     Campaign(NodeId),
     Propose(NodeId),
     Read(NodeId),
@@ -284,7 +284,7 @@ impl World {
 
 impl Model for ClusterModel {
     type State = World;
-    type Action = Step;
+    type Action = ModelAction;
 
     fn init_states(&self) -> Vec<World> {
         let machine = |id| {
@@ -307,71 +307,71 @@ impl Model for ClusterModel {
         }]
     }
 
-    fn actions(&self, state: &World, actions: &mut Vec<Step>) {
+    fn actions(&self, state: &World, actions: &mut Vec<ModelAction>) {
         for (id, machine) in (1..).zip(&state.machines) {
             let core = machine.core();
             let leads = core.role() == Role::Leader;
             if !leads && core.term() < self.terms {
-                actions.push(Step::Campaign(id));
+                actions.push(ModelAction::Campaign(id));
             }
             if leads && state.commands > 0 {
-                actions.push(Step::Propose(id));
+                actions.push(ModelAction::Propose(id));
             }
             if leads && state.reads > 0 {
-                actions.push(Step::Read(id));
+                actions.push(ModelAction::Read(id));
             }
             if !machine.pending.is_empty() {
-                actions.push(Step::Sync(id));
+                actions.push(ModelAction::Sync(id));
             }
             if state.crashes > 0 && id == self.crasher {
-                actions.push(Step::Crash(id));
+                actions.push(ModelAction::Crash(id));
             }
         }
         if self.loss {
-            actions.extend(state.network.iter().cloned().map(Step::Lose));
+            actions.extend(state.network.iter().cloned().map(ModelAction::Lose));
         }
-        actions.extend(state.network.iter().cloned().map(Step::Deliver));
+        actions.extend(state.network.iter().cloned().map(ModelAction::Deliver));
     }
 
-    fn next_state(&self, last: &World, step: Step) -> Option<World> {
+    fn next_state(&self, last: &World, step: ModelAction) -> Option<World> {
         // Do not explore beyond a violation.
         if last.broken.is_some() {
             return None;
         }
         let mut state = last.clone();
         match step {
-            Step::Campaign(id) => {
+            ModelAction::Campaign(id) => {
                 state.campaign(id);
                 state.finish(self, id);
             }
-            Step::Propose(id) => {
+            ModelAction::Propose(id) => {
                 state.commands -= 1;
                 state.clients.write_begins();
                 let proposal = Proposal { tag: 1, command: b"x"[..].into() };
                 state.event(id, Event::Propose(vec![proposal]));
                 state.finish(self, id);
             }
-            Step::Read(id) => {
+            ModelAction::Read(id) => {
                 state.reads -= 1;
                 let tag = 2 + state.reads;
                 state.clients.read_begins(tag);
                 state.event(id, Event::Read(vec![tag]));
                 state.finish(self, id);
             }
-            Step::Deliver(message) => {
+            ModelAction::Deliver(message) => {
                 state.network.remove(&message);
                 let id = message.to;
                 state.event(id, Event::Receive(message));
                 state.finish(self, id);
             }
-            Step::Lose(message) => {
+            ModelAction::Lose(message) => {
                 state.network.remove(&message);
             }
-            Step::Sync(id) => {
+            ModelAction::Sync(id) => {
                 state.sync(self, id);
                 state.finish(self, id);
             }
-            Step::Crash(id) => {
+            ModelAction::Crash(id) => {
                 state.crashes -= 1;
                 state.machine(id).crash(0);
                 let effects = state.machine(id).start();

@@ -95,7 +95,9 @@ impl Fault for Message {
             } else if messages.reads_raft() {
                 messages.hold_votes(entry.id, links);
             } else {
-                return Err(EnvironmentError("`hold` needs `raft` in the system's file".to_owned()));
+                return Err(EnvironmentError(
+                    "`hold` needs `raft` in the system's file".to_owned(),
+                ));
             }
             Ok(Value::Null)
         })

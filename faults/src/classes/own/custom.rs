@@ -20,7 +20,7 @@ const REPEAT_PAUSE: Duration = Duration::from_millis(100);
 
 /// What the commands have shown of one node.
 #[derive(Serialize, Deserialize)]
-struct Outcome {
+struct NodeReport {
     node: NodeId,
     /// The last line that `inject` printed. `None` if it failed.
     injected: Option<String>,
@@ -41,12 +41,12 @@ impl Player<'_> {
         Err(EnvironmentError(prove(&outcomes).reason))
     }
 
-    async fn run_injections(&self) -> Vec<Outcome> {
-        let calls = self.context.nodes.iter().map(|&node| -> BoxFuture<'_, Outcome> {
+    async fn run_injections(&self) -> Vec<NodeReport> {
+        let calls = self.context.nodes.iter().map(|&node| -> BoxFuture<'_, NodeReport> {
             Box::pin(async move {
                 let result = self.run(CommandStep::Inject, node, "").await;
                 let failure = result.as_ref().err().map(ToString::to_string);
-                Outcome { node, injected: result.ok(), evidence: None, failure }
+                NodeReport { node, injected: result.ok(), evidence: None, failure }
             })
         });
         let mut outcomes = run_all(calls.collect()).await;
@@ -80,7 +80,7 @@ impl Player<'_> {
             }
             self.seed = self.seed.wrapping_add(1);
             for (outcome, next) in outcomes.iter_mut().zip(self.run_injections().await) {
-                *outcome = Outcome { evidence: outcome.evidence.take(), ..next };
+                *outcome = NodeReport { evidence: outcome.evidence.take(), ..next };
             }
             *seen = json!(outcomes);
         }
@@ -103,7 +103,7 @@ impl Player<'_> {
 
     /// Runs the command `evidence` for all injected nodes at once, and records each output or failure. If the fault
     /// must end early, the commands get [`EVIDENCE_GRACE`] more.
-    async fn await_evidence(&self, outcomes: &mut [Outcome]) {
+    async fn await_evidence(&self, outcomes: &mut [NodeReport]) {
         let calls = outcomes.iter_mut().map(|outcome| -> BoxFuture<'_, ()> {
             Box::pin(async move {
                 let Some(injected) = &outcome.injected else { return };
@@ -127,7 +127,7 @@ impl Player<'_> {
         run_all(calls.collect()).await;
     }
 
-    async fn run_heals(&self, outcomes: &[Outcome]) -> Result<(), EnvironmentError> {
+    async fn run_heals(&self, outcomes: &[NodeReport]) -> Result<(), EnvironmentError> {
         let calls = self.context.nodes.iter().map(|&node| {
             let outcome = outcomes.iter().find(|outcome| outcome.node == node);
             let injected = outcome.and_then(|outcome| outcome.injected.as_deref());
@@ -152,12 +152,12 @@ impl Player<'_> {
     }
 }
 
-fn outcomes(seen: &Value) -> Vec<Outcome> {
+fn outcomes(seen: &Value) -> Vec<NodeReport> {
     Vec::deserialize(seen).unwrap_or_default()
 }
 
-fn prove(outcomes: &[Outcome]) -> Evidence {
-    let shown = |outcome: &Outcome| {
+fn prove(outcomes: &[NodeReport]) -> Evidence {
+    let shown = |outcome: &NodeReport| {
         Some(statement(outcome.node, "gave evidence", outcome.evidence.as_ref()?))
     };
     let shown: Vec<String> = outcomes.iter().filter_map(shown).collect();

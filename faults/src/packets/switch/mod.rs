@@ -8,7 +8,7 @@ use super::connections::Connections;
 use super::detours::Detours;
 use super::disturbance::{Disturbances, Interception};
 use super::frame::{self, FIN, Packet, RST};
-use super::lane::{Lane, Parcel};
+use super::lane::{Lane, PacketInFlight};
 use super::parts::trunk::Label;
 use super::table::{Port, Table};
 use super::traffic::Monitor;
@@ -191,7 +191,7 @@ impl<P: Ports> Switch<P> {
         }
         self.deliver_due(now);
         self.lanes.retain(|_, lane| lane.rule != LinkRule::default());
-        while let Some(Parcel { link, packet, frame, .. }) = self.disturbances.pop(now) {
+        while let Some(PacketInFlight { link, packet, frame, .. }) = self.disturbances.pop(now) {
             self.admit(link, &packet, &frame, now);
         }
     }
@@ -205,7 +205,7 @@ impl<P: Ports> Switch<P> {
                 due.push((parcel, is_slow));
             }
         }
-        for (Parcel { link, packet, frame, held, .. }, is_slow) in due {
+        for (PacketInFlight { link, packet, frame, held, .. }, is_slow) in due {
             self.counters(link).slowed += u64::from(is_slow && packet.payload_bytes > 0);
             self.deliver(link, &packet, &frame, held.map_or(Fate::Delivered, Fate::Released));
         }
@@ -252,7 +252,13 @@ impl<P: Ports> Switch<P> {
         let is_delayed = Cell::new(false);
         let parcel = || {
             is_delayed.set(true);
-            Parcel { link, packet: *packet, connection: None, frame: frame.to_vec(), held: None }
+            PacketInFlight {
+                link,
+                packet: *packet,
+                connection: None,
+                frame: frame.to_vec(),
+                held: None,
+            }
         };
         match self.disturbances.intercept(link, packet, parcel) {
             Some(Interception::Held) => return self.monitor.hold(link),
@@ -304,7 +310,8 @@ impl<P: Ports> Switch<P> {
             self.monitor.hold(link);
         }
         let held = lane.is_held.then_some(now);
-        let parcel = Parcel { link, packet: *packet, connection, frame: frame.to_vec(), held };
+        let parcel =
+            PacketInFlight { link, packet: *packet, connection, frame: frame.to_vec(), held };
         if !lane.push(parcel, now) {
             self.overflow(link, frame);
         }

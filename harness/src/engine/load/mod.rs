@@ -38,18 +38,22 @@ pub(super) const CONVERGENCE_TIME: Duration = Duration::from_secs(10);
 /// The least time for the system to recover before a check, if no client can see that it has.
 const LEAST_REST: Duration = Duration::from_secs(3);
 
-type Step<'a, T = ()> = Pin<Box<dyn Future<Output = Result<T, Failure>> + 'a>>;
+type PhaseFuture<'a, T = ()> = Pin<Box<dyn Future<Output = Result<T, Failure>> + 'a>>;
 pub(super) type SharedGenerator = Arc<Mutex<Box<dyn Generator>>>;
 
 /// What works on the system during a run. The methods are in the order of the phases.
 pub(super) trait Load {
     /// Waits until a system from a file serves this load.
-    fn open<'a>(&self, _run: &'a RunContext<'_>, _limit: Duration) -> Step<'a> {
+    fn open<'a>(&self, _run: &'a RunContext<'_>, _limit: Duration) -> PhaseFuture<'a> {
         Box::pin(async { Ok(()) })
     }
 
     /// Finds the user's programs that do the work.
-    fn programs<'a>(&self, _run: &'a RunContext<'_>, _limit: Duration) -> Step<'a, Vec<Program>> {
+    fn programs<'a>(
+        &self,
+        _run: &'a RunContext<'_>,
+        _limit: Duration,
+    ) -> PhaseFuture<'a, Vec<Program>> {
         Box::pin(async { Ok(Vec::new()) })
     }
 
@@ -65,15 +69,15 @@ pub(super) trait Load {
     fn progress(&self, run: &RunContext<'_>, elapsed: Duration) -> Event;
 
     /// Waits until the system is seen to serve again. Returns how long checks must wait because that cannot be seen.
-    fn settle<'a>(&'a self, run: &'a RunContext<'_>) -> Step<'a, Duration>;
+    fn settle<'a>(&'a self, run: &'a RunContext<'_>) -> PhaseFuture<'a, Duration>;
 
     /// Reads every key through every node.
-    fn final_reads<'a>(&'a self, _run: &'a RunContext<'_>) -> Step<'a> {
+    fn final_reads<'a>(&'a self, _run: &'a RunContext<'_>) -> PhaseFuture<'a> {
         Box::pin(async { Ok(()) })
     }
 
     /// Makes a short form of the recovery and the final reads, in a run that ends early.
-    fn ask_before_stop<'a>(&'a self, _run: &'a RunContext<'_>) -> Step<'a> {
+    fn ask_before_stop<'a>(&'a self, _run: &'a RunContext<'_>) -> PhaseFuture<'a> {
         Box::pin(async { Ok(()) })
     }
 
@@ -89,7 +93,11 @@ pub(super) fn choose(plan: &Plan) -> Box<dyn Load> {
 struct ProgramLoad;
 
 impl Load for ProgramLoad {
-    fn programs<'a>(&self, run: &'a RunContext<'_>, limit: Duration) -> Step<'a, Vec<Program>> {
+    fn programs<'a>(
+        &self,
+        run: &'a RunContext<'_>,
+        limit: Duration,
+    ) -> PhaseFuture<'a, Vec<Program>> {
         Box::pin(promises::workload(run, limit))
     }
 
@@ -104,7 +112,7 @@ impl Load for ProgramLoad {
         Event::Busy { word: "Working", with, elapsed }
     }
 
-    fn settle<'a>(&'a self, run: &'a RunContext<'_>) -> Step<'a, Duration> {
+    fn settle<'a>(&'a self, run: &'a RunContext<'_>) -> PhaseFuture<'a, Duration> {
         let rest = LEAST_REST.max(run.plan.pacing.failover.unwrap_or_default() * 2);
         Box::pin(async move { Ok(if run.plan.faults.is_empty() { Duration::ZERO } else { rest }) })
     }
@@ -126,7 +134,7 @@ struct ClientLoad {
 }
 
 impl Load for ClientLoad {
-    fn open<'a>(&self, run: &'a RunContext<'_>, limit: Duration) -> Step<'a> {
+    fn open<'a>(&self, run: &'a RunContext<'_>, limit: Duration) -> PhaseFuture<'a> {
         Box::pin(first_operations(run, limit))
     }
 
@@ -188,7 +196,7 @@ impl Load for ClientLoad {
     }
 
     /// Waits until every live node serves, retries the functions that still fail, and gives the nodes time to agree.
-    fn settle<'a>(&'a self, run: &'a RunContext<'_>) -> Step<'a, Duration> {
+    fn settle<'a>(&'a self, run: &'a RunContext<'_>) -> PhaseFuture<'a, Duration> {
         Box::pin(async move {
             let live = run.deployment.serving(run.deployment.live());
             let limit = settle_limit(run);
@@ -232,7 +240,7 @@ impl Load for ClientLoad {
         })
     }
 
-    fn final_reads<'a>(&'a self, run: &'a RunContext<'_>) -> Step<'a> {
+    fn final_reads<'a>(&'a self, run: &'a RunContext<'_>) -> PhaseFuture<'a> {
         Box::pin(async move {
             let Some(generator) = self.generator.get() else { return Ok(()) };
             let mut reads = generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads();
@@ -292,7 +300,7 @@ impl Load for ClientLoad {
         })
     }
 
-    fn ask_before_stop<'a>(&'a self, run: &'a RunContext<'_>) -> Step<'a> {
+    fn ask_before_stop<'a>(&'a self, run: &'a RunContext<'_>) -> PhaseFuture<'a> {
         Box::pin(async move {
             let hooks = &run.nemesis_hooks;
             let inquirer = hooks.inquirer().filter(|_| !hooks.has_unhealed());

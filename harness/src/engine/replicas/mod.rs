@@ -46,7 +46,7 @@ const STEP_PART: u64 = 20;
 /// The maximum number of differing keys to record.
 const KEYS: usize = 10;
 
-type Answer = Result<Option<ReplicaState>, String>;
+type DigestAnswer = Result<Option<ReplicaState>, String>;
 
 /// Compares the replicas continuously, until the tasks are dropped.
 pub(super) fn compare(
@@ -78,7 +78,7 @@ struct Comparer {
     journal: Arc<Journal>,
     step: u64,
     /// The answers for the latest indexes.
-    recent: Mutex<BTreeMap<u64, BTreeMap<NodeId, Answer>>>,
+    recent: Mutex<BTreeMap<u64, BTreeMap<NodeId, DigestAnswer>>>,
 }
 
 impl Comparer {
@@ -127,7 +127,7 @@ impl Comparer {
 }
 
 /// Compares the answers at one index and returns the resulting observations. Ignores nodes that did not answer.
-fn compared(answers: &BTreeMap<NodeId, Answer>) -> Vec<Observed> {
+fn compared(answers: &BTreeMap<NodeId, DigestAnswer>) -> Vec<Observed> {
     let Some((_, first)) = states(answers).next() else { return Vec::new() };
     let index = first.index;
     let nodes = states(answers).count();
@@ -174,7 +174,7 @@ pub(super) async fn observe(
 }
 
 /// Returns an observation for each node that has answered with an index below `target`.
-fn nodes_behind(answers: &BTreeMap<NodeId, Answer>, target: u64) -> Vec<Observed> {
+fn nodes_behind(answers: &BTreeMap<NodeId, DigestAnswer>, target: u64) -> Vec<Observed> {
     states(answers)
         .filter(|(_, state)| state.index < target)
         .map(|(node, state)| Observed::Behind { node, index: state.index, target })
@@ -192,7 +192,7 @@ pub(super) async fn await_rejoin(recorder: &Recorder, limit: Duration) {
 }
 
 /// Asks all nodes for their current states.
-async fn ask(nodes: &Arc<dyn Nodes>, ids: &[NodeId]) -> BTreeMap<NodeId, Answer> {
+async fn ask(nodes: &Arc<dyn Nodes>, ids: &[NodeId]) -> BTreeMap<NodeId, DigestAnswer> {
     let mut tasks = JoinSet::new();
     for id in ids {
         let nodes = Arc::clone(nodes);
@@ -209,7 +209,7 @@ async fn ask(nodes: &Arc<dyn Nodes>, ids: &[NodeId]) -> BTreeMap<NodeId, Answer>
     }
     // A probe that panics (a harness bug) leaves this default error as the node's answer.
     let unasked = |id: &NodeId| (*id, Err("the probe failed".to_owned()));
-    let mut answers: BTreeMap<NodeId, Answer> = ids.iter().map(unasked).collect();
+    let mut answers: BTreeMap<NodeId, DigestAnswer> = ids.iter().map(unasked).collect();
     while let Some(answered) = tasks.join_next().await {
         answers.extend(answered);
     }
@@ -217,17 +217,19 @@ async fn ask(nodes: &Arc<dyn Nodes>, ids: &[NodeId]) -> BTreeMap<NodeId, Answer>
 }
 
 /// Returns whether all nodes answered, and all states belong to the same index.
-fn are_comparable(answers: &BTreeMap<NodeId, Answer>) -> bool {
+fn are_comparable(answers: &BTreeMap<NodeId, DigestAnswer>) -> bool {
     let indexes: BTreeSet<u64> = states(answers).map(|(_, state)| state.index).collect();
     answers.values().all(|answer| matches!(answer, Ok(Some(_)))) && indexes.len() <= 1
 }
 
-fn states(answers: &BTreeMap<NodeId, Answer>) -> impl Iterator<Item = (NodeId, &ReplicaState)> {
+fn states(
+    answers: &BTreeMap<NodeId, DigestAnswer>,
+) -> impl Iterator<Item = (NodeId, &ReplicaState)> {
     answers.iter().filter_map(|(id, answer)| Some((*id, answer.as_ref().ok()?.as_ref()?)))
 }
 
 /// Returns an observation for each node, with the digests that all nodes gave and the values that differ.
-fn observations(answers: BTreeMap<NodeId, Answer>) -> Vec<Observed> {
+fn observations(answers: BTreeMap<NodeId, DigestAnswer>) -> Vec<Observed> {
     if states(&answers).next().is_none() {
         // No node answered. The system may not provide digests at all, so this is only a warning.
         let errors = answers
@@ -239,7 +241,7 @@ fn observations(answers: BTreeMap<NodeId, Answer>) -> Vec<Observed> {
     let keys = differing_keys(&answers);
     // A node may be unable to digest a part, such as a history that it has compacted.
     let parts = Vec::from_iter(states(&answers).map(|(_, state)| state.digests.clone()));
-    let observation = |(node, answer): (NodeId, Answer)| match answer {
+    let observation = |(node, answer): (NodeId, DigestAnswer)| match answer {
         Ok(None) => Observed::ReplicaUnknown { node, text: "it gave no digest".to_owned() },
         Err(text) => Observed::ReplicaUnknown { node, text },
         Ok(Some(ReplicaState { index, mut digests, content })) => {
@@ -255,7 +257,7 @@ fn observations(answers: BTreeMap<NodeId, Answer>) -> Vec<Observed> {
 }
 
 /// Returns the first keys whose values differ between nodes at the same index, for each index.
-fn differing_keys(answers: &BTreeMap<NodeId, Answer>) -> BTreeMap<u64, Vec<String>> {
+fn differing_keys(answers: &BTreeMap<NodeId, DigestAnswer>) -> BTreeMap<u64, Vec<String>> {
     let mut contents: BTreeMap<u64, Vec<&BTreeMap<String, String>>> = BTreeMap::new();
     for (_, state) in states(answers) {
         contents.entry(state.index).or_default().extend(&state.content);
@@ -309,7 +311,7 @@ mod tests {
             Box::pin(async { Ok(NodeStatus::running()) })
         }
 
-        fn state<'a>(&'a mut self, _: Duration) -> BoxFuture<'a, Answer> {
+        fn state<'a>(&'a mut self, _: Duration) -> BoxFuture<'a, DigestAnswer> {
             if self.1 == "none" {
                 return Box::pin(async { Ok(None) });
             }
@@ -373,7 +375,8 @@ mod tests {
             Ok(Some(ReplicaState { index: 7, digests, content: None }))
         };
         let late = || Err("no answer in 1.5 s".to_owned());
-        let judged = |answers: [Answer; 3]| compared(&(1..).map(NodeId).zip(answers).collect());
+        let judged =
+            |answers: [DigestAnswer; 3]| compared(&(1..).map(NodeId).zip(answers).collect());
         let equal = judged([state("1"), late(), state("1")]);
         assert_eq!(equal, [Observed::EqualReplicas { index: 7, nodes: 2 }]);
         assert_eq!(judged([state("1"), late(), late()]), []);

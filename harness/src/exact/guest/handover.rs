@@ -5,7 +5,7 @@
 
 use super::core_file;
 use crate::exact::archive;
-use crate::exact::channel::{self, Channel, Outcome};
+use crate::exact::channel::{self, Channel, GuestOutcome};
 use crate::exact::record::{Core, Stop};
 use history::NodeId;
 use nix::sys::signal::{Signal, kill};
@@ -24,12 +24,12 @@ const DATA_LIMIT: Duration = Duration::from_secs(10);
 /// Stops all other processes, and sends the run folder and the outcome to the host. If the run has not ended, the
 /// folder is sent without the nodes' data and rings. After `--stop-at`, their data and core files are appended
 /// separately.
-pub(super) fn execute(channel: &Channel, mut outcome: Outcome, nodes: u16) -> io::Result<()> {
+pub(super) fn execute(channel: &Channel, mut outcome: GuestOutcome, nodes: u16) -> io::Result<()> {
     // Process -1 stands for all other processes. The call fails if none is left.
     let _ = kill(Pid::from_raw(-1), Signal::SIGSTOP);
     let folder = RunFolder::at(Path::new(channel::RUN));
     let nodes = Vec::from_iter((1..=nodes).map(NodeId));
-    let has_ended = matches!(outcome, Outcome::Finished { .. } | Outcome::Failed { .. });
+    let has_ended = matches!(outcome, GuestOutcome::Finished { .. } | GuestOutcome::Failed { .. });
     let is_skipped = |path: &Path| {
         !has_ended
             && nodes
@@ -39,7 +39,7 @@ pub(super) fn execute(channel: &Channel, mut outcome: Outcome, nodes: u16) -> io
     channel.write_archive(|out| {
         let mut archive = tar::Builder::new(out);
         archive::append_tree(&mut archive, folder.root(), Path::new(""), &is_skipped)?;
-        if let Outcome::Stopped(stop) = &mut outcome {
+        if let GuestOutcome::Stopped(stop) = &mut outcome {
             append_nodes(&mut archive, &folder, &nodes, stop)?;
         }
         archive.finish()

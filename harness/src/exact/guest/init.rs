@@ -5,7 +5,7 @@
 //! timer for that time would: the kernel keeps its timers in order.
 
 use super::{handover, wall_clock_ns};
-use crate::exact::channel::{self, Channel, Job, Outcome, Word};
+use crate::exact::channel::{self, Channel, GuestOutcome, Job, Word};
 use crate::exact::record::Stop;
 use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
@@ -115,7 +115,7 @@ fn draw(random: &mut ChaCha8Rng, range: Range<u64>) -> u64 {
 
 /// Ticks until the run has ended, or must be stopped. Each tick reaps ended processes, gives a random thread a random
 /// priority, and publishes the clock. `run` is the process of the run.
-fn tick(channel: &Channel, run: Pid, mut random: ChaCha8Rng) -> io::Result<Outcome> {
+fn tick(channel: &Channel, run: Pid, mut random: ChaCha8Rng) -> io::Result<GuestOutcome> {
     let start = wall_clock_ns();
     let first_pid = run.as_raw() as u64;
     let mut last_pid = first_pid;
@@ -151,11 +151,11 @@ fn tick(channel: &Channel, run: Pid, mut random: ChaCha8Rng) -> io::Result<Outco
         channel.set(Word::Clock, now - start);
         let origin = channel.get(Word::Origin);
         if channel.get(Word::Abandon) != 0 {
-            return Ok(Outcome::Abandoned);
+            return Ok(GuestOutcome::Abandoned);
         } else if now + pause + WAKE_NANOS >= origin + channel.get(Word::Stop) {
             // The next tick might come after the time of the stop.
             let time_ns = now.saturating_sub(origin);
-            return Ok(Outcome::Stopped(Stop { time_ns, ..Stop::default() }));
+            return Ok(GuestOutcome::Stopped(Stop { time_ns, ..Stop::default() }));
         }
         std::thread::sleep(Duration::from_nanos(pause));
     }

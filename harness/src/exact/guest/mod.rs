@@ -8,7 +8,7 @@ mod core_file;
 mod handover;
 mod init;
 
-use super::channel::{self, Channel, Job, Outcome, Word};
+use super::channel::{self, Channel, GuestOutcome, Job, Word};
 use super::screen::console_line;
 use crate::engine::{self, Signals};
 use reader::output::terminal;
@@ -39,7 +39,7 @@ fn run() -> std::io::Result<()> {
     let note = LimitNote::of_run(Limit::Emulated, "the run took place in an emulated machine");
     note.append_to(&RunFolder::at(Path::new(channel::RUN)).limits())?;
     let outcome = match execute_job(channel.receive()?, &channel) {
-        Ok(exit) => Outcome::Finished { code: exit.code() },
+        Ok(exit) => GuestOutcome::Finished { code: exit.code() },
         Err(failure) => failure.into(),
     };
     channel.send(&outcome)

@@ -2,7 +2,7 @@
 
 use super::baseline::{Baseline, Evidence};
 use super::counts::RunCounts;
-use super::summary::Answer;
+use super::summary::RetestResult;
 use crate::batch::{RunCommand, TrialLog};
 use reader::verdicts::VerdictDocument;
 use reader::verdicts::failures::{DistinctFailure, Reach, failures};
@@ -19,7 +19,7 @@ pub(super) struct Replays<'a> {
     command: RunCommand,
     pub(super) plan: Plan,
     /// The followed failure comes first.
-    pub(super) answers: Vec<Answer>,
+    pub(super) answers: Vec<RetestResult>,
     /// Whether runs end at their first failure.
     fails_fast: bool,
     pub(super) running: usize,
@@ -35,7 +35,7 @@ impl<'a> Replays<'a> {
         is_quiet: bool,
     ) -> Result<Self, Failure> {
         let (command, plan) = baseline.replay(is_quiet)?;
-        let answer = |baseline: &Baseline| Answer {
+        let answer = |baseline: &Baseline| RetestResult {
             sought: baseline.sought.clone(),
             is_new: false,
             counts: RunCounts { count, ..baseline.counts },
@@ -125,7 +125,11 @@ impl<'a> Replays<'a> {
             let seen = std::slice::from_ref(&failure);
             if self.answers.iter().all(|answer| answer.sought.failure.among(seen).is_none()) {
                 let sought = SoughtFailure::new(failure, Vec::new());
-                self.answers.push(Answer { sought, is_new: true, counts: RunCounts::default() });
+                self.answers.push(RetestResult {
+                    sought,
+                    is_new: true,
+                    counts: RunCounts::default(),
+                });
             }
         }
     }

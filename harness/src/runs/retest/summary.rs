@@ -11,14 +11,14 @@ use serde_json::json;
 use std::path::Path;
 
 /// What the new runs say about one failure.
-pub(super) struct Answer {
+pub(super) struct RetestResult {
     pub(super) sought: SoughtFailure,
     /// Whether the original run lacks this failure.
     pub(super) is_new: bool,
     pub(super) counts: RunCounts,
 }
 
-impl Answer {
+impl RetestResult {
     /// Returns the word for the terminal, and the code for JSON.
     fn status(&self) -> (&'static str, &'static str) {
         match self.counts.exit() {
@@ -56,8 +56,8 @@ impl Answer {
 /// The answers of the shrunk schedule and of the whole plan. Each list is empty, or begins with the followed failure.
 #[derive(Default)]
 pub(super) struct Answers {
-    pub(super) shrunk: Vec<Answer>,
-    pub(super) whole: Vec<Answer>,
+    pub(super) shrunk: Vec<RetestResult>,
+    pub(super) whole: Vec<RetestResult>,
     /// How much of the whole plan was played.
     pub(super) whole_text: String,
     /// The command that measures the rate of the followed failure.
@@ -66,7 +66,7 @@ pub(super) struct Answers {
 
 impl Answers {
     /// Returns one answer for each failure. The passes of the shrunk schedule count only if the whole plan passed too.
-    fn merged(&self) -> Vec<&Answer> {
+    fn merged(&self) -> Vec<&RetestResult> {
         let mut merged = Vec::from_iter(&self.shrunk);
         for answer in &self.whole {
             match merged
@@ -128,9 +128,9 @@ pub(super) fn text(all: &Answers, folder: &Path, style: &Style) -> String {
 }
 
 /// Says how to decide the first answer that is unknown.
-fn hint(answers: &[&Answer], measuring: &str) -> Option<String> {
+fn hint(answers: &[&RetestResult], measuring: &str) -> Option<String> {
     let position = answers.iter().position(|answer| answer.counts.exit() == Exit::Unknown)?;
-    let Answer { sought, counts, .. } = answers[position];
+    let RetestResult { sought, counts, .. } = answers[position];
     if position > 0 {
         return Some(format!("`--failure {}` follows that failure", sought.failure.id()));
     }
@@ -180,7 +180,11 @@ mod tests {
                 DistinctFailure::new(Signature::new(FailureKind::Crash, ""), Gravity::Crash, "");
             let before = FailureRate { failures: 10, runs: 10 };
             let counts = RunCounts { before, failures, passes, ..RunCounts::default() };
-            vec![Answer { sought: SoughtFailure::new(failure, Vec::new()), is_new: false, counts }]
+            vec![RetestResult {
+                sought: SoughtFailure::new(failure, Vec::new()),
+                is_new: false,
+                counts,
+            }]
         };
         let exits = [answer(0, 1), answer(1, 1), answer(0, 0)]
             .map(|whole| Answers { shrunk: answer(0, 8), whole, ..Answers::default() }.exit());

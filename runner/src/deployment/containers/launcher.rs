@@ -70,7 +70,7 @@ struct ExitTracker {
     docker: Docker,
     containers: Vec<Container>,
     /// The latest start of each container, by its index.
-    lives: Mutex<BTreeMap<usize, Life>>,
+    lives: Mutex<BTreeMap<usize, ContainerStart>>,
     /// How each process ended, or why it does not tell how its container ended.
     ended: Mutex<BTreeMap<(usize, i32), Result<ExitStatus, String>>>,
     hook: Mutex<Option<ExitHook>>,
@@ -78,7 +78,7 @@ struct ExitTracker {
 
 /// One start of a container.
 #[derive(Clone, Copy, Debug, Default)]
-struct Life {
+struct ContainerStart {
     pid: i32,
     /// Whether the engine has been seen to run the container.
     is_up: bool,
@@ -195,7 +195,7 @@ impl ContainerLauncher {
             log: container.log.clone(),
             network: None,
         })?;
-        self.exits.lives.lock().insert(index, Life { pid, ..Life::default() });
+        self.exits.lives.lock().insert(index, ContainerStart { pid, ..ContainerStart::default() });
         let deadline = Instant::now() + START_LIMIT;
         while Instant::now() < deadline {
             match self.await_end(index, pid, POLL_INTERVAL) {
@@ -271,7 +271,11 @@ impl ContainerLauncher {
     }
 
     /// Changes the record of a container that is running, and returns what it was before.
-    fn update(&self, index: usize, change: impl FnOnce(&mut Life)) -> Option<Life> {
+    fn update(
+        &self,
+        index: usize,
+        change: impl FnOnce(&mut ContainerStart),
+    ) -> Option<ContainerStart> {
         let mut lives = self.exits.lives.lock();
         let life = lives
             .get_mut(&index)

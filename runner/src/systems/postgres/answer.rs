@@ -23,7 +23,7 @@ const CANCELLED_WAIT: [&str; 12] = [
 
 /// The messages between a query and `ReadyForQuery`.
 #[derive(Default)]
-pub(super) struct Answer {
+pub(super) struct QueryAnswer {
     /// The columns of all rows. A null is the text `NULL`, which no client writes.
     pub(super) columns: Vec<String>,
     rows: usize,
@@ -34,7 +34,7 @@ pub(super) struct Answer {
     pub(super) error: Option<Report>,
 }
 
-impl Answer {
+impl QueryAnswer {
     /// Adds a message of the server. The columns of all rows go into a single list, as text.
     pub(super) fn add(&mut self, message: Message) -> io::Result<()> {
         match message {

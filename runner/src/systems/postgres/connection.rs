@@ -5,7 +5,7 @@
 //!
 //! The driver only logs in. It hides the tag of an answer, without which a commit looks like a rollback.
 
-use super::answer::{Answer, Report};
+use super::answer::{QueryAnswer, Report};
 use crate::recording::exchanges;
 use crate::systems::connector::{Connector, Stream};
 use crate::systems::{Isolation, Role};
@@ -194,7 +194,7 @@ impl Connection {
     }
 
     /// Executes a statement that must not end an open transaction.
-    async fn execute(&mut self, statement: &str) -> Result<Answer, SqlError> {
+    async fn execute(&mut self, statement: &str) -> Result<QueryAnswer, SqlError> {
         let was_in_transaction = self.is_in_transaction;
         let answer = self.exchange(statement).await?;
         if was_in_transaction && !self.is_in_transaction {
@@ -203,8 +203,8 @@ impl Connection {
         Ok(answer)
     }
 
-    async fn exchange(&mut self, statement: &str) -> Result<Answer, SqlError> {
-        let mut answer = Answer::default();
+    async fn exchange(&mut self, statement: &str) -> Result<QueryAnswer, SqlError> {
+        let mut answer = QueryAnswer::default();
         exchanges::sent(|| statement.to_owned());
         let ended = self.send_and_receive(statement, &mut answer).await;
         exchanges::received(|| answer.describe());
@@ -217,7 +217,11 @@ impl Connection {
     }
 
     /// Sends a query, and adds the server's messages to `answer` until the server is ready for the next one.
-    async fn send_and_receive(&mut self, statement: &str, answer: &mut Answer) -> io::Result<()> {
+    async fn send_and_receive(
+        &mut self,
+        statement: &str,
+        answer: &mut QueryAnswer,
+    ) -> io::Result<()> {
         const IDLE: u8 = b'I';
         let mut request = BytesMut::new();
         frontend::query(statement, &mut request)?;

@@ -1,7 +1,7 @@
 //! Explains a counterexample by conditions and rows.
 
 use super::search::{Case, Counterexample, reads};
-use super::step::{self, Row, Step};
+use super::step::{self, Row, Statement};
 use super::table::Table;
 use super::versions::{Absence, Access, INSERTED};
 use crate::promise::{direct_violation, explain_failure};
@@ -133,7 +133,7 @@ impl<'a> Explainer<'a> {
         let rows: Vec<Row> = used.map(|(_, key)| self.table.rows[key].0).collect();
         let (steps, _) = step::decode(self.table.operation(txn)).unwrap_or_default();
         let texts = steps.iter().map(|step| match step {
-            Step::Read(range, Some(_)) if rows.iter().any(|row| range.contains(row)) => {
+            Statement::Read(range, Some(_)) if rows.iter().any(|row| range.contains(row)) => {
                 format!("»{step}«")
             }
             _ => step.to_string(),
@@ -143,8 +143,8 @@ impl<'a> Explainer<'a> {
 
     /// Says by which step a transaction found or missed a row.
     fn access(&self, txn: usize, row: Row, is_found: bool) -> String {
-        let fits = |step: &&Step| match is_found {
-            true => step.has(row) && !matches!(step, Step::Insert(_)),
+        let fits = |step: &&Statement| match is_found {
+            true => step.has(row) && !matches!(step, Statement::Insert(_)),
             false => step.misses(row),
         };
         let step = self.table.transactions[txn].steps.iter().find(fits);
@@ -173,7 +173,7 @@ impl<'a> Explainer<'a> {
     }
 
     /// Gives the reason for each edge of a cycle, starting at the earliest transaction.
-    fn cycle_sentences(&self, steps: &[transactions::Step]) -> Vec<String> {
+    fn cycle_sentences(&self, steps: &[transactions::Statement]) -> Vec<String> {
         let mut sentences: Vec<String> =
             steps.iter().map(|step| self.dependency(step)).map(|(_, sentence)| sentence).collect();
         let earliest = (0..steps.len()).min_by_key(|at| steps[*at].from).unwrap_or(0);
@@ -214,7 +214,7 @@ impl<'a> Explainer<'a> {
     }
 
     /// Returns an edge of a cycle, and the sentence that gives its reason.
-    fn dependency(&self, step: &transactions::Step) -> (Dependency, String) {
+    fn dependency(&self, step: &transactions::Statement) -> (Dependency, String) {
         let (from, to) = (step.from as usize, step.to as usize);
         let (first, second) = (self.txn(from), self.txn(to));
         let row = |key: &u32| self.table.rows[*key as usize].0;
@@ -248,10 +248,10 @@ impl<'a> Explainer<'a> {
 }
 
 /// Says what a step did with a row.
-fn clause(step: &Step, row: Row) -> String {
+fn clause(step: &Statement, row: Row) -> String {
     match step {
-        Step::Insert(_) => format!("inserted row {row}"),
-        Step::Delete(_) => format!("deleted row {row}"),
+        Statement::Insert(_) => format!("inserted row {row}"),
+        Statement::Delete(_) => format!("deleted row {row}"),
         _ if step.has(row) => format!("{} and found row {row}", step.request()),
         _ => format!("{} and did not find row {row}", step.request()),
     }

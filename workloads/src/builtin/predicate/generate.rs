@@ -4,7 +4,7 @@
 //! is replaced, which keeps the answers short. Only even rows are deleted: a missed row that stays proves a phantom by
 //! itself.
 
-use super::step::{Row, Step};
+use super::step::{Row, Statement};
 use crate::generator::random::{Random, WorkerStreams};
 use crate::{Caller, Completion, Generator, Invocation, Settings};
 use history::NodeId;
@@ -27,11 +27,11 @@ impl Block {
     }
 
     /// Returns a read of the whole block, its lower half or its upper half.
-    fn draw_read(&self, random: &mut Random) -> Step {
+    fn draw_read(&self, random: &mut Random) -> Statement {
         let half = BLOCK_ROWS / 2;
         let ranges = [(0, BLOCK_ROWS), (0, half), (half, BLOCK_ROWS)];
         let (from, to) = ranges[random.below(ranges.len() as u64) as usize];
-        Step::Read(self.first + from..=self.first + to - 1, None)
+        Statement::Read(self.first + from..=self.first + to - 1, None)
     }
 
     fn take_unused_row(&mut self, random: &mut Random) -> Row {
@@ -55,14 +55,14 @@ impl PredicateGenerator {
     }
 }
 
-fn transaction(steps: &[Step]) -> Invocation {
-    Invocation { f: "txn", key: None, value: steps.iter().map(Step::to_json).collect() }
+fn transaction(steps: &[Statement]) -> Invocation {
+    Invocation { f: "txn", key: None, value: steps.iter().map(Statement::to_json).collect() }
 }
 
 /// Inserts a negative row, which belongs to no block, and reads it.
 pub(super) fn recovery(node: NodeId, attempt: u64) -> Vec<Invocation> {
     let row = -(Row::from(node.0) * 1_000_000 + attempt as Row);
-    vec![transaction(&[Step::Insert(row)]), transaction(&[Step::Read(row..=row, None)])]
+    vec![transaction(&[Statement::Insert(row)]), transaction(&[Statement::Read(row..=row, None)])]
 }
 
 pub(super) fn is_recovery_row(row: Row) -> bool {
@@ -91,9 +91,9 @@ impl Generator for PredicateGenerator {
             } else if kind == DELETE
                 && let Some(row) = block.deletable.pop()
             {
-                Step::Delete(row)
+                Statement::Delete(row)
             } else {
-                Step::Insert(block.take_unused_row(random))
+                Statement::Insert(block.take_unused_row(random))
             };
             steps.push(step);
             if block.unused.is_empty() {
@@ -104,10 +104,10 @@ impl Generator for PredicateGenerator {
     }
 
     fn complete(&mut self, _: &Caller, invocation: &Invocation, completion: &Completion) {
-        for step in invocation.value.as_array().into_iter().flatten().filter_map(Step::parse) {
+        for step in invocation.value.as_array().into_iter().flatten().filter_map(Statement::parse) {
             // An even row can be deleted once its insert is acknowledged, and again after a failed delete.
-            if let (Step::Insert(row), Completion::Ok(_))
-            | (Step::Delete(row), Completion::Fail { .. }) = (step, completion)
+            if let (Statement::Insert(row), Completion::Ok(_))
+            | (Statement::Delete(row), Completion::Fail { .. }) = (step, completion)
                 && row % 2 == 0
                 && let Some(block) =
                     self.blocks.iter_mut().find(|block| block.first == row - row % BLOCK_ROWS)
@@ -118,7 +118,8 @@ impl Generator for PredicateGenerator {
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        let read = |first| transaction(&[Step::Read(first..=first + FINAL_READ_ROWS - 1, None)]);
+        let read =
+            |first| transaction(&[Statement::Read(first..=first + FINAL_READ_ROWS - 1, None)]);
         (0..self.end).step_by(FINAL_READ_ROWS as usize).map(read).collect()
     }
 }

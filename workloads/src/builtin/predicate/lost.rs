@@ -2,7 +2,7 @@
 //! order the change after these reads.
 
 use super::generate::is_recovery_row;
-use super::step::Step;
+use super::step::Statement;
 use super::table::Table;
 use crate::Rule;
 use crate::builtin::transactions::marks::{self, Marks};
@@ -32,7 +32,7 @@ pub(super) fn changes(table: &Table<'_>) -> (Vec<PromiseViolation>, Option<Strin
             Some(deleter) => (table.operation(deleter), "deleted", "found"),
             None => (inserter, "inserted", "did not find"),
         };
-        let misses_change = |(read, step): &(&Operation, &Step)| {
+        let misses_change = |(read, step): &(&Operation, &Statement)| {
             let should_exist = writers.deleter.is_none();
             precedes(writer, read) && step.has(row) != should_exist
         };
@@ -54,8 +54,8 @@ pub(super) fn changes(table: &Table<'_>) -> (Vec<PromiseViolation>, Option<Strin
 }
 
 /// Returns for each row the last read that covers it, and all final reads that do, latest first.
-fn last_reads<'a>(table: &'a Table<'_>) -> Vec<Vec<(&'a Operation, &'a Step)>> {
-    let mut last_reads: Vec<Vec<(&Operation, &Step)>> = vec![Vec::new(); table.rows.len()];
+fn last_reads<'a>(table: &'a Table<'_>) -> Vec<Vec<(&'a Operation, &'a Statement)>> {
+    let mut last_reads: Vec<Vec<(&Operation, &Statement)>> = vec![Vec::new(); table.rows.len()];
     for read in table.transactions.iter().rev().filter(|txn| marks::is_answered_read(txn.operation))
     {
         let is_final = Marks::of(read.operation).is_final;

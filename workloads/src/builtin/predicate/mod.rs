@@ -33,7 +33,7 @@ use checker::CheckResult;
 use history::{History, Nanos, NodeId, Operation};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use step::Step;
+use step::Statement;
 
 /// The workload `predicate`.
 pub(crate) struct Predicates;
@@ -123,7 +123,7 @@ impl Workload for Predicates {
 
     fn describe(&self, operation: &Operation) -> String {
         match step::decode(operation) {
-            Ok((steps, _)) => Vec::from_iter(steps.iter().map(Step::to_string)).join(", "),
+            Ok((steps, _)) => Vec::from_iter(steps.iter().map(Statement::to_string)).join(", "),
             Err(_) => format!("{} {}", operation.f, shortened(&operation.input)),
         }
     }
@@ -137,7 +137,7 @@ const CONCURRENT_INSERT: NeededAnswer = NeededAnswer {
     is_in: |history| {
         let Ok(table::Decoded { table, .. }) = table::decode(history) else { return false };
         table.transactions.iter().any(|transaction| {
-            let reads = transaction.steps.iter().filter(|step| matches!(step, Step::Read(..)));
+            let reads = transaction.steps.iter().filter(|step| matches!(step, Statement::Read(..)));
             let inserters = reads
                 .flat_map(|read| table.keys(read))
                 .filter_map(|key| table.rows[key].1.inserter);

@@ -12,7 +12,7 @@ use std::ops::RangeInclusive;
 pub(super) type Row = i64;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum Statement {
     Insert(Row),
     /// A transaction commits only if it found the row that it deletes.
     Delete(Row),
@@ -20,7 +20,7 @@ pub(super) enum Step {
     Read(RangeInclusive<Row>, Option<Vec<Row>>),
 }
 
-impl Step {
+impl Statement {
     /// Parses a step, without the answer of a read.
     pub(super) fn parse(step: &Value) -> Option<Self> {
         Some(match step[0].as_str()? {
@@ -69,7 +69,7 @@ impl Step {
     }
 }
 
-impl fmt::Display for Step {
+impl fmt::Display for Statement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Read(_, Some(found)) => {
@@ -84,15 +84,16 @@ impl fmt::Display for Step {
 ///
 /// # Errors
 /// What is wrong with the request.
-pub(super) fn decode(operation: &Operation) -> Result<(Vec<Step>, Option<String>), String> {
+pub(super) fn decode(operation: &Operation) -> Result<(Vec<Statement>, Option<String>), String> {
     if operation.f != "txn" {
         return Err(unknown_function(operation, &["txn"]));
     }
     if operation.key.is_some() {
         return Err("there is only one table, so a transaction has no key".to_owned());
     }
-    let steps = operation.input.as_array().and_then(|all| all.iter().map(Step::parse).collect());
-    let mut steps: Vec<Step> = steps.ok_or_else(|| {
+    let steps =
+        operation.input.as_array().and_then(|all| all.iter().map(Statement::parse).collect());
+    let mut steps: Vec<Statement> = steps.ok_or_else(|| {
         let forms = r#"["insert", row], ["delete", row] and ["r", [low, high], null]"#;
         format!(
             "`txn` takes a list of {forms} with whole numbers, not {}",
@@ -105,14 +106,14 @@ pub(super) fn decode(operation: &Operation) -> Result<(Vec<Step>, Option<String>
 }
 
 /// Stores in each read the rows that `answer` gives for it. The error says why the answer is impossible.
-fn fill_in(steps: &mut [Step], answer: &Value) -> Result<(), String> {
+fn fill_in(steps: &mut [Statement], answer: &Value) -> Result<(), String> {
     let requested = steps.iter().cloned().map(Some);
     let answers = match answer.as_array() {
-        Some(answers) if answers.iter().map(Step::parse).eq(requested) => answers,
+        Some(answers) if answers.iter().map(Statement::parse).eq(requested) => answers,
         _ => return Err("does not repeat the steps of its request".to_owned()),
     };
     for (step, answer) in steps.iter_mut().zip(answers) {
-        let Step::Read(range, found) = step else { continue };
+        let Statement::Read(range, found) = step else { continue };
         // A read is `["r", condition, rows]`, where null stands for no rows.
         let rows = Option::<Vec<Row>>::deserialize(&answer[2]);
         let rows = rows.map_err(|_| "has a read that is not a list of rows")?;

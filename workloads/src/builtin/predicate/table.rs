@@ -3,7 +3,7 @@
 //! A legal history stays legal without a row, and without a transaction together with the rows that depend on it. So a
 //! part that is made in these ways proves a violation of the whole.
 
-use super::step::{self, Row, Step};
+use super::step::{self, Row, Statement};
 use crate::DecodeError;
 use crate::promise::{failed, part};
 use history::{History, Operation, Outcome};
@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone)]
 pub(super) struct Transaction<'a> {
     pub(super) operation: &'a Operation,
-    pub(super) steps: Vec<Step>,
+    pub(super) steps: Vec<Statement>,
 }
 
 /// The transactions that changed a row, by their positions in the table.
@@ -67,9 +67,9 @@ fn repeated_rows(transactions: &[Transaction<'_>]) -> BTreeSet<Row> {
     for transaction in transactions.iter().filter(|txn| !failed(txn.operation)) {
         for step in &transaction.steps {
             let (row, earlier_rows) = match step {
-                Step::Insert(row) => (*row, &mut inserted),
-                Step::Delete(row) => (*row, &mut deleted),
-                Step::Read(..) => continue,
+                Statement::Insert(row) => (*row, &mut inserted),
+                Statement::Delete(row) => (*row, &mut deleted),
+                Statement::Read(..) => continue,
             };
             if !earlier_rows.insert(row) {
                 repeated.insert(row);
@@ -85,9 +85,9 @@ impl<'a> Table<'a> {
         let mut rows: BTreeMap<Row, Writers> = BTreeMap::new();
         for (txn, Transaction { operation, steps }) in transactions.iter_mut().enumerate() {
             steps.retain_mut(|step| match step {
-                Step::Insert(row) | Step::Delete(row) => keeps(*row),
-                Step::Read(_, None) => true,
-                Step::Read(_, Some(found)) => {
+                Statement::Insert(row) | Statement::Delete(row) => keeps(*row),
+                Statement::Read(_, None) => true,
+                Statement::Read(_, Some(found)) => {
                     found.retain(|row| keeps(*row));
                     true
                 }
@@ -97,10 +97,10 @@ impl<'a> Table<'a> {
                     let Writers { inserter, deleter } = rows.entry(*row).or_default();
                     match step {
                         // A failed insert counts only while the row has no other inserter.
-                        Step::Insert(_) if inserter.is_none() || !failed(operation) => {
+                        Statement::Insert(_) if inserter.is_none() || !failed(operation) => {
                             *inserter = Some(txn)
                         }
-                        Step::Delete(_) if !failed(operation) => *deleter = Some(txn),
+                        Statement::Delete(_) if !failed(operation) => *deleter = Some(txn),
                         _ => {}
                     }
                 }
@@ -114,11 +114,11 @@ impl<'a> Table<'a> {
     }
 
     /// Returns the positions in `rows` of the rows that a step changes, or that fit the condition of an answered read.
-    pub(super) fn keys(&self, step: &Step) -> std::ops::Range<usize> {
+    pub(super) fn keys(&self, step: &Statement) -> std::ops::Range<usize> {
         let (low, high) = match step {
-            Step::Insert(row) | Step::Delete(row) => (row, row),
-            Step::Read(range, Some(_)) => (range.start(), range.end()),
-            Step::Read(_, None) => return 0..0,
+            Statement::Insert(row) | Statement::Delete(row) => (row, row),
+            Statement::Read(range, Some(_)) => (range.start(), range.end()),
+            Statement::Read(_, None) => return 0..0,
         };
         self.rows.partition_point(|(row, _)| row < low)
             ..self.rows.partition_point(|(row, _)| row <= high)
@@ -158,11 +158,11 @@ impl<'a> Table<'a> {
             if let Value::Array(asked) = &mut operation.input {
                 asked.retain(|step| {
                     step[0] == "r"
-                        || Step::parse(step).is_some_and(|parsed| steps.contains(&parsed))
+                        || Statement::parse(step).is_some_and(|parsed| steps.contains(&parsed))
                 });
             }
             if let Outcome::Ok { value: Value::Array(answer), .. } = &mut operation.outcome {
-                *answer = steps.iter().map(Step::to_json).collect();
+                *answer = steps.iter().map(Statement::to_json).collect();
             }
         }
         history

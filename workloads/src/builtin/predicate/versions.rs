@@ -4,7 +4,7 @@
 //! writers append, and a read by a condition reads every row that fits the condition: Adya's *version set*. A read
 //! that does not find a row saw the first version or the last. Which one is the caller's choice.
 
-use super::step::Step;
+use super::step::Statement;
 use super::table::{Table, Transaction};
 use crate::JudgeOptions;
 use crate::decode::answer;
@@ -201,12 +201,14 @@ fn accesses(table: &Table<'_>, txn: usize, allows_phantoms: bool) -> Vec<KeyAcce
         for key in table.keys(step) {
             let (row, writers) = table.rows[key];
             let (access, is_guess) = match step {
-                Step::Insert(_) if writers.inserter == Some(txn) => (Access::Insert, false),
-                Step::Delete(_) if writers.deleter == Some(txn) => (Access::Delete, false),
-                Step::Insert(_) | Step::Delete(_) => continue,
+                Statement::Insert(_) if writers.inserter == Some(txn) => (Access::Insert, false),
+                Statement::Delete(_) if writers.deleter == Some(txn) => (Access::Delete, false),
+                Statement::Insert(_) | Statement::Delete(_) => continue,
                 // The remaining steps are reads.
                 _ if step.has(row) => (Access::Found, false),
-                _ if steps[..at].contains(&Step::Delete(row)) => (Access::AlreadyDeleted, false),
+                _ if steps[..at].contains(&Statement::Delete(row)) => {
+                    (Access::AlreadyDeleted, false)
+                }
                 // If phantoms are allowed, an absence counts only after an earlier step had the row.
                 _ if allows_phantoms && !steps[..at].iter().any(|step| step.has(row)) => continue,
                 _ => (Access::NotYetInserted, writers.deleter.is_some_and(|other| other != txn)),

@@ -11,14 +11,14 @@ const ROWS: u64 = 4;
 
 /// Sets of rows and of transactions are bit masks.
 #[derive(Clone, Copy)]
-enum Step {
+enum Statement {
     Insert(u64),
     Delete(u64),
     Read { range: u64, found: u64 },
 }
 
 struct Txn {
-    steps: Vec<Step>,
+    steps: Vec<Statement>,
     outcome: Kind,
     process: u64,
     start: u64,
@@ -29,11 +29,11 @@ fn members(set: u64) -> impl Iterator<Item = usize> {
     (0..8).filter(move |bit| set >> bit & 1 == 1)
 }
 
-fn apply(rows: u64, step: &Step) -> u64 {
+fn apply(rows: u64, step: &Statement) -> u64 {
     match step {
-        Step::Insert(row) => rows | row,
-        Step::Delete(row) => rows & !row,
-        Step::Read { .. } => rows,
+        Statement::Insert(row) => rows | row,
+        Statement::Delete(row) => rows & !row,
+        Statement::Read { .. } => rows,
     }
 }
 
@@ -43,12 +43,16 @@ fn runs_on(txn: &Txn, mut rows: u64, allows_phantoms: bool) -> bool {
     txn.steps.iter().all(|step| {
         let before = rows;
         rows = apply(rows, step);
-        let (Step::Insert(these) | Step::Delete(these) | Step::Read { found: these, .. }) = *step;
+        let (Statement::Insert(these)
+        | Statement::Delete(these)
+        | Statement::Read { found: these, .. }) = *step;
         met |= these;
         match *step {
-            Step::Insert(_) => true,
-            Step::Delete(row) => before & row != 0,
-            Step::Read { range, found } => txn.outcome != Kind::Ok || found == rows & range & met,
+            Statement::Insert(_) => true,
+            Statement::Delete(row) => before & row != 0,
+            Statement::Read { range, found } => {
+                txn.outcome != Kind::Ok || found == rows & range & met
+            }
         }
     })
 }
@@ -56,12 +60,12 @@ fn runs_on(txn: &Txn, mut rows: u64, allows_phantoms: bool) -> bool {
 /// Returns whether a transaction meets only its own rows and those that were `committed` at some time.
 fn reads_committed(txn: &Txn, mut committed: u64) -> bool {
     txn.steps.iter().all(|step| match *step {
-        Step::Insert(row) => {
+        Statement::Insert(row) => {
             committed |= row;
             true
         }
-        Step::Delete(row) => committed & row != 0,
-        Step::Read { found, .. } => txn.outcome != Kind::Ok || found & !committed == 0,
+        Statement::Delete(row) => committed & row != 0,
+        Statement::Read { found, .. } => txn.outcome != Kind::Ok || found & !committed == 0,
     })
 }
 
@@ -134,13 +138,13 @@ fn draw(seed: u64) -> Vec<Txn> {
             rows ^= if below(25) == 0 { row } else { 0 };
             steps.push(if kind > 0 && rows & !deleted & row != 0 {
                 deleted |= row;
-                Step::Delete(row)
+                Statement::Delete(row)
             } else if kind > 0 && inserted & row == 0 {
                 inserted |= row;
-                Step::Insert(row)
+                Statement::Insert(row)
             } else {
                 let range = [0b1111, 0b0011, 0b1110, row][below(4) as usize];
-                Step::Read { range, found: rows & range }
+                Statement::Read { range, found: rows & range }
             });
             rows = apply(rows, &steps[steps.len() - 1]);
         }
@@ -159,10 +163,10 @@ fn draw(seed: u64) -> Vec<Txn> {
 }
 
 fn record(all: &[Txn]) -> History {
-    let step = |step: &Step| match *step {
-        Step::Insert(row) => json!(["insert", row.ilog2()]),
-        Step::Delete(row) => json!(["delete", row.ilog2()]),
-        Step::Read { range, found } => {
+    let step = |step: &Statement| match *step {
+        Statement::Insert(row) => json!(["insert", row.ilog2()]),
+        Statement::Delete(row) => json!(["delete", row.ilog2()]),
+        Statement::Read { range, found } => {
             json!(["r", [range.trailing_zeros(), range.ilog2()], Vec::from_iter(members(found))])
         }
     };

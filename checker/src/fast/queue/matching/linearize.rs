@@ -1,7 +1,7 @@
 //! Turns the removals of a successful search into an order of calls.
 
 use super::{MatchSearch, Removal};
-use crate::fast::queue::timeline::{NO_CALL, Operations, Step};
+use crate::fast::queue::timeline::{NO_CALL, Operations, QueueStep};
 use crate::sort;
 
 impl MatchSearch<'_> {
@@ -18,7 +18,7 @@ impl MatchSearch<'_> {
         // The `(position, turn)` before which the next enqueue cannot take effect.
         let mut latest = (0, 0);
         let put_in = |put: u32, latest: &mut (u32, u32)| {
-            let Step { start, place, .. } = self.steps[put as usize];
+            let QueueStep { start, place, .. } = self.steps[put as usize];
             *latest = (start, 0).max(*latest);
             let (position, turn) = *latest;
             ((position, turn, PUT), place)

@@ -12,7 +12,7 @@ use crate::sort;
 use crate::specs::string::{Op, Ret, Text};
 
 /// A write or an append, with the reads that show the string after it.
-pub(super) struct Step<'a> {
+pub(super) struct StringChange<'a> {
     pub(super) change: u32,
     pub(super) string: &'a str,
     pub(super) readers: Vec<u32>,
@@ -20,7 +20,7 @@ pub(super) struct Step<'a> {
     pub(super) span: Zone,
 }
 
-impl<'a> Step<'a> {
+impl<'a> StringChange<'a> {
     fn new(change: u32, string: &'a str) -> Self {
         Self { change, string, readers: Vec::new(), span: NOTHING }
     }
@@ -39,7 +39,7 @@ pub(super) struct Epochs<'a> {
     /// For each call, the string that it read, wrote or appended.
     pub(super) strings: Vec<&'a str>,
     /// For each write, the steps of its epoch. Empty for other calls.
-    pub(super) steps: Vec<Vec<Step<'a>>>,
+    pub(super) steps: Vec<Vec<StringChange<'a>>>,
     /// For each append that a read shows, the epoch that it belongs to.
     pub(super) of: Vec<u32>,
     pub(super) timeline: Timeline,
@@ -77,7 +77,7 @@ impl<'a> Epochs<'a> {
                 Some(Op::Read) => continue,
                 Some(Op::Append(_)) => {}
                 Some(Op::Write(_)) | None => {
-                    let step = Step::new(place as u32, epochs.strings[place]);
+                    let step = StringChange::new(place as u32, epochs.strings[place]);
                     epochs.steps[place].push(step);
                 }
             }
@@ -112,7 +112,7 @@ impl<'a> Epochs<'a> {
     }
 
     /// Returns the total weight of the reads that show these steps.
-    pub(super) fn weight_of(&self, steps: &[Step<'_>]) -> u64 {
+    pub(super) fn weight_of(&self, steps: &[StringChange<'_>]) -> u64 {
         steps.iter().flat_map(|step| &step.readers).map(|read| self.weight(*read)).sum()
     }
 
@@ -182,7 +182,7 @@ impl<'a> Epochs<'a> {
             first.evict_readers(&mut self.waiting);
         }
         let mut freed_appends = Vec::new();
-        let must_drop_last = |steps: &Vec<Step<'_>>| {
+        let must_drop_last = |steps: &Vec<StringChange<'_>>| {
             steps.len() > keep || steps.last().is_some_and(|step| step.readers.is_empty())
         };
         while steps.len() > 1 && must_drop_last(steps) {
@@ -227,7 +227,7 @@ impl<'a> Epochs<'a> {
             self.of[append as usize] = epoch;
             self.timeline.remove(append);
             let string = &self.strings[read as usize][..length];
-            self.steps[epoch as usize].push(Step::new(append, string));
+            self.steps[epoch as usize].push(StringChange::new(append, string));
         }
         let step = &mut self.steps[epoch as usize][at];
         step.readers.push(read);

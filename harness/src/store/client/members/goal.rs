@@ -31,7 +31,7 @@ pub(super) enum Goal {
 
 /// What to do next.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum NextAction {
     /// The goal is reached.
     Done,
     /// Send a request, and decide again.
@@ -60,13 +60,13 @@ pub(super) struct LeaderView<'a> {
 
 impl Goal {
     /// Returns what to do next to reach this goal. If a precondition fails, that is a step that refuses or waits.
-    pub(super) fn next_step(self, leader: LeaderView<'_>) -> Step {
+    pub(super) fn next_step(self, leader: LeaderView<'_>) -> NextAction {
         // A leader that is cut off may not know of later changes, so even `Done` needs a majority.
         if !leader.view.is_settled || !leader.is_confirmed() {
             let id = leader.view.id;
             let message =
                 format!("not done: node {id} leads, but no majority has confirmed its members");
-            return Step::Blocked(Failure::environment(message).hint(SEE_LIST));
+            return NextAction::Blocked(Failure::environment(message).hint(SEE_LIST));
         }
         let step = match self {
             Self::Add { id, address } => leader.add(id, address),
@@ -124,58 +124,63 @@ impl<'a> LeaderView<'a> {
         self.voters().filter(|voter| self.answers(voter)).count() > self.voters().count() / 2
     }
 
-    fn member(&self, id: u64) -> Result<&MemberView, Step> {
+    fn member(&self, id: u64) -> Result<&MemberView, NextAction> {
         self.view.member(id).ok_or_else(|| {
             let ids: Vec<u64> = self.view.members.iter().map(|member| member.id).collect();
             let hint = format!("the cluster has {}", nodes(&ids));
-            Step::Refuse(refusal(format!("node {id} is not a member"), hint))
+            NextAction::Refuse(refusal(format!("node {id} is not a member"), hint))
         })
     }
 
-    fn add(&self, id: u64, address: SocketAddr) -> Result<Step, Step> {
+    fn add(&self, id: u64, address: SocketAddr) -> Result<NextAction, NextAction> {
         if let Some(member) = self.view.member(id) {
-            return same_address(member, address).map(|()| Step::Done);
+            return same_address(member, address).map(|()| NextAction::Done);
         }
         self.free_address(address, None)?;
-        Ok(Step::Finish(LeaderRequest::AddLearner(id, address)))
+        Ok(NextAction::Finish(LeaderRequest::AddLearner(id, address)))
     }
 
     /// Returns the next step towards making `id` a voter. `Err` is a step that refuses or delays the change.
-    fn promote(&self, id: u64) -> Result<Step, Step> {
+    fn promote(&self, id: u64) -> Result<NextAction, NextAction> {
         let member = self.member(id)?;
         if member.kind == MemberKind::Voter {
-            return Ok(Step::Done);
+            return Ok(NextAction::Done);
         } else if !self.follows(member) {
-            return Ok(Step::CatchUp(id));
+            return Ok(NextAction::CatchUp(id));
         }
         self.keeps_quorum(self.voters().chain([member]))?;
-        Ok(Step::Finish(LeaderRequest::Promote(id)))
+        Ok(NextAction::Finish(LeaderRequest::Promote(id)))
     }
 
     /// Returns the next step towards removing `id`. `Err` is a step that refuses or delays the change.
-    fn remove(&self, id: u64) -> Result<Step, Step> {
+    fn remove(&self, id: u64) -> Result<NextAction, NextAction> {
         if self.view.member(id).is_none() {
-            return Ok(Step::Done);
+            return Ok(NextAction::Done);
         } else if self.voters().all(|voter| voter.id == id) {
             let hint = format!("`harness client members replace {id} NEW_ID` moves it elsewhere");
-            return Err(Step::Refuse(refusal(format!("node {id} is the last voter"), hint)));
+            return Err(NextAction::Refuse(refusal(format!("node {id} is the last voter"), hint)));
         }
         self.keeps_quorum(self.voters().filter(|voter| voter.id != id))?;
         self.knows_who_runs(id)?;
-        Ok(Step::Finish(LeaderRequest::Remove(id)))
+        Ok(NextAction::Finish(LeaderRequest::Remove(id)))
     }
 
     /// Adds `new` as a learner, waits until it has caught up, and then exchanges the voter `old` for it.
     ///
     /// Returns the next of these steps. `Err` is a step too: it refuses or delays the change because a precondition fails.
-    fn replace(&self, old: u64, new: u64, address: Option<SocketAddr>) -> Result<Step, Step> {
-        let refuse = |message, hint: String| Err(Step::Refuse(refusal(message, hint)));
+    fn replace(
+        &self,
+        old: u64,
+        new: u64,
+        address: Option<SocketAddr>,
+    ) -> Result<NextAction, NextAction> {
+        let refuse = |message, hint: String| Err(NextAction::Refuse(refusal(message, hint)));
         // One change promotes `new` and removes `old`. If `new` votes and `old` is still a member, an earlier attempt
         // cannot be the cause.
         if self.voters().any(|voter| voter.id == new) {
             let hint = "the new node needs a number that no node of this cluster has ever had";
             return match self.view.member(old) {
-                None => Ok(Step::Done),
+                None => Ok(NextAction::Done),
                 Some(_) => refuse(format!("node {new} is a voter already"), hint.to_owned()),
             };
         }
@@ -192,51 +197,58 @@ impl<'a> LeaderView<'a> {
                 return refuse(format!("the address of node {old} is not known"), hint);
             };
             self.free_address(address, Some(old))?;
-            return Ok(Step::Prepare(LeaderRequest::AddLearner(new, address)));
+            return Ok(NextAction::Prepare(LeaderRequest::AddLearner(new, address)));
         };
         if let Some(address) = address {
             same_address(learner, address)?;
         }
         if !self.follows(learner) {
-            return Ok(Step::CatchUp(new));
+            return Ok(NextAction::CatchUp(new));
         }
         let future_voters = || self.voters().filter(|voter| voter.id != old).chain([learner]);
         self.keeps_quorum(future_voters())?;
         self.knows_who_runs(old)?;
-        Ok(Step::Finish(LeaderRequest::SetVoters(future_voters().map(|voter| voter.id).collect())))
+        Ok(NextAction::Finish(LeaderRequest::SetVoters(
+            future_voters().map(|voter| voter.id).collect(),
+        )))
     }
 
     /// Returns the next step towards making `id` the leader. It is an `Err` if `id` is not a member.
-    fn transfer_to(&self, id: u64) -> Result<Step, Step> {
+    fn transfer_to(&self, id: u64) -> Result<NextAction, NextAction> {
         let member = self.member(id)?;
         Ok(if id == self.view.id {
-            Step::Done
+            NextAction::Done
         } else if member.kind != MemberKind::Voter {
             let hint = format!("run `harness client members promote {id}` first");
-            Step::Refuse(refusal(format!("node {id} is a learner, and cannot lead"), hint))
+            NextAction::Refuse(refusal(format!("node {id} is a learner, and cannot lead"), hint))
         } else if !self.is_ready(member) {
-            Step::Blocked(refusal(
+            NextAction::Blocked(refusal(
                 format!("node {id} does not answer, lags, or has a full disk"),
                 SEE_LIST,
             ))
         } else {
-            Step::Finish(LeaderRequest::Transfer(id))
+            NextAction::Finish(LeaderRequest::Transfer(id))
         })
     }
 
     /// If node `id` leads, hands over to the ready voter with the longest log.
-    fn step_down(&self, id: u64) -> Step {
+    fn step_down(&self, id: u64) -> NextAction {
         let others = self.voters().filter(|voter| voter.id != id && self.is_ready(voter));
         match others.max_by_key(|voter| voter.stored) {
-            _ if id != self.view.id => Step::Done,
-            Some(next) => Step::Finish(LeaderRequest::Transfer(next.id)),
-            None => Step::Blocked(refusal("no other voter can take over".to_owned(), SEE_LIST)),
+            _ if id != self.view.id => NextAction::Done,
+            Some(next) => NextAction::Finish(LeaderRequest::Transfer(next.id)),
+            None => {
+                NextAction::Blocked(refusal("no other voter can take over".to_owned(), SEE_LIST))
+            }
         }
     }
 
     /// Checks that a majority of the future voters can commit. Otherwise the change would never end, and could not be
     /// undone either, because a configuration takes effect before it is committed.
-    fn keeps_quorum<'m>(&self, voters: impl Iterator<Item = &'m MemberView>) -> Result<(), Step> {
+    fn keeps_quorum<'m>(
+        &self,
+        voters: impl Iterator<Item = &'m MemberView>,
+    ) -> Result<(), NextAction> {
         let voters: Vec<&MemberView> = voters.collect();
         let missing = voters.iter().filter(|voter| !self.is_ready(voter));
         let missing: Vec<u64> = missing.map(|voter| voter.id).collect();
@@ -255,12 +267,12 @@ impl<'a> LeaderView<'a> {
              `harness client members remove {first}`"
         );
         let detail = format!("silent, behind, or out of disk space: {}", nodes(&missing));
-        Err(Step::Blocked(refusal(message, hint).details([detail])))
+        Err(NextAction::Blocked(refusal(message, hint).details([detail])))
     }
 
     /// Checks that every voter but the `leaving` one answers, or is known to be silent. The leader guards the majorities
     /// of the shards, but it counts a node as running for two election timeouts after its death.
-    fn knows_who_runs(&self, leaving: u64) -> Result<(), Step> {
+    fn knows_who_runs(&self, leaving: u64) -> Result<(), NextAction> {
         let is_doubtful = |voter: &&MemberView| {
             voter.id != leaving && !self.answers(voter) && !self.is_gone(voter)
         };
@@ -268,7 +280,7 @@ impl<'a> LeaderView<'a> {
             && let Some(voter) = self.voters().find(is_doubtful)
         {
             let message = format!("node {} has just stopped answering", voter.id);
-            return Err(Step::Blocked(refusal(message, SEE_LIST)));
+            return Err(NextAction::Blocked(refusal(message, SEE_LIST)));
         }
         Ok(())
     }
@@ -278,17 +290,20 @@ impl<'a> LeaderView<'a> {
     }
 
     /// Checks that no member has this address, except for a silent one that is being `replaced`.
-    fn free_address(&self, address: SocketAddr, replaced: Option<u64>) -> Result<(), Step> {
+    fn free_address(&self, address: SocketAddr, replaced: Option<u64>) -> Result<(), NextAction> {
         for member in self.view.members.iter().filter(|member| member.peer == Some(address)) {
             let id = member.id;
             if replaced != Some(id) {
                 let hint = format!(
                     "choose another address, or first run `harness client members remove {id}`"
                 );
-                return Err(Step::Refuse(refusal(format!("node {id} has {address}"), hint)));
+                return Err(NextAction::Refuse(refusal(format!("node {id} has {address}"), hint)));
             } else if !self.is_gone(member) {
                 let hint = "give the new node another `--address`, or stop the old node first";
-                return Err(Step::Blocked(refusal(format!("node {id} runs at {address}"), hint)));
+                return Err(NextAction::Blocked(refusal(
+                    format!("node {id} runs at {address}"),
+                    hint,
+                )));
             }
         }
         Ok(())
@@ -296,9 +311,9 @@ impl<'a> LeaderView<'a> {
 }
 
 /// Checks that an existing member is the one that an earlier attempt added.
-fn same_address(member: &MemberView, address: SocketAddr) -> Result<(), Step> {
+fn same_address(member: &MemberView, address: SocketAddr) -> Result<(), NextAction> {
     let Some(other) = member.peer.filter(|peer| *peer != address) else { return Ok(()) };
     let id = member.id;
     let hint = format!("choose another number, or first run `harness client members remove {id}`");
-    Err(Step::Refuse(refusal(format!("node {id} is a member already, at {other}"), hint)))
+    Err(NextAction::Refuse(refusal(format!("node {id} is a member already, at {other}"), hint)))
 }

@@ -3,7 +3,7 @@
 //! A request without a definite answer is *in doubt*. The procedure goes on, because the leader's next view usually
 //! shows what happened. If it gives up while a request is in doubt, the outcome of the command is unknown.
 
-use super::goal::{Goal, LeaderView, Step, refusal};
+use super::goal::{Goal, LeaderView, NextAction, refusal};
 use super::survey::Survey;
 use crate::store::client::endpoints::Endpoints;
 use reader::output::terminal::progress::{Progress, busy};
@@ -89,21 +89,21 @@ impl<'a> Procedure<'a> {
             let required = *first_seen.entry(view.term).or_insert(view.last);
             let leader = LeaderView { view: &view, elapsed, required, impaired: &self.impaired };
             let (request, is_last) = match goal.next_step(leader) {
-                Step::Done => return Ok(Milestone::Done(view, None)),
-                Step::CatchUp(id) => {
+                NextAction::Done => return Ok(Milestone::Done(view, None)),
+                NextAction::CatchUp(id) => {
                     // The view has the learner, so the request that added it is no longer in doubt.
                     self.in_doubt
                         .take_if(|(sent, _)| matches!(sent, LeaderRequest::AddLearner(..)));
                     self.blocked_since = None;
                     return Ok(Milestone::CatchUp(view, id));
                 }
-                Step::Refuse(failure) => return Err(self.give_up(failure)),
-                Step::Blocked(failure) => {
+                NextAction::Refuse(failure) => return Err(self.give_up(failure)),
+                NextAction::Blocked(failure) => {
                     self.pause(failure).await?;
                     continue;
                 }
-                Step::Prepare(request) => (request, false),
-                Step::Finish(request) => (request, true),
+                NextAction::Prepare(request) => (request, false),
+                NextAction::Finish(request) => (request, true),
             };
             let why = match members::request(address, request.clone(), self.endpoints.timeout).await
             {

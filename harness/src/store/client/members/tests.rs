@@ -1,7 +1,7 @@
 //! Tests the decisions of `goal`, and the command for a new node, on views that are written as text.
 
 use super::args::NewNodeArgs;
-use super::goal::{Goal, LeaderView, Step};
+use super::goal::{Goal, LeaderView, NextAction};
 use super::start::start_command;
 use runner::systems::reference::members::{LeaderRequest, MemberKind, MemberView, NodeView};
 use std::net::SocketAddr;
@@ -34,7 +34,7 @@ fn view(letters: &str) -> NodeView {
     }
 }
 
-fn step(goal: Goal, view: &NodeView) -> Step {
+fn step(goal: Goal, view: &NodeView) -> NextAction {
     goal.next_step(LeaderView::new(view))
 }
 
@@ -43,10 +43,10 @@ const REPLACE: Goal = Goal::Replace { old: 3, new: 4, address: None };
 #[test]
 fn a_replacement_continues_from_every_stage() {
     for (letters, expected) in [
-        ("vvV", Step::Prepare(LeaderRequest::AddLearner(4, address(3)))),
-        ("vvVL", Step::CatchUp(4)),
-        ("vvVl", Step::Finish(LeaderRequest::SetVoters(vec![1, 2, 4]))),
-        ("vv_v", Step::Done),
+        ("vvV", NextAction::Prepare(LeaderRequest::AddLearner(4, address(3)))),
+        ("vvVL", NextAction::CatchUp(4)),
+        ("vvVl", NextAction::Finish(LeaderRequest::SetVoters(vec![1, 2, 4]))),
+        ("vv_v", NextAction::Done),
     ] {
         assert_eq!(step(REPLACE, &view(letters)), expected, "{letters}");
     }
@@ -69,7 +69,9 @@ fn an_obstacle_has_a_reason_and_a_remedy() {
         ("vvl", Goal::Lead(3), "cannot lead"),
         ("vl", Goal::StepDown(1), "no other voter"),
     ] {
-        let (Step::Blocked(failure) | Step::Refuse(failure)) = step(goal, &view(letters)) else {
+        let (NextAction::Blocked(failure) | NextAction::Refuse(failure)) =
+            step(goal, &view(letters))
+        else {
             panic!("{goal:?} is allowed with {letters}");
         };
         assert!(failure.message.contains(reason) && !failure.hints.is_empty(), "{failure:?}");
@@ -89,9 +91,11 @@ fn no_change_leaves_the_voters_without_a_live_majority() {
         for goal in (1..=6).flat_map(|id| [Goal::Promote(id), Goal::Remove(id), replace(id)]) {
             let mut voters: Vec<u64> = (1..=6).filter(|id| "vVs".contains(letter(id))).collect();
             match step(goal, &view) {
-                Step::Finish(LeaderRequest::Promote(id)) => voters.push(id),
-                Step::Finish(LeaderRequest::Remove(id)) => voters.retain(|voter| *voter != id),
-                Step::Finish(LeaderRequest::SetVoters(ids)) => voters = ids,
+                NextAction::Finish(LeaderRequest::Promote(id)) => voters.push(id),
+                NextAction::Finish(LeaderRequest::Remove(id)) => {
+                    voters.retain(|voter| *voter != id)
+                }
+                NextAction::Finish(LeaderRequest::SetVoters(ids)) => voters = ids,
                 _ => continue,
             }
             let live = voters.iter().filter(|id| "vl".contains(letter(id))).count();
@@ -108,8 +112,8 @@ fn a_member_counts_only_if_it_answered_after_the_command_began() {
     view.members[2].silent = Some(Duration::from_millis(300));
     let after =
         |elapsed| Goal::Remove(2).next_step(LeaderView { elapsed, ..LeaderView::new(&view) });
-    assert!(matches!(after(Duration::from_millis(200)), Step::Blocked(_)));
-    assert_eq!(after(Duration::from_millis(400)), Step::Finish(LeaderRequest::Remove(2)));
+    assert!(matches!(after(Duration::from_millis(200)), NextAction::Blocked(_)));
+    assert_eq!(after(Duration::from_millis(400)), NextAction::Finish(LeaderRequest::Remove(2)));
 }
 
 #[test]
@@ -122,7 +126,11 @@ fn a_voter_that_answers_but_cannot_write_does_not_count() {
     {
         let leader = LeaderView { required, impaired, ..LeaderView::new(&view) };
         for goal in [Goal::Remove(2), Goal::Lead(3)] {
-            assert_eq!(matches!(goal.next_step(leader), Step::Finish(_)), is_allowed, "{goal:?}");
+            assert_eq!(
+                matches!(goal.next_step(leader), NextAction::Finish(_)),
+                is_allowed,
+                "{goal:?}"
+            );
         }
     }
 }
@@ -130,7 +138,7 @@ fn a_voter_that_answers_but_cannot_write_does_not_count() {
 #[test]
 fn nothing_is_done_while_a_change_is_in_progress() {
     let view = NodeView { is_settled: false, ..view("vv_v") };
-    assert!(matches!(step(REPLACE, &view), Step::Blocked(_)));
+    assert!(matches!(step(REPLACE, &view), NextAction::Blocked(_)));
 }
 
 #[test]
@@ -153,6 +161,6 @@ fn with_shards_a_removal_waits_until_a_voter_answers_or_counts_as_silent() {
     for (silent_ms, waits) in [(10, false), (500, true), (5000, false)] {
         view.members[1].silent = Some(Duration::from_millis(silent_ms));
         let leader = LeaderView { elapsed: Duration::from_millis(100), ..LeaderView::new(&view) };
-        assert_eq!(matches!(Goal::Remove(3).next_step(leader), Step::Blocked(_)), waits);
+        assert_eq!(matches!(Goal::Remove(3).next_step(leader), NextAction::Blocked(_)), waits);
     }
 }

@@ -115,7 +115,7 @@ pub(super) fn late_answer(line: &str, id: u64) -> Option<LateAnswer> {
 
 /// A well-formed answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Answer<T> {
+pub(super) struct ClientAnswer<T> {
     /// The outcome of the operation.
     pub(super) outcome: Result<T, ClientError>,
     /// The node that answered, if the client named one.
@@ -133,7 +133,7 @@ pub(super) fn answer<R: Request>(
     id: u64,
     operation: &R,
     nodes: &BTreeSet<NodeId>,
-) -> Result<Answer<R::Output>, String> {
+) -> Result<ClientAnswer<R::Output>, String> {
     // An id may have more than 64 bits, and must keep all its digits.
     let value = parse_value(line).map_err(|_| "is not JSON".to_owned())?;
     let Value::Object(fields) = value else { return Err("is not a JSON object".to_owned()) };
@@ -160,7 +160,7 @@ pub(super) fn answer<R: Request>(
         Some("info") => Err(refused(ErrorClass::Indefinite, error()?)),
         _ => return Err("has no `type` that is \"ok\", \"fail\" or \"info\"".to_owned()),
     };
-    Ok(Answer { outcome, node, reuse: fields.get("reuse").and_then(Value::as_bool) })
+    Ok(ClientAnswer { outcome, node, reuse: fields.get("reuse").and_then(Value::as_bool) })
 }
 
 /// Parses the field `node` of an answer, which must name a member of `nodes`.
@@ -265,7 +265,7 @@ mod tests {
         KvOperation::Cas { key: "k".to_owned(), from: 1, to: 2 }
     }
 
-    fn heard(line: &str, operation: &KvOperation) -> Result<Answer<KvAnswer>, String> {
+    fn heard(line: &str, operation: &KvOperation) -> Result<ClientAnswer<KvAnswer>, String> {
         answer(line, 7, operation, &BTreeSet::from([NodeId(1), NodeId(2)]))
     }
 
@@ -306,7 +306,7 @@ mod tests {
         ] {
             assert_eq!(
                 heard(line, &operation),
-                Ok(Answer { outcome, node: None, reuse: None }),
+                Ok(ClientAnswer { outcome, node: None, reuse: None }),
                 "{line}"
             );
         }

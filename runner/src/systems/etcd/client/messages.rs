@@ -19,7 +19,7 @@ pub(super) struct Put {
 
 /// One operation of a transaction. A delete names its keys in the same fields as a read.
 #[derive(Message)]
-pub(super) struct Step {
+pub(super) struct TxnOperation {
     #[prost(message, optional, tag = "2")]
     pub(super) put: Option<Put>,
     #[prost(message, optional, tag = "3")]
@@ -31,9 +31,9 @@ pub(super) struct Txn {
     #[prost(message, repeated, tag = "1")]
     pub(super) compare: Vec<Compare>,
     #[prost(message, repeated, tag = "2")]
-    pub(super) success: Vec<Step>,
+    pub(super) success: Vec<TxnOperation>,
     #[prost(message, repeated, tag = "3")]
-    pub(super) failure: Vec<Step>,
+    pub(super) failure: Vec<TxnOperation>,
 }
 
 #[derive(Message)]

@@ -7,7 +7,7 @@ use super::super::answer;
 use super::super::api::{
     Compare, LeaseRequest, LocalRangeRequest, PutResponse, RangeRequest, Stub, prefix_end,
 };
-use super::messages::{Entries, Grant, Lease, LeaseQuery, Put, Step, Txn};
+use super::messages::{Entries, Grant, Lease, LeaseQuery, Put, Txn, TxnOperation};
 use super::{AttemptResult, SeenRevision};
 use crate::systems::offer::{Pool, Row, request, requests};
 use prost::Message;
@@ -151,13 +151,13 @@ fn range_of(object: &str) -> RangeRequest {
 }
 
 /// Parses one of the [`PUTS`] or [`DELETES`].
-fn step(object: &str, text: &Value) -> Step {
+fn step(object: &str, text: &Value) -> TxnOperation {
     let text = text.as_str().unwrap_or_default().replace("{object}", object);
     let mut operands = text.split(' ').skip(1).filter(|word| !word.starts_with("--"));
     let key = operands.next().unwrap_or_default().into();
     let second = operands.next().unwrap_or_default().into();
     if text.starts_with("del") {
-        return Step { put: None, delete: Some(RangeRequest { key, range_end: second }) };
+        return TxnOperation { put: None, delete: Some(RangeRequest { key, range_end: second }) };
     }
     let put = Put {
         key,
@@ -166,7 +166,7 @@ fn step(object: &str, text: &Value) -> Step {
         keeps_value: text.contains("--ignore-value"),
         keeps_lease: text.contains("--ignore-lease"),
     };
-    Step { put: Some(put), delete: None }
+    TxnOperation { put: Some(put), delete: None }
 }
 
 fn txn(object: &str, args: &Value) -> Txn {

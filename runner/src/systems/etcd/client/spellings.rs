@@ -41,13 +41,13 @@ struct Transaction {
     #[prost(message, repeated, tag = "1")]
     compare: Vec<Compare>,
     #[prost(message, repeated, tag = "2")]
-    success: Vec<Step>,
+    success: Vec<SpelledOperation>,
     #[prost(message, repeated, tag = "3")]
-    failure: Vec<Step>,
+    failure: Vec<SpelledOperation>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-struct Step {
+struct SpelledOperation {
     #[prost(message, optional, tag = "1")]
     range: Option<RangeRequest>,
     #[prost(message, optional, tag = "2")]
@@ -137,34 +137,36 @@ impl Spelling {
             Branch::Nested => {
                 let txn = Some(Transaction { success: steps, ..Transaction::default() });
                 Transaction {
-                    success: vec![Step { txn, ..Step::default() }],
+                    success: vec![SpelledOperation { txn, ..SpelledOperation::default() }],
                     ..Transaction::default()
                 }
             }
         }
     }
 
-    fn step(self, operation: &KvOperation) -> Step {
+    fn step(self, operation: &KvOperation) -> SpelledOperation {
         let Self { is_range, prev_kv, .. } = self;
         let key = operation.key().as_bytes().to_vec();
         let range_end = if is_range { [&key[..], &[0]].concat() } else { Vec::new() };
-        let put = |value: i64| Step {
+        let put = |value: i64| SpelledOperation {
             put: Some(Put { key: key.clone(), value: text(value), prev_kv }),
-            ..Step::default()
+            ..SpelledOperation::default()
         };
         match *operation {
-            KvOperation::Read { .. } => {
-                Step { range: Some(RangeRequest { key, range_end }), ..Step::default() }
-            }
+            KvOperation::Read { .. } => SpelledOperation {
+                range: Some(RangeRequest { key, range_end }),
+                ..SpelledOperation::default()
+            },
             KvOperation::Write { value, .. } => put(value),
-            KvOperation::Delete { .. } => {
-                Step { delete: Some(Delete { key, range_end, prev_kv }), ..Step::default() }
-            }
+            KvOperation::Delete { .. } => SpelledOperation {
+                delete: Some(Delete { key, range_end, prev_kv }),
+                ..SpelledOperation::default()
+            },
             KvOperation::Cas { from, to, .. } => {
                 let compare = swap(key.clone(), from, to).compare;
                 let txn =
                     Some(Transaction { compare, success: vec![put(to)], failure: Vec::new() });
-                Step { txn, ..Step::default() }
+                SpelledOperation { txn, ..SpelledOperation::default() }
             }
         }
     }
