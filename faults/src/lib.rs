@@ -1,7 +1,7 @@
 //! Fault injection: schedules of faults, and the nemesis that plays them.
 //!
 //! A [`Schedule`] says what goes wrong and when. It is a plain value, written by hand or drawn from a seed as
-//! [`Round`]s, which [`schedule()`] lays end to end. The [`Nemesis`] plays a schedule against an [`Environment`],
+//! [`Round`]s by [`Round::draw`]. The [`Nemesis`] plays a schedule against an [`Environment`],
 //! which is everything that a [`Fault`] can access. It writes a [`Receipt`] for each fault: what was
 //! requested, what took effect, how that is known, and when it was healed. Network faults act on
 //! the [`packets::PacketNetwork`] or the [`Proxies`], one of which carries all traffic of a run.
@@ -36,12 +36,13 @@
 //! - a fault counts only if its receipt shows that it had an effect.
 //!
 //! ```
-//! use faults::{Settings, schedule};
+//! use faults::{Round, RoundOptions, Settings};
 //! use std::time::Duration;
 //!
 //! let settings = Settings::new(&["partition", "kill"], 5, Duration::from_secs(30), 7);
-//! let faults = schedule(&settings)?;
-//! assert_eq!(faults, schedule(&settings)?, "a seed is a schedule");
+//! let options = RoundOptions::default();
+//! let rounds = Round::draw(&settings, &options)?;
+//! assert_eq!(rounds, Round::draw(&settings, &options)?, "a seed always gives the same rounds");
 //! # Ok::<(), faults::ScheduleError>(())
 //! ```
 
@@ -82,8 +83,6 @@ mod target;
 
 pub use classes::*;
 pub use clock::Clocks;
-#[doc(hidden)]
-pub use entry::ScheduledFault;
 pub use entry::{Entry, LoadChange, LoadMix, LoadWeights, Trigger};
 pub use environment::{
     Administration, AppliedPlan, BackupMode, Backups, CpuShare, Environment, Handover, Member,

@@ -3,9 +3,7 @@
 
 #[cfg(feature = "mechanisms")]
 use crate::netns::{NamespaceHandle, Namespaces};
-use crate::{
-    Aim, Capability, Context, Entry, LoadChange, Round, RoundOptions, ScheduleError, Settings,
-};
+use crate::{Capability, Context, Round, RoundOptions, ScheduleError, Settings};
 use history::NodeId;
 use std::time::Duration;
 
@@ -220,28 +218,6 @@ impl Round {
         election: Duration,
     ) -> Result<Vec<Self>, ScheduleError> {
         Self::draw(settings, &RoundOptions { has_shards: true, ..long_run(election) })
-    }
-}
-
-impl Entry {
-    /// Shortens the wait for a moment, so that the entry ends by `end` if it can.
-    pub fn limit_wait(&mut self, end: Duration) {
-        self.edit(|fault| fault.limit_wait(end));
-    }
-
-    /// Sets or removes the aim. A `how` that is no table stays as wrong as it is.
-    pub fn set_aim(&mut self, aim: Option<&Aim>) {
-        self.edit(|fault| fault.aim = aim.cloned());
-    }
-
-    /// Sets or removes the change of the load. A `how` that is no table stays as wrong as it is.
-    pub fn set_load_change(&mut self, load: Option<LoadChange>) {
-        self.edit(|fault| fault.load = load);
-    }
-
-    /// Names the kind of node among which the target is chosen. A `how` that is no table stays as wrong as it is.
-    pub fn set_kind(&mut self, name: &str) {
-        self.edit(|fault| fault.kind = Some(name.to_owned()));
     }
 }
 

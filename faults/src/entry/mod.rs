@@ -2,11 +2,9 @@
 
 mod load;
 pub(crate) mod milliseconds;
-mod scheduled;
 
 pub(crate) use load::LoadLimits;
 pub use load::{LoadChange, LoadMix, LoadWeights};
-pub use scheduled::ScheduledFault;
 
 use crate::moments::Aim;
 use crate::network::link::Heal;
@@ -15,7 +13,7 @@ use crate::target::Target;
 use history::NodeId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::time::Duration;
 
 /// The option in `how` that names the [kind of node](crate::NodeKind). It is the same for all classes.
@@ -108,7 +106,21 @@ impl Entry {
     /// Returns the latest time at which the fault can still be in effect, if nothing is delayed.
     #[must_use]
     pub fn latest_end(&self) -> Duration {
-        latest_end(self.trigger, self.aim().as_ref(), self.duration)
+        let wait_for_moment = match self.aim() {
+            // A fault that strikes again in its restart lasts twice.
+            Some(aim) if aim.in_restart => aim.within + self.duration,
+            Some(aim) => aim.within,
+            None => Duration::ZERO,
+        };
+        self.trigger.latest() + wait_for_moment + self.duration
+    }
+
+    /// Shortens the wait for a moment, so that the entry ends by `end` if it can.
+    pub fn limit_wait(&mut self, end: Duration) {
+        let Some(mut aim) = self.aim() else { return };
+        let overrun = self.latest_end().saturating_sub(end);
+        aim.within = whole_milliseconds(aim.within.saturating_sub(overrun));
+        self.set_aim(Some(&aim));
     }
 
     /// Returns the moments that the entry waits for once it is due.
@@ -129,18 +141,71 @@ impl Entry {
         self.how.get(KIND)?.as_str()
     }
 
+    /// Sets or removes the aim. A `how` that is no table stays as wrong as it is.
+    pub fn set_aim(&mut self, aim: Option<&Aim>) {
+        if self.aim().as_ref() != aim {
+            self.set_common_option(AIM, json!(aim));
+        }
+    }
+
+    /// Sets or removes the change of the load. A `how` that is no table stays as wrong as it is.
+    pub fn set_load_change(&mut self, load: Option<LoadChange>) {
+        if self.load_change() != load {
+            self.set_common_option(LOAD, json!(load));
+        }
+    }
+
+    /// Names the kind of node among which the target is chosen. A `how` that is no table stays as wrong as it is.
+    pub fn set_kind(&mut self, name: &str) {
+        if self.kind() != Some(name) {
+            self.set_common_option(KIND, json!(name));
+        }
+    }
+
+    /// Names the same kind of node as `other`, if `other` names one.
+    pub(crate) fn copy_kind(&mut self, other: &Self) {
+        if let Some(name) = other.kind() {
+            self.set_kind(name);
+        }
+    }
+
+    /// Sets an option that all classes have, or removes it if `value` is null. Also spells out the defaults of a load.
+    fn set_common_option(&mut self, name: &str, value: Value) {
+        if value.is_null() {
+            remove_option(&mut self.how, name);
+        } else if self.how.is_null() || self.how.is_object() {
+            self.how[name] = value;
+        }
+        if let Some(load) = self.load_change() {
+            self.how[LOAD] = json!(load);
+        }
+    }
+
     /// Returns the nodes of one side, if the shape is a split.
     pub(crate) fn side(&self) -> Option<Vec<NodeId>> {
         Vec::deserialize(self.how.get(SIDE)?).ok()
     }
 
     pub(crate) fn set_side(&mut self, side: &[NodeId]) {
-        self.how[SIDE] = serde_json::json!(side);
+        self.how[SIDE] = json!(side);
     }
 
-    /// Returns `how` without the options that all classes have.
-    fn class_options(&self) -> Value {
-        ScheduledFault::from(self).options
+    /// Returns `how` without the options that all classes have. One that cannot be read stays, so that the class
+    /// rejects it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn class_options(&self) -> Value {
+        let mut options = self.how.clone();
+        if self.kind().is_some() {
+            remove_option(&mut options, KIND);
+        }
+        if self.aim().is_some() {
+            remove_option(&mut options, AIM);
+        }
+        if self.load_change().is_some() {
+            remove_option(&mut options, LOAD);
+        }
+        options
     }
 
     /// Shortens the fault and its delay in the same proportion, so that it ends no later than `end`.
@@ -174,16 +239,6 @@ impl Entry {
     }
 }
 
-/// Returns when a fault ends at the latest. A fault that strikes again in its restart lasts twice.
-fn latest_end(trigger: Trigger, aim: Option<&Aim>, duration: Duration) -> Duration {
-    let wait_for_moment = match aim {
-        Some(aim) if aim.in_restart => aim.within + duration,
-        Some(aim) => aim.within,
-        None => Duration::ZERO,
-    };
-    trigger.latest() + wait_for_moment + duration
-}
-
 /// Removes an option from a `how`, which becomes null if it has no other.
 pub(crate) fn remove_option(how: &mut Value, name: &str) {
     let Some(options) = how.as_object_mut() else { return };
@@ -195,4 +250,46 @@ pub(crate) fn remove_option(how: &mut Value, name: &str) {
 /// Rounds a time down to the resolution of schedules.
 pub(crate) fn whole_milliseconds(time: Duration) -> Duration {
     Duration::from_millis(u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn entry(how: &Value) -> Entry {
+        let trigger = json!({"at": {"ms": 5}});
+        let fields = json!({"id": 1, "fault": "kill", "trigger": trigger, "duration_ms": 10, "target": "one", "how": how, "seed": 2});
+        serde_json::from_value(fields).unwrap()
+    }
+
+    #[test]
+    fn the_common_options_are_separate_from_those_of_the_class() {
+        let stored = entry(&json!({
+            "orderly": true,
+            "among": "db",
+            "moment": {"any_of": [], "within_ms": 100},
+            "load": {"speedup": 10, "mix": "growth"},
+        }));
+        assert_eq!(stored.class_options(), json!({"orderly": true}));
+        assert_eq!(stored.kind(), Some("db"));
+        assert_eq!(stored.load_change().map(|load| load.speedup.get()), Some(10));
+        assert_eq!(stored.latest_end(), Duration::from_millis(115));
+
+        let mut rebuilt = entry(&stored.class_options());
+        rebuilt.copy_kind(&stored);
+        rebuilt.set_aim(stored.aim().as_ref());
+        rebuilt.set_load_change(stored.load_change());
+        assert_eq!(rebuilt, stored);
+    }
+
+    #[test]
+    fn options_that_cannot_be_read_are_kept_for_the_class_to_reject() {
+        for how in [json!({"load": {"sped": 2}}), json!({"moment": 1, "among": 2}), json!("loud")] {
+            let mut stored = entry(&how);
+            stored.set_aim(None);
+            stored.set_load_change(None);
+            assert_eq!(stored.class_options(), how);
+            assert!(stored.check_no_options().is_err(), "{how}");
+        }
+    }
 }

@@ -45,7 +45,7 @@ impl NodeKind {
     pub fn adopt(&self, entry: &mut Entry) {
         let own = |node: NodeId| self.nodes.get(usize::from(node.0).checked_sub(1)?).copied();
         rename_nodes(entry, |node| own(node).unwrap_or(node));
-        entry.edit(|fault| fault.kind = Some(self.name.clone()));
+        entry.set_kind(&self.name);
     }
 
     /// Returns the entry with this kind's nodes renumbered from n1, as if the cluster had no other kinds.

@@ -186,7 +186,7 @@ impl Player<'_> {
         let mut stopped = context.stopped.clone();
         // If no moment comes, the fault was an ordinary one.
         let mut entry_without_aim = context.entry.clone();
-        entry_without_aim.edit(|fault| fault.aim = None);
+        entry_without_aim.set_aim(None);
         let ordinary = Context { entry: &entry_without_aim, stopped: stopped.clone(), ..*context };
         let heal_and_wait = async {
             healed = fault.heal(&ordinary, seen).await.ok();
@@ -235,7 +235,7 @@ impl Player<'_> {
         let mut exact = entry.clone();
         let within = if aim.in_restart { aim.within } else { aim.within.max(LEAST_SECOND_WAIT) };
         let any_of = vec![aim.any_of[place].clone()];
-        exact.edit(|fault| fault.aim = Some(Aim { any_of, within, at_once: 0, ..aim }));
+        exact.set_aim(Some(&Aim { any_of, within, at_once: 0, ..aim }));
         if let Trigger::At { time } = &mut exact.trigger {
             *time += arming_delay;
         }

@@ -62,7 +62,7 @@ pub(super) fn replay_plan(
     let run_time = plan.time;
     for round in &mut plan.strikes {
         for entry in &mut round.entries {
-            entry.edit(|fault| fault.limit_wait(run_time));
+            entry.limit_wait(run_time);
         }
     }
     locate_files(&mut plan, &folder, args, needs_checkout)?;

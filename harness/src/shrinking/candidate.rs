@@ -2,7 +2,7 @@
 
 use super::settings::DrawnSetting;
 use crate::batch::RunCommand;
-use faults::{Entry, Fault, LoadChange, LoadMix, PartitionShape, ScheduledFault, Target, Trigger};
+use faults::{Entry, Fault, LoadChange, LoadMix, PartitionShape, Target, Trigger};
 use reader::output::terminal::status::count;
 use records::values::duration;
 use runner::plans::{Plan, schedule_text, scripts_text};
@@ -32,7 +32,7 @@ const QUIET_TIME: Duration = Duration::from_millis(2200);
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Candidate {
     /// The faults, with ids from 1. Their times are relative to the moment the cluster becomes healthy.
-    pub(super) faults: Vec<ScheduledFault>,
+    pub(super) faults: Vec<Entry>,
     pub(super) clients: usize,
     pub(super) rate: u32,
     pub(super) keys: usize,
@@ -84,13 +84,13 @@ fn whole_seconds(time: Duration) -> Duration {
 }
 
 /// Returns when the nodes of a fault are back, at the latest.
-fn healed(entry: &ScheduledFault) -> Duration {
+fn healed(entry: &Entry) -> Duration {
     let class = faults::registry::by_name(&entry.fault);
     entry.latest_end() + class.map_or(Duration::ZERO, Fault::heal_time)
 }
 
 /// Returns for how long all earlier faults have been healed when each fault begins.
-fn pauses(faults: &[ScheduledFault]) -> Vec<Duration> {
+fn pauses(faults: &[Entry]) -> Vec<Duration> {
     let mut busy_until = faults.first().map_or(Duration::ZERO, healed);
     let mut pauses = Vec::new();
     for entry in faults {
@@ -101,7 +101,7 @@ fn pauses(faults: &[ScheduledFault]) -> Vec<Duration> {
 }
 
 /// Moves faults forward, so that no pause between them exceeds `longest`.
-fn shorten_pauses(faults: &mut [ScheduledFault], longest: Duration) {
+fn shorten_pauses(faults: &mut [Entry], longest: Duration) {
     let mut saved = Duration::ZERO;
     for (pause, entry) in pauses(faults).into_iter().zip(faults) {
         saved += pause.saturating_sub(longest);
@@ -129,15 +129,18 @@ pub(super) fn removals(total: usize, noun: &str) -> Vec<(Range<usize>, String)> 
 }
 
 /// Returns a partition that isolates the leader, if `entry` is a partition of another shape.
-fn isolating_leader(entry: &ScheduledFault) -> Option<ScheduledFault> {
+fn isolating_leader(entry: &Entry) -> Option<Entry> {
     if entry.fault != "partition" || entry.shape == Some(PartitionShape::Isolate) {
         return None;
     }
     let mut plain = entry.clone();
     plain.shape = Some(PartitionShape::Isolate);
     plain.target = Target::Leader;
-    plain.options = serde_json::Value::Null;
-    plain.aim = None;
+    plain.how = serde_json::Value::Null;
+    if let Some(kind) = entry.kind() {
+        plain.set_kind(kind);
+    }
+    plain.set_load_change(entry.load_change());
     Some(plain)
 }
 
@@ -200,14 +203,9 @@ impl Candidate {
         }
     }
 
-    /// Like [`Self::with_faults`], for faults in their released form.
-    pub(super) fn with_entries(&self, entries: &[Entry]) -> Self {
-        self.with_faults(entries.iter().map(ScheduledFault::from).collect())
-    }
-
     /// Returns a copy with these faults. Renumbers them, shifts them to the start of the round, and extends the run so
     /// that they fit.
-    pub(super) fn with_faults(&self, mut faults: Vec<ScheduledFault>) -> Self {
+    pub(super) fn with_faults(&self, mut faults: Vec<Entry>) -> Self {
         let old_ids: Vec<u64> = faults.iter().map(|entry| entry.id).collect();
         if let Some(first) = faults.first_mut() {
             // The first fault cannot wait for an event, because no earlier fault would cause it.
@@ -225,7 +223,7 @@ impl Candidate {
     }
 
     /// Like [`Self::with_faults`], for some of the candidate's own. Those that were left out leave no idle time behind.
-    fn with_fewer(&self, mut faults: Vec<ScheduledFault>) -> Self {
+    fn with_fewer(&self, mut faults: Vec<Entry>) -> Self {
         let longest = pauses(&self.faults).into_iter().fold(LEAST_PAUSE, Duration::max);
         shorten_pauses(&mut faults, longest);
         self.with_faults(faults)
@@ -246,7 +244,7 @@ impl Candidate {
     /// takes all nodes, they restart at once, because nothing happens while they are down.
     pub(super) fn hurried(&self) -> Self {
         let mut faults = self.faults.clone();
-        faults.iter_mut().for_each(|entry| entry.aim = None);
+        faults.iter_mut().for_each(|entry| entry.set_aim(None));
         if let [entry] = &mut faults[..]
             && entry.target.size(self.nodes.into()) == usize::from(self.nodes)
             && let Some(class) = faults::registry::by_name(&entry.fault)
@@ -263,17 +261,17 @@ impl Candidate {
     /// that is cut off.
     pub(super) fn coarsened(&self, plan: &Plan) -> Self {
         let mut faults = self.faults.clone();
-        let end = faults.iter().map(ScheduledFault::latest_end).max();
+        let end = faults.iter().map(Entry::latest_end).max();
         for entry in &mut faults {
             let outlasts_others = self.faults.len() > 1 && Some(entry.latest_end()) == end;
-            entry.load = None;
+            entry.set_load_change(None);
             let class = faults::registry::by_name(&entry.fault);
             if outlasts_others || class.is_some_and(|class| class.heal_time() <= QUICK_HEAL) {
                 entry.duration += plan.attempt * 2;
             }
         }
         // If no leader was observed, the node of a single fault may have led, and may not lead in the next run.
-        if let [ScheduledFault { target: target @ Target::Node(_), .. }] = &mut faults[..]
+        if let [Entry { target: target @ Target::Node(_), .. }] = &mut faults[..]
             && !plan.pacing.is_leaderless
         {
             *target = Target::Leader;
@@ -397,8 +395,9 @@ impl Candidate {
         for (change, remove) in removals {
             let mut variant = self.clone();
             for entry in &mut variant.faults {
-                entry.load.iter_mut().for_each(remove);
-                entry.load.take_if(|load| *load == LoadChange::default());
+                let Some(mut load) = entry.load_change() else { continue };
+                remove(&mut load);
+                entry.set_load_change((load != LoadChange::default()).then_some(load));
             }
             variants.push(variant.described(change));
         }
@@ -426,7 +425,7 @@ impl Candidate {
 
     /// Returns the fault at `position`, triggered by a change of leader instead of a time. Returns `None` unless the
     /// previous fault hits the leader more than an election timeout earlier.
-    fn triggered_by_election(&self, position: usize) -> Option<ScheduledFault> {
+    fn triggered_by_election(&self, position: usize) -> Option<Entry> {
         let entry = &self.faults[position];
         let Trigger::At { time } = entry.trigger else { return None };
         let previous = self.faults[..position].last()?;

@@ -95,10 +95,10 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
         calm = requests::of_failure(&calm, folder, wanted);
     }
     let schedules = episodes::schedules(plan, &receipts, &wanted.suspects, &observations);
-    let exact = Vec::from_iter(schedules.iter().map(|entries| calm.with_entries(entries)));
+    let exact = Vec::from_iter(schedules.iter().map(|entries| calm.with_faults(entries.clone())));
     let mut coarse = exact.iter().take(LIKELIEST_STARTS).map(|start| start.coarsened(plan));
     let outages = episodes::outages(plan, &receipts, &observations);
-    let mut outages = outages.iter().map(|entries| calm.with_entries(entries).hurried());
+    let mut outages = outages.iter().map(|entries| calm.with_faults(entries.clone()).hurried());
 
     let mut ranked = Vec::new();
     // Requests alone often make replicas differ or a node crash, and a script shows that in the shortest run.

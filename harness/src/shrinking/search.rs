@@ -191,7 +191,7 @@ impl Search<'_> {
         let shortened = candidate.lasting(time);
         let mut classes = candidate.classes();
         // A change of the load would go with its fault, and the failure may need only that load.
-        for entry in candidate.faults.iter().filter(|entry| entry.load.is_some()) {
+        for entry in candidate.faults.iter().filter(|entry| entry.load_change().is_some()) {
             classes.remove(&entry.fault);
         }
         let variants = classes.iter().map(|class| shortened.without_class(class));

@@ -2,7 +2,7 @@
 //! this tool.
 
 use super::candidate::Candidate;
-use faults::{Heal, Partition, PartitionShape, PeerScope, ScheduledFault, Target, Trigger};
+use faults::{Entry, Heal, Partition, PartitionShape, PeerScope, Target, Trigger};
 use reader::output::terminal::status::count;
 use reader::verdicts::failures::DistinctFailure;
 use reader::verdicts::{VerdictDocument, explanation};
@@ -45,7 +45,7 @@ pub(super) fn steps(
         });
         let kinds = Vec::from_iter(plan.kinds.iter().map(|planned| planned.kind.clone()));
         for entry in &candidate.faults {
-            let kind = faults::NodeKind::of(&entry.to_entry(), &kinds);
+            let kind = faults::NodeKind::of(entry, &kinds);
             let eligible_nodes = kind.map_or(candidate.nodes.into(), |kind| kind.nodes.len());
             steps.push(fault(entry, eligible_nodes));
         }
@@ -139,7 +139,7 @@ fn clients(candidate: &Candidate, plan: &Plan) -> String {
 }
 
 /// Says when a fault begins: at its trigger or, if it is aimed at a moment, at that moment.
-fn fault_start(entry: &ScheduledFault) -> String {
+fn fault_start(entry: &Entry) -> String {
     let when = match entry.trigger {
         Trigger::At { time } => format!("{} after step {WAIT_STEP}", text(time)),
         Trigger::OnLeaderChange { after, .. } if after.is_zero() => {
@@ -149,7 +149,7 @@ fn fault_start(entry: &ScheduledFault) -> String {
             format!("{} after a new leader is elected", text(after))
         }
     };
-    let Some(aim) = &entry.aim else { return when };
+    let Some(aim) = entry.aim() else { return when };
     let Some(moment) = aim.any_of.first() else { return when };
     let moment = moment.describe();
     if aim.in_restart {
@@ -161,9 +161,9 @@ fn fault_start(entry: &ScheduledFault) -> String {
 
 /// Returns the step that injects a fault: its time, its action, its heal and its options. `nodes` is the number of nodes
 /// from which the target is chosen.
-pub(super) fn fault(entry: &ScheduledFault, nodes: usize) -> String {
+pub(super) fn fault(entry: &Entry, nodes: usize) -> String {
     let when = fault_start(entry);
-    let action = match faults::SmallForm::of(&entry.fault, &entry.options) {
+    let action = match faults::SmallForm::of(&entry.fault, &entry.how) {
         Some(form) => form.reproduction_step().to_owned(),
         None => faults::registry::by_name(&entry.fault)
             .map(faults::Fault::reproduction_step)
@@ -177,14 +177,14 @@ pub(super) fn fault(entry: &ScheduledFault, nodes: usize) -> String {
         Heal::Cut => ", then reset those connections",
         Heal::Mixed => ", then deliver it on some connections and reset the others",
     });
-    let options = entry
-        .options
+    let class_options = entry.class_options();
+    let options = class_options
         .as_object()
         .into_iter()
         .flatten()
         .filter_map(|(name, value)| option(name, value));
-    let kind = entry.kind.as_ref().map(|kind| format!("choose among the nodes of the kind {kind}"));
-    let options = kind.into_iter().chain(options).chain(entry.load.map(load));
+    let kind = entry.kind().map(|kind| format!("choose among the nodes of the kind {kind}"));
+    let options = kind.into_iter().chain(options).chain(entry.load_change().map(load));
     format!(
         "{when}, {action}{heal}{}.",
         options.map(|option| format!("; {option}")).collect::<String>()
@@ -255,7 +255,7 @@ fn option(name: &str, value: &serde_json::Value) -> Option<String> {
 }
 
 /// Names the nodes that a fault hits.
-fn target(entry: &ScheduledFault, nodes: usize) -> String {
+fn target(entry: &Entry, nodes: usize) -> String {
     let size = entry.target.size(nodes) as u64;
     match (entry.same_as, entry.target) {
         // The faults are numbered from 1, and their steps follow `WAIT_STEP`.
@@ -272,9 +272,9 @@ fn target(entry: &ScheduledFault, nodes: usize) -> String {
 }
 
 /// Names the traffic that a partition holds. The caller replaces `NODES` by the target.
-fn links(entry: &ScheduledFault) -> &'static str {
+fn links(entry: &Entry) -> &'static str {
     match entry.shape.unwrap_or(PartitionShape::Isolate) {
-        PartitionShape::Isolate => match Partition::peer_scope(&entry.options) {
+        PartitionShape::Isolate => match Partition::peer_scope(&entry.how) {
             Some(PeerScope::Replicas) => {
                 "all traffic between NODES and the other replicas of its shard"
             }

@@ -30,7 +30,7 @@ fn start(classes: &[&str]) -> Candidate {
         seed: 0,
     };
     let calm = Candidate { nodes: 3, ..Candidate::from_plan(&calm_plan()) };
-    calm.with_entries(&Vec::from_iter((1..).zip(classes).map(entry)))
+    calm.with_faults(Vec::from_iter((1..).zip(classes).map(entry)))
 }
 
 /// A bug that needs a kill, a pause, 5 clients and 3 nodes, and no `sync=on`. Given those, it triggers with a fixed
@@ -167,9 +167,9 @@ fn control_runs_that_tested_nothing_show_no_need() {
 fn each_part_of_a_load_is_dropped_by_itself() {
     let mut candidate = start(&["kill"]);
     let load = serde_json::json!({"rest_ms": 5, "cold_keys": 9});
-    candidate.faults[0].load = serde_json::from_value(load).unwrap();
+    candidate.faults[0].set_load_change(serde_json::from_value(load).unwrap());
     let parts = |variant: &Variant| {
-        variant.candidate.faults[0].load.map(|load| (load.rest_ms, load.cold_keys))
+        variant.candidate.faults[0].load_change().map(|load| (load.rest_ms, load.cold_keys))
     };
     let left = Vec::from_iter(candidate.plainer().iter().skip(3).take(3).map(parts));
     assert_eq!(left, [None, Some((Some(5), None)), Some((None, Some(9)))]);
@@ -335,7 +335,7 @@ fn steps_name_the_shards_and_the_peers_of_a_partial_partition() {
         .resolve(&mut Default::default())
         .unwrap();
     let mut faults = start(&["partition"]).faults;
-    faults[0].options = serde_json::json!({"from": "map"});
+    faults[0].how = serde_json::json!({"from": "map"});
     let example = reader::verdicts::VerdictDocument::provisional("run");
     let failure = DistinctFailure::new(Signature::new(FailureKind::Crash, ""), Gravity::Crash, "");
     let steps = steps(&Candidate::from_plan(&plan).with_faults(faults), &plan, &example, &failure);

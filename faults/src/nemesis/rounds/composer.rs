@@ -3,7 +3,7 @@
 use super::Playback;
 use crate::classes::{Partition, PowerLoss, registry};
 use crate::disk::Torn;
-use crate::entry::{LoadChange, LoadLimits, LoadMix, ScheduledFault, Trigger, whole_milliseconds};
+use crate::entry::{Entry, LoadChange, LoadLimits, LoadMix, Trigger, whole_milliseconds};
 use crate::environment::Environment;
 use crate::fault::Fault;
 use crate::moments::{Aim, Catalog, Moment};
@@ -28,17 +28,17 @@ const USUAL_MOMENTS: usize = 4;
 
 /// Returns one drawn fault for each class, kind of node and target. The composer uses no other classes and kinds, so that
 /// its rounds stay within the run's faults.
-pub(super) fn patterns_of(rounds: &[Round]) -> Vec<ScheduledFault> {
+pub(super) fn patterns_of(rounds: &[Round]) -> Vec<Entry> {
     let drawn = rounds.iter().filter(|round| round.name != Round::OUTAGE);
     let mut patterns = Vec::from_iter(drawn.flat_map(|round| &round.schedule.entries));
     patterns.sort_by_key(|entry| (&entry.fault, entry.kind(), entry.target.name()));
     patterns.dedup_by_key(|entry| (&entry.fault, entry.kind(), entry.target.name()));
-    patterns.into_iter().map(ScheduledFault::from).collect()
+    patterns.into_iter().cloned().collect()
 }
 
 pub(super) struct Composer<'a> {
     /// See [`patterns_of`].
-    pub(super) patterns: &'a [ScheduledFault],
+    pub(super) patterns: &'a [Entry],
     pub(super) settings: &'a Settings,
     pub(super) playback: Playback,
     pub(super) environment: &'a dyn Environment,
@@ -49,7 +49,7 @@ pub(super) struct Composer<'a> {
 
 impl<'a> Composer<'a> {
     pub(super) fn new(
-        patterns: &'a [ScheduledFault],
+        patterns: &'a [Entry],
         settings: &'a Settings,
         playback: Playback,
         environment: &'a dyn Environment,
@@ -63,67 +63,59 @@ impl<'a> Composer<'a> {
     pub(super) fn entry(
         &mut self,
         classes: &[(u64, &str)],
-        beside: Option<&ScheduledFault>,
-    ) -> Option<ScheduledFault> {
-        let mut choices: Vec<(u64, &ScheduledFault)> = Vec::new();
+        beside: Option<&Entry>,
+    ) -> Option<Entry> {
+        let mut choices: Vec<(u64, &Entry)> = Vec::new();
         for pattern in self.patterns {
             let class = classes.iter().find(|(_, class)| *class == pattern.fault);
-            let fits = beside.is_none_or(|other| other.kind == pattern.kind);
+            let fits = beside.is_none_or(|other| other.kind() == pattern.kind());
             if fits && let Some((weight, _)) = class {
                 choices.push((*weight, pattern));
             }
         }
-        choices.dedup_by(|(_, a), (_, b)| a.fault == b.fault && a.kind == b.kind);
+        choices.dedup_by(|(_, a), (_, b)| a.fault == b.fault && a.kind() == b.kind());
         let pattern = self.random.weighted(&choices)?;
-        let mut entry = ScheduledFault {
+        let mut entry = Entry {
             target: Target::One,
             shape: pattern.shape.map(|_| PartitionShape::Isolate),
-            options: Value::Null,
-            aim: None,
-            load: None,
+            how: Value::Null,
             ..self.copy(pattern)
         };
+        entry.copy_kind(pattern);
         if entry.shape.is_some() {
-            Partition::set_accept_policy(&mut entry.options, AcceptPolicy::Serve);
+            Partition::set_accept_policy(&mut entry.how, AcceptPolicy::Serve);
         }
         if entry.fault == POWER_LOSS {
             let torn =
                 [(35, Torn::Nothing), (20, Torn::Sectors), (15, Torn::Pages), (30, Torn::Subset)];
-            PowerLoss::set_torn(
-                &mut entry.options,
-                self.random.weighted(&torn).unwrap_or_default(),
-            );
+            PowerLoss::set_torn(&mut entry.how, self.random.weighted(&torn).unwrap_or_default());
         }
         Some(entry)
     }
 
     /// Returns a brief fault like `pattern`, as the first of a round.
-    pub(super) fn copy(&mut self, pattern: &ScheduledFault) -> ScheduledFault {
+    pub(super) fn copy(&mut self, pattern: &Entry) -> Entry {
         // JSON readers that use doubles keep only 53 bits of an integer.
         let seed = self.random.draw() >> 11;
         let trigger = at(LEAD_IN);
-        ScheduledFault { id: 1, trigger, duration: BRIEF, same_as: None, seed, ..pattern.clone() }
+        Entry { id: 1, trigger, duration: BRIEF, same_as: None, seed, ..pattern.clone() }
     }
 
     /// Returns a brief crash that joins a round at `time`, under the same load. A disk has one fault at a time.
-    pub(super) fn crash(
-        &mut self,
-        round: &[ScheduledFault],
-        time: Duration,
-    ) -> Option<ScheduledFault> {
+    pub(super) fn crash(&mut self, round: &[Entry], time: Duration) -> Option<Entry> {
         let is_taken = round.iter().any(|entry| entry.fault == POWER_LOSS);
         let classes = [(60, "kill"), (if is_taken { 0 } else { 40 }, POWER_LOSS)];
         let mut crash = self.entry(&classes, round.first())?;
-        crash.load = round.first()?.load;
+        crash.set_load_change(round.first()?.load_change());
         let id = round.iter().map(|entry| entry.id).max()? + 1;
-        Some(ScheduledFault { id, trigger: at(time), ..crash })
+        Some(Entry { id, trigger: at(time), ..crash })
     }
 
     /// Makes `crash` wait, for at most `within`, for any of up to `most` rare moments that fit and
     /// were tried least. Returns false, and leaves `crash` alone, if there are none.
     pub(super) fn aim_at_rare(
         &mut self,
-        crash: &mut ScheduledFault,
+        crash: &mut Entry,
         catalog: &Catalog,
         fits: impl Fn(&Moment) -> bool,
         (most, within): (usize, Duration),
@@ -143,7 +135,7 @@ impl<'a> Composer<'a> {
         let any_of =
             Vec::from_iter(wanted.into_iter().take(most).map(|candidate| candidate.moment));
         let at_once = any_of.len();
-        crash.aim = Some(Aim { at_once, ..Aim::new(any_of, whole_milliseconds(within)) });
+        crash.set_aim(Some(&Aim { at_once, ..Aim::new(any_of, whole_milliseconds(within)) }));
         true
     }
 
@@ -151,23 +143,23 @@ impl<'a> Composer<'a> {
     /// already have the first half of the wait to themselves. Returns whether the crash waits for anything.
     pub(super) fn aim_at_usual(
         &mut self,
-        crash: &mut ScheduledFault,
+        crash: &mut Entry,
         catalog: &Catalog,
         within: Duration,
     ) -> bool {
         let mut aim =
-            crash.aim.clone().unwrap_or_else(|| Aim::new(Vec::new(), whole_milliseconds(within)));
+            crash.aim().unwrap_or_else(|| Aim::new(Vec::new(), whole_milliseconds(within)));
         let mut usual = catalog.usual();
         self.random.shuffle(&mut usual);
         aim.any_of.extend(usual.into_iter().take(USUAL_MOMENTS).cloned());
         if aim.any_of.is_empty() {
             return false;
         }
-        crash.aim = Some(aim);
+        crash.set_aim(Some(&aim));
         true
     }
 
-    pub(super) fn any_pattern(&mut self) -> Option<&'a ScheduledFault> {
+    pub(super) fn any_pattern(&mut self) -> Option<&'a Entry> {
         self.pick(&Vec::from_iter(self.patterns))
     }
 
@@ -183,8 +175,8 @@ impl<'a> Composer<'a> {
     }
 
     /// Lets the clients work hard during an entry, as far as the user's settings allow.
-    pub(super) fn add_load(&self, entry: &mut ScheduledFault, mix: LoadMix) {
-        entry.load = self.playback.heavy_load(mix);
+    pub(super) fn add_load(&self, entry: &mut Entry, mix: LoadMix) {
+        entry.set_load_change(self.playback.heavy_load(mix));
     }
 
     /// Draws a load from all that the user's settings allow. `None` is the usual one.
@@ -209,12 +201,12 @@ impl<'a> Composer<'a> {
     }
 
     /// Returns the nodes among which an entry's target is chosen.
-    pub(super) fn scope_of(&self, entry: &ScheduledFault) -> Scope<'a> {
-        Scope::of(&entry.to_entry(), self.environment)
+    pub(super) fn scope_of(&self, entry: &Entry) -> Scope<'a> {
+        Scope::of(entry, self.environment)
     }
 
     /// Returns the settings of the kind of node that an entry hits.
-    pub(super) fn settings_of(&self, entry: &ScheduledFault) -> Settings {
+    pub(super) fn settings_of(&self, entry: &Entry) -> Settings {
         let scope = self.scope_of(entry);
         let budget = scope.budget().unwrap_or(self.settings.budget);
         Settings { nodes: scope.nodes.len(), budget, ..self.settings.clone() }
@@ -222,17 +214,16 @@ impl<'a> Composer<'a> {
 
     /// Adds an entry to a round if the system claims to survive the result, by the rule for drawn rounds. Returns
     /// whether it does.
-    pub(super) fn add(&self, round: &mut Vec<ScheduledFault>, entry: ScheduledFault) -> bool {
+    pub(super) fn add(&self, round: &mut Vec<Entry>, entry: Entry) -> bool {
         let settings = self.settings_of(&entry);
         let nodes = settings.nodes;
         let budget = &settings.budget;
-        let is_valid = |fault: &dyn Fault| fault.check(&entry.to_entry(), nodes, budget).is_ok();
+        let is_valid = |fault: &dyn Fault| fault.check(&entry, nodes, budget).is_ok();
         if budget.down == 0 || !registry::by_name(&entry.fault).is_some_and(is_valid) {
             return false;
         }
         round.push(entry);
-        let is_claimed = budget.survives_outage(nodes)
-            || is_within_budget(&ScheduledFault::to_entries(round), &settings);
+        let is_claimed = budget.survives_outage(nodes) || is_within_budget(round, &settings);
         if !is_claimed {
             round.pop();
         }
@@ -240,13 +231,9 @@ impl<'a> Composer<'a> {
     }
 
     /// Returns a round of one entry, with the first of these targets that the system survives.
-    pub(super) fn round(
-        &self,
-        entry: &ScheduledFault,
-        targets: &[Target],
-    ) -> Option<Vec<ScheduledFault>> {
+    pub(super) fn round(&self, entry: &Entry, targets: &[Target]) -> Option<Vec<Entry>> {
         let mut round = Vec::new();
-        let mut entries = targets.iter().map(|&target| ScheduledFault { target, ..entry.clone() });
+        let mut entries = targets.iter().map(|&target| Entry { target, ..entry.clone() });
         let is_added = entries.any(|entry| self.add(&mut round, entry));
         is_added.then_some(round)
     }

@@ -10,7 +10,7 @@ use super::pacer::Pacer;
 use super::source::{Proposal, RoundSource, RunState};
 use super::sources::{SOURCES, STRIKE};
 use super::timed::TimedFaults;
-use crate::entry::ScheduledFault;
+use crate::entry::Entry;
 use crate::environment::Environment;
 use crate::schedule::rounds::Round;
 use crate::schedule::settings::Settings;
@@ -47,7 +47,7 @@ impl<'a> Scheduler<'a> {
     /// first half of the work phase for the outage. In other runs, all sources begin at once.
     pub(super) fn new(
         rounds: &'a [Round],
-        patterns: &'a [ScheduledFault],
+        patterns: &'a [Entry],
         settings: &'a Settings,
         playback: Playback,
         environment: &'a dyn Environment,

@@ -3,7 +3,7 @@
 use super::composer::Composer;
 use super::outcome::RoundOutcome;
 use super::pacer::Pacer;
-use crate::entry::ScheduledFault;
+use crate::entry::Entry;
 use crate::moments::MomentLog;
 use crate::schedule::Schedule;
 use std::time::Duration;
@@ -36,11 +36,11 @@ pub(super) struct RunState<'a> {
 
 impl RunState<'_> {
     /// Proposes these entries, if they leave time for the classes that are untested.
-    pub(super) fn fit(&self, mut entries: Vec<ScheduledFault>) -> Option<Proposal> {
+    pub(super) fn fit(&self, mut entries: Vec<Entry>) -> Option<Proposal> {
         let room = self.left.saturating_sub(self.pacer.reserve());
         entries.iter_mut().for_each(|entry| entry.limit_wait(room));
         let fits = !room.is_zero() && entries.iter().all(|entry| entry.latest_end() <= room);
-        fits.then(|| Proposal::of(Schedule { entries: ScheduledFault::to_entries(&entries) }))
+        fits.then(|| Proposal::of(Schedule { entries }))
     }
 }
 

@@ -245,7 +245,7 @@ impl Plan {
             seed: 0,
         };
         if !self.kinds.is_empty() {
-            step.edit(|fault| fault.kind = Some(kind.name.clone()));
+            step.set_kind(&kind.name);
         }
         vec![step; count]
     }

@@ -213,10 +213,12 @@ fn entry(written: FileEntry, number: u64) -> Result<Entry, String> {
         how: how.map_err(|error| format!("`how`: {error}"))?.unwrap_or_default(),
         seed: written.seed.unwrap_or(number),
     };
-    entry.edit(|fault| {
-        fault.kind = written.kind.or(fault.kind.take());
-        fault.aim = aim.or(fault.aim.take());
-    });
+    if let Some(kind) = &written.kind {
+        entry.set_kind(kind);
+    }
+    if let Some(aim) = &aim {
+        entry.set_aim(Some(aim));
+    }
     Ok(entry)
 }
 

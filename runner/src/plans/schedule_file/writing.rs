@@ -1,13 +1,13 @@
 //! Serializes faults as a schedule file, one line per fault. The schedule repeats whenever the cluster is healthy.
 
 use super::NO_FAULTS;
-use faults::{ScheduledFault, Trigger};
+use faults::{Entry, Trigger};
 use records::values::duration::text;
 use serde_json::{Value, json};
 use workloads::api::Script;
 
 /// Returns the contents of the file. Entry ids must be numbered from 1.
-pub fn schedule_text(entries: &[ScheduledFault]) -> String {
+pub fn schedule_text(entries: &[Entry]) -> String {
     if entries.is_empty() {
         return format!("{NO_FAULTS}\n");
     }
@@ -30,16 +30,17 @@ pub fn scripts_text(scripts: &[Script]) -> String {
 }
 
 /// Formats an entry as an inline table.
-fn line(entry: &ScheduledFault) -> String {
+fn line(entry: &Entry) -> String {
     let (on, from, after, until) = match entry.trigger {
         Trigger::At { time } => ("healthy", None, time, None),
         Trigger::OnLeaderChange { armed, after, latest } => {
             ("leader-change", Some(armed), after, Some(latest))
         }
     };
-    // The file has keys for the aim. The other fields are in `how`, as in a released entry.
+    // The file has keys for the aim. The kind and the load stay in `how`.
+    let aim = entry.aim();
     let mut plain = entry.clone();
-    let aim = plain.aim.take();
+    plain.set_aim(None);
     let fields = [
         ("on", json!(on)),
         ("from", json!(from.map(text))),
@@ -54,7 +55,7 @@ fn line(entry: &ScheduledFault) -> String {
         ("for", json!(text(entry.duration))),
         ("shape", json!(entry.shape)),
         ("heal", json!(entry.heal)),
-        ("how", plain.to_entry().how),
+        ("how", plain.how),
     ];
     inline_table(&mut fields.iter().map(|(name, value)| (*name, value)))
 }
@@ -77,7 +78,6 @@ mod tests {
     use super::*;
     use crate::plans::schedule_file::parse;
     use crate::plans::{Plan, Request};
-    use faults::Entry;
     use records::values::seed::Seed;
 
     #[test]
@@ -99,8 +99,7 @@ mod tests {
         let plan = Plan::resolve(&request, Seed(4)).unwrap();
         assert!(plan.rounds.len() > 40);
         for round in plan.record.rounds {
-            let faults = Vec::from_iter(round.schedule.entries.iter().map(ScheduledFault::from));
-            let written = schedule_text(&faults);
+            let written = schedule_text(&round.schedule.entries);
             let mut read = parse(&written).unwrap_or_else(|why| panic!("{why}\n{written}"));
             assert!(read.repeats, "{written}");
             read.schedule.entries.sort_by_key(|entry| entry.id);

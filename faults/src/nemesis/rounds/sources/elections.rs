@@ -7,14 +7,14 @@ use super::composer::{Composer, LEAD_IN, at};
 use super::promotion;
 use super::source::{Proposal, RoundSource, RunState};
 use crate::classes::Message;
-use crate::entry::{ScheduledFault, whole_milliseconds};
+use crate::entry::{Entry, whole_milliseconds};
 use crate::message::{MAX_DELAY_MS, MessageRule};
 use crate::moments::{Aim, Moment, MomentLog};
 use crate::target::Target;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-type Draw = fn(&mut Composer<'_>) -> Option<Vec<ScheduledFault>>;
+type Draw = fn(&mut Composer<'_>) -> Option<Vec<Entry>>;
 
 /// The rounds that disturb a whole election find the most, but only in some of their turns.
 const LONG_ROUNDS: [Draw; 2] = [rivals, late_answers];
@@ -48,18 +48,18 @@ impl RoundSource for Elections {
 }
 
 /// Holds the requests for votes until two candidates meet, and crashes the voter between the two.
-fn rivals(composer: &mut Composer<'_>) -> Option<Vec<ScheduledFault>> {
+fn rivals(composer: &mut Composer<'_>) -> Option<Vec<Entry>> {
     let length = whole_milliseconds(composer.failover * 4);
     let mut round = election_under(composer, Message::holding_votes(), length)?;
     if let Some(mut crash) = composer.crash(&round, LEAD_IN) {
-        crash.aim = Some(Aim::new(vec![Moment::Vote], length));
+        crash.set_aim(Some(&Aim::new(vec![Moment::Vote], length)));
         composer.add(&mut round, crash);
     }
     Some(round)
 }
 
 /// Delays all messages so much that an answer may come after its candidate has begun the next election.
-fn late_answers(composer: &mut Composer<'_>) -> Option<Vec<ScheduledFault>> {
+fn late_answers(composer: &mut Composer<'_>) -> Option<Vec<Entry>> {
     let failover = composer.failover;
     let longest = composer.random.between(failover / 2, failover);
     let longest_ms = MAX_DELAY_MS.min(longest.as_millis() as u64);
@@ -68,28 +68,28 @@ fn late_answers(composer: &mut Composer<'_>) -> Option<Vec<ScheduledFault>> {
 }
 
 /// Deposes a leader whose newest entry has reached only one follower.
-fn half_sent_entry(composer: &mut Composer<'_>) -> Option<Vec<ScheduledFault>> {
+fn half_sent_entry(composer: &mut Composer<'_>) -> Option<Vec<Entry>> {
     let mut depose = deposition(composer, &promotion::CLASSES)?;
-    depose.aim = Some(Aim::new(vec![Moment::Append], WRITE_WAIT));
+    depose.set_aim(Some(&Aim::new(vec![Moment::Append], WRITE_WAIT)));
     composer.round(&depose, &[Target::Leader])
 }
 
 /// Crashes a follower that has just acknowledged entries, and deposes the leader before it can send them again.
-fn lone_acknowledgement(composer: &mut Composer<'_>) -> Option<Vec<ScheduledFault>> {
+fn lone_acknowledgement(composer: &mut Composer<'_>) -> Option<Vec<Entry>> {
     let mut depose = deposition(composer, &promotion::CLASSES)?;
     depose.trigger = at(LEAD_IN * 2);
     depose.duration *= 2;
     let mut round = composer.round(&depose, &[Target::Leader])?;
     let mut crash = composer.crash(&round, LEAD_IN)?;
     crash.target = Target::Follower;
-    crash.aim = Some(Aim::new(vec![Moment::Ack], LEAD_IN));
+    crash.set_aim(Some(&Aim::new(vec![Moment::Ack], LEAD_IN)));
     composer.add(&mut round, crash).then_some(round)
 }
 
 /// Returns a fault that keeps a node away until another leads.
-fn deposition(composer: &mut Composer<'_>, classes: &[(u64, &str)]) -> Option<ScheduledFault> {
+fn deposition(composer: &mut Composer<'_>, classes: &[(u64, &str)]) -> Option<Entry> {
     let duration = whole_milliseconds(composer.failover * 5 / 4);
-    Some(ScheduledFault { duration, ..composer.entry(classes, None)? })
+    Some(Entry { duration, ..composer.entry(classes, None)? })
 }
 
 /// Deposes the leader during a fault `message` with these options. The leader keeps its connections, so that the relays
@@ -98,10 +98,11 @@ fn election_under(
     composer: &mut Composer<'_>,
     options: Value,
     duration: Duration,
-) -> Option<Vec<ScheduledFault>> {
+) -> Option<Vec<Entry>> {
     let depose = deposition(composer, &[(1, "pause"), (1, "partition")])?;
     let mut round = composer.round(&depose, &[Target::Leader])?;
     let pattern = composer.entry(&[(1, "message")], Some(&depose))?;
-    let messages = ScheduledFault { id: 2, target: Target::All, options, duration, ..pattern };
+    let mut messages = Entry { id: 2, target: Target::All, how: options, duration, ..pattern };
+    messages.copy_kind(&depose);
     composer.add(&mut round, messages).then_some(round)
 }

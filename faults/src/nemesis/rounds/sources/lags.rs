@@ -9,7 +9,7 @@ use super::outcome::RoundOutcome;
 use super::promotion::{CLASSES, promote};
 use super::source::{Proposal, RoundSource, RunState};
 use crate::classes::registry;
-use crate::entry::{LoadMix, ScheduledFault, whole_milliseconds};
+use crate::entry::{Entry, LoadMix, whole_milliseconds};
 use crate::fault::Fault;
 use crate::moments::{Catalog, Exploration, Moment, MomentLog};
 use crate::network::link::Heal;
@@ -37,7 +37,7 @@ const RETURN: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub(super) struct Lags {
     /// The first short absence. Long ones are compared with it, so they have its class and kind of node.
-    first: Option<ScheduledFault>,
+    first: Option<Entry>,
     /// The steps that only the absent nodes made, in all short absences and in the last one.
     usual_steps: BTreeSet<String>,
     short_steps: BTreeSet<String>,
@@ -99,11 +99,7 @@ impl RoundSource for Lags {
 
 impl Lags {
     /// Returns a round with a short absence. The first has no crash, because it is the baseline.
-    fn draw_short(
-        &mut self,
-        composer: &mut Composer<'_>,
-        catalog: &Catalog,
-    ) -> Option<Vec<ScheduledFault>> {
+    fn draw_short(&mut self, composer: &mut Composer<'_>, catalog: &Catalog) -> Option<Vec<Entry>> {
         let is_first = self.length.is_zero();
         let mut absence = match is_first {
             true => CLASSES.iter().find_map(|class| composer.entry(&[*class], None))?,
@@ -124,11 +120,7 @@ impl Lags {
 
     /// Returns a round that repeats the first absence for `self.length`, or `None` while that is
     /// unknown. Once a long return has shown new steps, most rounds add a crash to the return.
-    fn draw_long(
-        &self,
-        composer: &mut Composer<'_>,
-        catalog: &Catalog,
-    ) -> Option<Vec<ScheduledFault>> {
+    fn draw_long(&self, composer: &mut Composer<'_>, catalog: &Catalog) -> Option<Vec<Entry>> {
         if self.length.is_zero() {
             return None;
         }
@@ -213,10 +205,7 @@ fn is_different(new: &BTreeSet<String>, outcome: &RoundOutcome) -> bool {
 }
 
 /// Returns a round in which as many followers as possible are absent. What was sent to them meanwhile is lost.
-fn leave_behind(
-    composer: &Composer<'_>,
-    mut absence: ScheduledFault,
-) -> Option<Vec<ScheduledFault>> {
+fn leave_behind(composer: &Composer<'_>, mut absence: Entry) -> Option<Vec<Entry>> {
     absence.heal = absence.shape.map(|_| Heal::Cut);
     composer.add_load(&mut absence, LoadMix::Growth);
     let has_followers = composer.settings_of(&absence).nodes > 1;
@@ -230,7 +219,7 @@ fn leave_behind(
 fn strike_return(
     composer: &mut Composer<'_>,
     catalog: &Catalog,
-    round: &mut Vec<ScheduledFault>,
+    round: &mut Vec<Entry>,
     steps: Option<&BTreeSet<String>>,
 ) {
     let returns_at = round[0].latest_end();

@@ -7,7 +7,7 @@ use super::composer::at;
 use super::outcome::RoundOutcome;
 use super::source::{Proposal, RoundSource, RunState};
 use crate::classes::registry;
-use crate::entry::ScheduledFault;
+use crate::entry::Entry;
 use crate::fault::{Capability, Fault};
 use crate::moments::{Moment, MomentLog};
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,11 +45,10 @@ impl RoundSource for Maintenance {
         self.turn += 1;
         let pattern = class[composer.random.below(class.len() as u64) as usize];
         let duration = registry::by_name(&pattern.fault)?.shortest_duration().max(MARGIN);
-        let mut maintenance =
-            ScheduledFault { trigger: at(MARGIN), duration, ..composer.copy(pattern) };
+        let mut maintenance = Entry { trigger: at(MARGIN), duration, ..composer.copy(pattern) };
         let is_first = !self.known.contains_key(&maintenance.fault);
         let needs_writes = is_first;
-        maintenance.load = composer.any_load(needs_writes, composer.failover);
+        maintenance.set_load_change(composer.any_load(needs_writes, composer.failover));
         let mut round = composer.round(&maintenance, &[maintenance.target])?;
         if let Some((steps, took)) = self.known.get(&maintenance.fault)
             && let Some(mut crash) = composer.crash(&round, MARGIN * 3 / 4)

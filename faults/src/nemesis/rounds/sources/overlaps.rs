@@ -7,7 +7,7 @@
 use super::composer::{Composer, LEAD_IN};
 use super::promotion;
 use super::source::{Proposal, RoundSource, RunState};
-use crate::entry::{LoadMix, ScheduledFault, Trigger, whole_milliseconds};
+use crate::entry::{Entry, LoadMix, Trigger, whole_milliseconds};
 use crate::moments::MomentLog;
 use crate::network::link::Heal;
 use crate::target::Target;
@@ -49,7 +49,7 @@ impl RoundSource for Overlaps {
 }
 
 /// Returns the round, or `None` if the system does not claim to survive it or the run is too short.
-fn overlap(composer: &mut Composer<'_>, first_back: FirstBack) -> Option<Vec<ScheduledFault>> {
+fn overlap(composer: &mut Composer<'_>, first_back: FirstBack) -> Option<Vec<Entry>> {
     let mut cut = composer.entry(&[(1, "partition")], None)?;
     // Otherwise the nodes would wait for TCP to retransmit.
     cut.heal = Some(Heal::Cut);
@@ -66,13 +66,11 @@ fn overlap(composer: &mut Composer<'_>, first_back: FirstBack) -> Option<Vec<Sch
         FirstBack::Followers => (overlap + failover * 5 / 2, overlap),
     };
     let duration = whole_milliseconds(leader_away);
-    let mut round =
-        composer.round(&ScheduledFault { duration, ..cut.clone() }, &[Target::Leader])?;
+    let mut round = composer.round(&Entry { duration, ..cut.clone() }, &[Target::Leader])?;
     let mut absence = composer.entry(&promotion::CLASSES, Some(&cut))?;
     absence.heal = absence.heal.and(cut.heal);
     let duration = whole_milliseconds(followers_away);
-    composer
-        .add(&mut round, ScheduledFault { id: 2, duration, target: Target::Followers, ..absence });
+    composer.add(&mut round, Entry { id: 2, duration, target: Target::Followers, ..absence });
     if first_back == FirstBack::Leader {
         return Some(round);
     }
@@ -87,7 +85,7 @@ fn overlap(composer: &mut Composer<'_>, first_back: FirstBack) -> Option<Vec<Sch
 /// Adds a fault like the round's first one, which hits the next leader soon after its election `within` these times.
 fn depose_next(
     composer: &mut Composer<'_>,
-    round: &mut Vec<ScheduledFault>,
+    round: &mut Vec<Entry>,
     within: Range<Duration>,
     duration: Duration,
 ) {
@@ -100,6 +98,6 @@ fn depose_next(
     };
     let id = round.len() as u64 + 1;
     let duration = whole_milliseconds(duration);
-    let entry = ScheduledFault { id, trigger, duration, ..composer.copy(&round[0]) };
+    let entry = Entry { id, trigger, duration, ..composer.copy(&round[0]) };
     composer.add(round, entry);
 }

@@ -1,7 +1,7 @@
 //! Makes a node the leader, so that clients see what a catch-up or a crash has left in its files.
 
 use super::composer::{BRIEF, Composer, LEAD_IN, at};
-use crate::entry::{ScheduledFault, whole_milliseconds};
+use crate::entry::{Entry, whole_milliseconds};
 use crate::network::link::Heal;
 use crate::target::Target;
 use history::NodeId;
@@ -13,13 +13,12 @@ pub(super) const CLASSES: [(u64, &str); 3] = [(50, "partition"), (25, "kill"), (
 /// Returns a round after which `node` is likely to lead. In most systems, clients see only the state of the leader.
 ///
 /// Without a transfer, the leader is deposed. Just before, other followers miss some writes, so that they lose the election.
-pub(super) fn promote(composer: &mut Composer<'_>, node: NodeId) -> Option<Vec<ScheduledFault>> {
+pub(super) fn promote(composer: &mut Composer<'_>, node: NodeId) -> Option<Vec<Entry>> {
     let mut scopes = composer.patterns.iter().map(|pattern| (pattern, composer.scope_of(pattern)));
     let (pattern, scope) = scopes.find(|(_, scope)| scope.nodes.contains(&node))?;
     let leader = scope.leader().filter(|leader| *leader != node)?;
     if let Some(transfer) = composer.entry(&[(1, "transfer")], Some(pattern)) {
-        return composer
-            .round(&ScheduledFault { duration: LEAD_IN * 3, ..transfer }, &[Target::Node(node)]);
+        return composer.round(&Entry { duration: LEAD_IN * 3, ..transfer }, &[Target::Node(node)]);
     }
     let mut depose = composer.entry(&CLASSES, Some(pattern))?;
     let duration = whole_milliseconds(composer.failover * 3 / 2);
@@ -34,7 +33,7 @@ pub(super) fn promote(composer: &mut Composer<'_>, node: NodeId) -> Option<Vec<S
         cut.duration = LEAD_IN + BRIEF;
         let target = Target::Node(*rival);
         let heal = Some(Heal::Cut);
-        composer.add(&mut round, ScheduledFault { id, target, heal, ..cut });
+        composer.add(&mut round, Entry { id, target, heal, ..cut });
     }
     Some(round)
 }

@@ -10,7 +10,7 @@ use super::promotion::promote;
 use super::source::{Proposal, RoundSource, RunState};
 use crate::classes::{PowerLoss, registry};
 use crate::disk::Torn;
-use crate::entry::{LoadMix, ScheduledFault, whole_milliseconds};
+use crate::entry::{Entry, LoadMix, whole_milliseconds};
 use crate::moments::{Aim, Catalog, Moment, MomentLog, WantedMoment};
 use crate::target::Target;
 use history::NodeId;
@@ -56,7 +56,7 @@ impl Strikes {
         composer: &mut Composer<'_>,
         catalog: &mut Catalog,
         may_crash_all: bool,
-    ) -> Option<Vec<ScheduledFault>> {
+    ) -> Option<Vec<Entry>> {
         let explores_cluster = composer.playback.explores && composer.environment.nodes().len() > 1;
         let mut strike =
             composer.entry(if explores_cluster { &IN_CLUSTER } else { &CLASSES }, None)?;
@@ -81,14 +81,14 @@ impl Strikes {
         };
         if loses_power && in_restart {
             // Slow syncs leave the restart something to recover.
-            PowerLoss::set_sync_delay(&mut strike.options, Duration::from_millis(20));
+            PowerLoss::set_sync_delay(&mut strike.how, Duration::from_millis(20));
         } else if loses_power && aim.at_once > 0 && random.chance(50) {
             // Most can go wrong just before the next sync: later writes may survive without the rare operation.
             let rare_moments = &mut aim.any_of[..aim.at_once];
             rare_moments.iter_mut().for_each(Moment::extend_to_sync);
-            PowerLoss::set_torn(&mut strike.options, Torn::Subset);
+            PowerLoss::set_torn(&mut strike.how, Torn::Subset);
         }
-        strike.aim = Some(aim);
+        strike.set_aim(Some(&aim));
         let keeps_duration =
             crashes && (is_single_node || in_restart || explores_cluster || random.chance(80));
         if !keeps_duration {
@@ -154,7 +154,7 @@ impl RoundSource for Strikes {
         if !run.composer.playback.explores && !log.replayed.is_empty() {
             let earlier = &log.replayed[self.replayed % log.replayed.len()];
             self.replayed += 1;
-            return run.fit(earlier.entries.iter().map(ScheduledFault::from).collect());
+            return run.fit(earlier.entries.clone());
         }
         // No strike crashes all nodes while the planned crash of all nodes is still to come.
         let may_crash_all = run.outage.is_none();

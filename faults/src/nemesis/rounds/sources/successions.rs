@@ -4,7 +4,7 @@
 //! interrupts the repair after the previous one.
 
 use super::source::{Proposal, RoundSource, RunState};
-use crate::entry::{LoadMix, ScheduledFault};
+use crate::entry::{Entry, LoadMix};
 use crate::moments::MomentLog;
 use crate::schedule::rounds::{LeaderReturn, succession};
 use std::time::Duration;
@@ -44,20 +44,19 @@ impl RoundSource for Successions {
         let mut settings = composer.settings_of(pattern);
         settings.classes.retain(|class| {
             let mut patterns = composer.patterns.iter();
-            patterns.any(|other| other.fault == *class && other.kind == pattern.kind)
+            patterns.any(|other| other.fault == *class && other.kind() == pattern.kind())
         });
         let returns =
             composer.pick(&[LeaderReturn::AfterElection, LeaderReturn::DuringElection])?;
-        let drawn =
+        let mut entries =
             succession(leaders, returns, composer.failover, &settings, &mut composer.random);
-        let mut entries = Vec::from_iter(drawn.iter().map(ScheduledFault::from));
         // A stale read shows on a busy key, and a lost write on a key that is not overwritten soon.
         let mix = composer.pick(&[LoadMix::Contention, LoadMix::Growth, LoadMix::Growth])?;
         for entry in &mut entries {
             composer.add_load(entry, mix);
-            entry.kind.clone_from(&pattern.kind);
+            entry.copy_kind(pattern);
         }
-        let length = entries.iter().map(ScheduledFault::latest_end).max()?;
+        let length = entries.iter().map(Entry::latest_end).max()?;
         let proposal = run.fit(entries)?;
         self.played += length;
         Some(proposal)

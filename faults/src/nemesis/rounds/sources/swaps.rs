@@ -7,7 +7,7 @@
 use super::composer::{BRIEF, Composer, LEAD_IN, POWER_LOSS, at};
 use super::source::{Proposal, RoundSource, RunState};
 use crate::classes::PowerLoss;
-use crate::entry::{ScheduledFault, whole_milliseconds};
+use crate::entry::{Entry, whole_milliseconds};
 use crate::moments::MomentLog;
 use crate::target::Target;
 use std::time::Duration;
@@ -34,7 +34,7 @@ impl RoundSource for Swaps {
 
 /// Returns the round of a swap, or `None` if the system does not claim to survive it or the run is too short.
 /// `restart_time` is how long a node needs to restart.
-fn swap(composer: &mut Composer<'_>, restart_time: Duration) -> Option<Vec<ScheduledFault>> {
+fn swap(composer: &mut Composer<'_>, restart_time: Duration) -> Option<Vec<Entry>> {
     let kill = composer.entry(&[(1, "kill")], None)?;
     let scope = composer.scope_of(&kill);
     let settings = composer.settings_of(&kill);
@@ -60,7 +60,7 @@ fn swap(composer: &mut Composer<'_>, restart_time: Duration) -> Option<Vec<Sched
     let classes = [(30, "kill"), (if witnesses.len() == 1 { 70 } else { 0 }, POWER_LOSS)];
     let mut witness_crash = composer.entry(&classes, Some(&kill))?;
     if witness_crash.fault == POWER_LOSS {
-        PowerLoss::set_sync_delay(&mut witness_crash.options, SLOW_SYNC);
+        PowerLoss::set_sync_delay(&mut witness_crash.how, SLOW_SYNC);
     }
     let witnesses_crash_at = LEAD_IN + lag;
     let swap_at = LEAD_IN + lag + SLOW_SYNC * 3;
@@ -76,13 +76,7 @@ fn swap(composer: &mut Composer<'_>, restart_time: Duration) -> Option<Vec<Sched
         for &node in nodes {
             let id = round.len() as u64 + 1;
             let target = Target::Node(node);
-            let entry = ScheduledFault {
-                id,
-                target,
-                trigger: at(time),
-                duration,
-                ..composer.copy(pattern)
-            };
+            let entry = Entry { id, target, trigger: at(time), duration, ..composer.copy(pattern) };
             if !composer.add(&mut round, entry) {
                 return None;
             }

@@ -214,7 +214,7 @@ impl Plan {
         let Some(name) = request.faults_on.first() else { return };
         let entries = self.rounds.iter_mut().flat_map(|round| &mut round.schedule.entries);
         for entry in entries.filter(|entry| entry.kind().is_none()) {
-            entry.edit(|fault| fault.kind = Some(name.clone()));
+            entry.set_kind(name);
         }
     }
 }

@@ -12,7 +12,7 @@ use super::is_maintenance;
 use super::pairs::{Place, Timing, count_new, is_new};
 use super::source::RunState;
 use crate::classes::{OwnClass, PowerLoss, SmallForm, registry};
-use crate::entry::{Entry, ScheduledFault, whole_milliseconds};
+use crate::entry::{Entry, whole_milliseconds};
 use crate::fault::{Capability, Fault, Load};
 use crate::moments::{Moment, MomentLog};
 use crate::nemesis::Playback;
@@ -39,7 +39,7 @@ pub(super) struct Burst<'a, 'run> {
     experience: &'a Experience,
     composer: &'a mut Composer<'run>,
     log: &'a MomentLog,
-    entries: Vec<ScheduledFault>,
+    entries: Vec<Entry>,
     /// The node for which each entry was drawn.
     nodes: Vec<NodeId>,
 }
@@ -52,7 +52,7 @@ impl<'a, 'run> Burst<'a, 'run> {
         experience: &'a Experience,
         run: &'a mut RunState<'run>,
         log: &'a MomentLog,
-    ) -> Option<Vec<ScheduledFault>> {
+    ) -> Option<Vec<Entry>> {
         let mut burst = Self {
             theme,
             experience,
@@ -135,7 +135,7 @@ impl<'a, 'run> Burst<'a, 'run> {
         }
         // `same_as` ties an inner action to whichever node the outer action hits when it is played.
         let may_be_tied = !action.is_own() || entry.target == Target::Node(node);
-        let hits_one_node = |entry: &ScheduledFault| entry.target.size(scope.nodes.len()) == 1;
+        let hits_one_node = |entry: &Entry| entry.target.size(scope.nodes.len()) == 1;
         if place == Place::Same && may_be_tied && hits_one_node(&entry) {
             entry.same_as = match self.entries.first() {
                 Some(outer) if hits_one_node(outer) => Some(outer.id),
@@ -157,19 +157,19 @@ impl<'a, 'run> Burst<'a, 'run> {
         let mut entry = self.draw(action, node, scope.leader())?;
         entry.id = self.entries.len() as u64 + 1;
         entry.trigger = at(Duration::ZERO);
-        entry.duration = self.entries.iter().map(ScheduledFault::latest_end).max()?;
+        entry.duration = self.entries.iter().map(Entry::latest_end).max()?;
         if action.is_own() {
-            OwnClass::set_repeating(&mut entry.options);
+            OwnClass::set_repeating(&mut entry.how);
         }
         let settings = self.composer.settings_of(&entry);
-        action.check(&entry.to_entry(), settings.nodes, &settings.budget).ok()?;
+        action.check(&entry, settings.nodes, &settings.budget).ok()?;
         if !self.is_free(node, &entry, action) {
             return None;
         }
         self.add_if_claimed(entry, node)
     }
 
-    fn add_if_claimed(&mut self, entry: ScheduledFault, node: NodeId) -> Option<()> {
+    fn add_if_claimed(&mut self, entry: Entry, node: NodeId) -> Option<()> {
         self.entries.push(entry);
         if !self.is_claimed(&self.entries) {
             self.entries.pop();
@@ -181,17 +181,11 @@ impl<'a, 'run> Burst<'a, 'run> {
 
     /// Draws an entry of `action` that hits `node`. Returns `None` if the drawn target is a role that `node` does not
     /// have, if the class rejects the entry, and for most targets of several nodes.
-    fn draw(
-        &mut self,
-        action: &dyn Fault,
-        node: NodeId,
-        leader: Option<NodeId>,
-    ) -> Option<ScheduledFault> {
+    fn draw(&mut self, action: &dyn Fault, node: NodeId, leader: Option<NodeId>) -> Option<Entry> {
         let settings = self.composer.settings_of(&self.theme.pattern);
         let mut draft = action.draw(&mut self.composer.random, settings.nodes, &settings.budget);
         SmallForm::vary(action, &mut draft, self.composer.environment, &mut self.composer.random);
-        let drawn = entry_of(action, draft, settings.nodes, &mut self.composer.random);
-        let mut entry = ScheduledFault::from(&drawn);
+        let mut entry = entry_of(action, draft, settings.nodes, &mut self.composer.random);
         let is_leader = leader.map(|leader| leader == node);
         // Faults of many nodes leave little room for others, so they are seldom kept.
         let is_for_many = entry.target.size(settings.nodes) > 1;
@@ -208,13 +202,13 @@ impl<'a, 'run> Burst<'a, 'run> {
             (several, _) => several,
         };
         self.draw_duration(action, &mut entry);
-        entry.kind.clone_from(&self.theme.pattern.kind);
-        entry.load = self.theme.load;
-        action.check(&entry.to_entry(), settings.nodes, &settings.budget).is_ok().then_some(entry)
+        entry.copy_kind(&self.theme.pattern);
+        entry.set_load_change(self.theme.load);
+        action.check(&entry, settings.nodes, &settings.budget).is_ok().then_some(entry)
     }
 
     /// Draws how long `entry` lasts, unless the system defines the class and states its length.
-    fn draw_duration(&mut self, action: &dyn Fault, entry: &mut ScheduledFault) {
+    fn draw_duration(&mut self, action: &dyn Fault, entry: &mut Entry) {
         const LONGEST_COMMAND: Duration = WAIT;
         const SHORTEST_CRASH: Duration = BRIEF;
         const SHORTEST_OTHER_FAULT: Duration = LEAD_IN;
@@ -243,9 +237,8 @@ impl<'a, 'run> Burst<'a, 'run> {
     }
 
     /// Returns whether no other action of the burst keeps `entry` from its node, or is kept from it by `entry`.
-    fn is_free(&self, node: NodeId, entry: &ScheduledFault, action: &dyn Fault) -> bool {
-        let is_for_many =
-            |entry: &ScheduledFault| matches!(entry.target, Target::All | Target::Majority);
+    fn is_free(&self, node: NodeId, entry: &Entry, action: &dyn Fault) -> bool {
+        let is_for_many = |entry: &Entry| matches!(entry.target, Target::All | Target::Majority);
         self.entries.iter().zip(&self.nodes).all(|(other, other_node)| {
             let Some(class) = registry::by_name(&other.fault) else { return true };
             let mut both = [(other, class), (entry, action)];
@@ -258,8 +251,7 @@ impl<'a, 'run> Burst<'a, 'run> {
     }
 
     /// Returns whether the system claims to survive these entries. A node that has lost files is no part of an outage.
-    fn is_claimed(&self, faults: &[ScheduledFault]) -> bool {
-        let entries = &ScheduledFault::to_entries(faults);
+    fn is_claimed(&self, entries: &[Entry]) -> bool {
         let settings = self.composer.settings_of(&self.theme.pattern);
         let budget = &settings.budget;
         if !budget.survives_outage(settings.nodes)
@@ -278,7 +270,7 @@ impl<'a, 'run> Burst<'a, 'run> {
 
     fn last_crash(&self) -> Option<usize> {
         self.entries.iter().rposition(|entry| {
-            let is_sudden = SmallForm::of(&entry.fault, &entry.options).is_none();
+            let is_sudden = SmallForm::of(&entry.fault, &entry.how).is_none();
             is_sudden && registry::by_name(&entry.fault).is_some_and(is_crash)
         })
     }
@@ -286,9 +278,9 @@ impl<'a, 'run> Burst<'a, 'run> {
     /// Lets one action wait for a moment, and prefers a crash. It waits for a rare step, or for one of the usual work. It
     /// becomes the last entry, so that it can be dropped from the record if its moment does not come.
     fn aim(&mut self) {
-        let can_strike = |entry: &ScheduledFault| {
+        let can_strike = |entry: &Entry| {
             Playback::striking_classes().any(|class| class == entry.fault)
-                && SmallForm::of(&entry.fault, &entry.options).is_none()
+                && SmallForm::of(&entry.fault, &entry.how).is_none()
         };
         let position = self.last_crash().or_else(|| self.entries.iter().rposition(can_strike));
         let Some(position) = position else { return };
@@ -299,10 +291,10 @@ impl<'a, 'run> Burst<'a, 'run> {
         }
         if strike.fault == POWER_LOSS {
             // Slow syncs and a moment both decide when the power goes, so a loss keeps one of the two.
-            if PowerLoss::has_slow_syncs(&strike.options) && self.composer.random.chance(25) {
+            if PowerLoss::has_slow_syncs(&strike.how) && self.composer.random.chance(25) {
                 return;
             }
-            PowerLoss::set_sync_delay(&mut strike.options, Duration::ZERO);
+            PowerLoss::set_sync_delay(&mut strike.how, Duration::ZERO);
         }
         if self.composer.random.chance(60) {
             self.aim_at_rare_step(&mut strike, position);
@@ -318,7 +310,7 @@ impl<'a, 'run> Burst<'a, 'run> {
 
     /// Lets `strike`, a copy of the entry at `position`, wait for a rare moment from the start of the outer action.
     /// It awaits the steps that this action causes, if its node can make any, and otherwise disk operations.
-    fn aim_at_rare_step(&mut self, strike: &mut ScheduledFault, position: usize) {
+    fn aim_at_rare_step(&mut self, strike: &mut Entry, position: usize) {
         let outer = &self.entries[0];
         let catalog = &self.log.catalog;
         let wait = outer.duration + WAIT;

@@ -10,7 +10,7 @@ use super::is_maintenance;
 use super::pairs::count_new;
 use super::source::RunState;
 use crate::classes::registry;
-use crate::entry::{LoadChange, ScheduledFault};
+use crate::entry::{Entry, LoadChange};
 use crate::fault::Fault;
 use crate::moments::PlayMemory;
 use history::NodeId;
@@ -36,7 +36,7 @@ pub(super) struct Theme {
     /// The classes that are in effect throughout each burst.
     pub(super) background: Vec<&'static dyn Fault>,
     /// An entry for the kind of node that the theme hits.
-    pub(super) pattern: ScheduledFault,
+    pub(super) pattern: Entry,
     /// The node that most actions prefer.
     pub(super) focus: NodeId,
     pub(super) load: Option<LoadChange>,
@@ -65,7 +65,7 @@ pub(super) fn choose(
 ) -> Option<Theme> {
     let composer = &mut run.composer;
     let pattern = composer.any_pattern()?.clone();
-    let of_kind = composer.patterns.iter().filter(|entry| entry.kind == pattern.kind);
+    let of_kind = composer.patterns.iter().filter(|entry| entry.kind() == pattern.kind());
     let mut classes = Vec::from_iter(of_kind.filter_map(|entry| registry::by_name(&entry.fault)));
     classes.dedup_by_key(|class| class.name());
     let background = draw_background(composer, &classes);

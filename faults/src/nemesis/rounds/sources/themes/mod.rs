@@ -16,7 +16,6 @@ use super::outcome::RoundOutcome;
 use super::source::{Proposal, RoundSource, RunState};
 use super::{composer, convalescence, source};
 use crate::classes::registry;
-use crate::entry::ScheduledFault;
 use crate::moments::MomentLog;
 use crate::schedule::Schedule;
 use crate::target::Target;
@@ -104,8 +103,8 @@ impl RoundSource for Themes {
 /// Proposes to stop any one node as an operator would, and to restart it.
 fn orderly_stop(run: &mut RunState<'_>) -> Option<Proposal> {
     let mut stop = run.composer.entry(&[(1, "kill")], None)?;
-    stop.options["orderly"] = true.into();
+    stop.how["orderly"] = true.into();
     let entries = run.composer.round(&stop, &[Target::One])?;
     let fits = entries.iter().all(|entry| entry.latest_end() <= run.left);
-    fits.then(|| Proposal::of(Schedule { entries: ScheduledFault::to_entries(&entries) }))
+    fits.then(|| Proposal::of(Schedule { entries }))
 }
