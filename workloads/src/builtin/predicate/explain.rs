@@ -173,7 +173,7 @@ impl<'a> Explainer<'a> {
     }
 
     /// Gives the reason for each edge of a cycle, starting at the earliest transaction.
-    fn cycle_sentences(&self, steps: &[transactions::Statement]) -> Vec<String> {
+    fn cycle_sentences(&self, steps: &[transactions::Step]) -> Vec<String> {
         let mut sentences: Vec<String> =
             steps.iter().map(|step| self.dependency(step)).map(|(_, sentence)| sentence).collect();
         let earliest = (0..steps.len()).min_by_key(|at| steps[*at].from).unwrap_or(0);
@@ -214,7 +214,7 @@ impl<'a> Explainer<'a> {
     }
 
     /// Returns an edge of a cycle, and the sentence that gives its reason.
-    fn dependency(&self, step: &transactions::Statement) -> (Dependency, String) {
+    fn dependency(&self, step: &transactions::Step) -> (Dependency, String) {
         let (from, to) = (step.from as usize, step.to as usize);
         let (first, second) = (self.txn(from), self.txn(to));
         let row = |key: &u32| self.table.rows[*key as usize].0;
