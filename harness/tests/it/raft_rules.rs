@@ -87,7 +87,7 @@ impl TraceReader {
 fn judge(seed: u64, bugs: Bugs) -> Check {
     let plan = Plan { length: SHORTEST, ..Plan::new(seed, 3 + seed % 3) };
     let mut actions = simulate(&plan).actions;
-    actions.retain(|timed| !matches!(timed.action, Action::Change(_)));
+    actions.retain(|(_, action)| !matches!(action, Action::Change(_)));
     let outcome = simulate(&Plan { actions: Some(actions), trace: usize::MAX, bugs, ..plan });
     let entry = Regex::new(r"(?:\[|, )([0-9]+@[0-9]+) ([0-9a-z]*)").unwrap();
     let mut reader = TraceReader { entry, requests: HashMap::new() };

@@ -41,7 +41,7 @@ impl Convalescence {
         if self.idle_rounds >= IDLE_ROUNDS || round.iter().any(|entry| loses_files(&entry.fault)) {
             return false;
         }
-        let settings = composer.settings_of(&first.into());
+        let settings = composer.settings_of(first);
         if settings.budget.survives_outage(settings.nodes) && !self.has_lost_files {
             return true;
         }

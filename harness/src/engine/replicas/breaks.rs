@@ -6,7 +6,7 @@
 //! Breaks take about a thirteenth of the run. They come by the clock, so a replay may take them
 //! elsewhere.
 
-use super::{Answer, LIMIT, PAUSE, are_comparable, ask, compared, states};
+use super::{DigestAnswer, LIMIT, PAUSE, are_comparable, ask, compared, states};
 use crate::engine::observer::{ClusterView, KindView, Nodes};
 use crate::engine::worker::Pace;
 use history::NodeId;
@@ -82,7 +82,7 @@ impl Breaks {
     }
 
     /// Waits for these nodes to report the same index. Returns the states of the most nodes that did.
-    async fn meet(&self, ids: &[NodeId]) -> BTreeMap<NodeId, Answer> {
+    async fn meet(&self, ids: &[NodeId]) -> BTreeMap<NodeId, DigestAnswer> {
         let began = Instant::now();
         loop {
             tokio::time::sleep(PAUSE).await;

@@ -36,8 +36,8 @@ pub enum CheckName {
     Run,
 }
 
-/// Why a check did not pass. Code decides by the reason, and never by the message. `docs/reference/verdict.md` explains each
-/// reason under its code, which never changes.
+/// Why a check did not pass. Code decides by the reason, and never by the message. A reason has a code,
+/// which never changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reason {
