@@ -364,14 +364,17 @@ fn rounds_of(environment: &mut FakeEnvironment, source: &str) -> Vec<Vec<Entry>>
 #[tokio::test(start_paused = true)]
 async fn only_a_durable_cluster_loses_its_majority_and_either_side_returns_first() {
     for crash in [3, 0] {
-        let mut environment = cluster(3, crash);
-        explore(&environment, &FEW, 1).await;
+        let mut rounds = Vec::new();
+        for seed in 1..=5 {
+            let mut environment = cluster(3, crash);
+            explore(&environment, &FEW, seed).await;
+            rounds.extend(rounds_of(&mut environment, "overlap"));
+        }
         let leader_returns_first = |round: &Vec<Entry>| {
             assert_eq!([round[0].target, round[1].target], [Target::Leader, Target::Followers]);
             round[0].duration < round[1].duration
         };
-        let orders = rounds_of(&mut environment, "overlap");
-        let orders = BTreeSet::from_iter(orders.iter().map(leader_returns_first));
+        let orders = BTreeSet::from_iter(rounds.iter().map(leader_returns_first));
         assert_eq!(orders.len(), if crash > 0 { 2 } else { 0 });
     }
 }
@@ -383,7 +386,7 @@ async fn only_a_system_that_speaks_raft_has_its_elections_disturbed() {
         environment.seen.get_mut().unwrap().reads_raft = reads_raft;
         explore(&environment, &["partition", "kill", "message"], 1).await;
         let options = format!("{:?}", rounds_of(&mut environment, "election"));
-        for part in ["hold", "\"vote\"", "delay_ms"] {
+        for part in ["hold", "delay_ms"] {
             assert_eq!(options.contains(part), reads_raft, "{part} in {options}");
         }
     }

@@ -1,8 +1,7 @@
 //! Writes `calls.jsonl`: the calls between the nodes of a system with `grpc_peers`.
 
 use super::recorder::{JsonLines, RunClock};
-use crate::systems::FaultProfile;
-use faults::message::calls::CallWatch;
+use faults::message::calls::{CallWatch, RaftLayout};
 use records::calls::{CallRecord, CallsHeader};
 use records::{ResultsError, RunFolder};
 use std::sync::Arc;
@@ -15,17 +14,14 @@ pub struct CallLog {
 }
 
 impl CallLog {
-    /// Starts the file, if the nodes call each other by gRPC. `listen` also gets each record, on the relays' thread.
+    /// Starts the file. `listen` also gets each record, on the relays' thread.
     pub fn start(
-        claims: &FaultProfile,
+        raft: Option<RaftLayout>,
         folder: &RunFolder,
         clock: RunClock,
         listen: impl Fn(&CallRecord) + Send + Sync + 'static,
-    ) -> Result<Option<Self>, ResultsError> {
-        if !claims.has_grpc_peers {
-            return Ok(None);
-        }
-        let header = CallsHeader { calls: CallsHeader::FORMAT, raft: claims.raft.is_some() };
+    ) -> Result<Self, ResultsError> {
+        let header = CallsHeader { calls: CallsHeader::FORMAT, raft: raft.is_some() };
         let lines = Arc::new(JsonLines::create(&folder.calls(), &header)?);
         let file = Arc::clone(&lines);
         let sink = move |record: &CallRecord| {
@@ -33,8 +29,8 @@ impl CallLog {
             listen(record);
         };
         let now = move || clock.now();
-        let watch = Arc::new(CallWatch::new(claims.raft.clone(), Box::new(now), Box::new(sink)));
-        Ok(Some(Self { watch, lines }))
+        let watch = Arc::new(CallWatch::new(raft, Box::new(now), Box::new(sink)));
+        Ok(Self { watch, lines })
     }
 
     /// Returns the first write error, if any. Records after it are missing.

@@ -35,9 +35,11 @@ pub struct FaultProfile {
     /// Whether an upgraded node may return to the version that it ran before.
     pub(crate) survives_downgrade: bool,
     /// Whether the system's file says that its nodes call each other by gRPC without TLS.
-    pub(crate) has_grpc_peers: bool,
+    #[doc(hidden)]
+    pub has_grpc_peers: bool,
     /// Where their messages hold the fields of Raft, if the file claims that they speak it.
-    pub(crate) raft: Option<RaftLayout>,
+    #[doc(hidden)]
+    pub raft: Option<RaftLayout>,
     /// Whether the messages of such nodes may be repeated, and lost or reordered within a stream.
     pub(crate) survives_replays: bool,
     /// How far the wall clock of a node may be from the true time, if the system claims a bound.

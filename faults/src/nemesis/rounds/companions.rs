@@ -43,7 +43,9 @@ fn can_share(one: &Entry, other: &Entry) -> bool {
             fault.power(),
             Capability::Cut | Capability::Message | Capability::Disk | Capability::Pause
         );
-        let is_ordinary = is_passing && !fault.is_own() && !fault.takes_down();
+        // The first partitions measure the system, and so stay alone.
+        let is_ordinary =
+            is_passing && !fault.is_own() && !fault.takes_down() && !fault.has_shapes();
         is_ordinary.then(|| (fault.power(), fault.needs_packets()))
     };
     let has_other_means = means(one).zip(means(other)).is_some_and(|(one, other)| one != other);

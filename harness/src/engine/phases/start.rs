@@ -68,7 +68,8 @@ pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'
     settings.node.companion = companion.as_ref().map(|companion| companion.address);
     let raft = RaftWatch::new(options.fail_fast);
     let claims = &settings.system.profile().faults;
-    let calls = CallLog::start(claims, folder, clock.clone(), raft.listener())?;
+    let start_log = || CallLog::start(claims.raft.clone(), folder, clock.clone(), raft.listener());
+    let calls = claims.has_grpc_peers.then(start_log).transpose()?;
     settings.calls = calls.as_ref().map(|calls| Arc::clone(&calls.watch));
     let call_watch = settings.calls.clone();
     let header = header(plan, workload);

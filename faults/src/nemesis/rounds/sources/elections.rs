@@ -1,9 +1,11 @@
 //! Disturbs the elections of a system that speaks Raft, at the moments of its messages.
 //!
 //! On loopback, an election is over within a millisecond, and seldom has two candidates. Raft's rules for rival
-//! candidates, late answers and half-sent entries are then never needed.
+//! candidates, late answers and half-sent entries are then never needed. The rounds of `overlaps` are played more often
+//! too, because messages show what they provoke far sooner than clients do.
 
 use super::composer::{Composer, LEAD_IN, at};
+use super::overlaps::{FirstBack, overlap};
 use super::promotion;
 use super::source::{Proposal, RoundSource, RunState};
 use crate::classes::Message;
@@ -17,8 +19,11 @@ use std::time::Duration;
 type Draw = fn(&mut Composer<'_>) -> Option<Vec<Entry>>;
 
 /// The rounds that disturb a whole election find the most, but only in some of their turns.
-const LONG_ROUNDS: [Draw; 2] = [rivals, late_answers];
-const SHORT_ROUNDS: [Draw; 2] = [half_sent_entry, lone_acknowledgement];
+const MAIN_ROUNDS: [Draw; 3] =
+    [rivals, late_answers, |composer| overlap(composer, FirstBack::Followers)];
+/// One of these joins them in each turn.
+const OTHER_ROUNDS: [Draw; 3] =
+    [half_sent_entry, lone_acknowledgement, |composer| overlap(composer, FirstBack::Leader)];
 /// How long a fault waits for a message that comes with every write.
 const WRITE_WAIT: Duration = Duration::from_millis(300);
 
@@ -34,8 +39,8 @@ impl RoundSource for Elections {
             return None;
         }
         if self.waiting.is_empty() {
-            self.waiting = LONG_ROUNDS.to_vec();
-            self.waiting.extend(run.composer.pick(&SHORT_ROUNDS));
+            self.waiting = MAIN_ROUNDS.to_vec();
+            self.waiting.extend(run.composer.pick(&OTHER_ROUNDS));
             run.composer.random.shuffle(&mut self.waiting);
         }
         while let Some(draw) = self.waiting.pop() {

@@ -31,15 +31,15 @@ pub(super) const SOURCES: [Row; 13] = [
     row::<planned::Outage>("outage", [0; 5]),
     row::<strikes::Strikes>(STRIKE, [20, 90, 10, 15, 45]),
     row::<planned::Drawn>("drawn", [80, 10, 2, 5, 5]),
-    row::<themes::Themes>(themes::NAME, [0, 0, 58, 50, 28]),
+    row::<themes::Themes>(themes::NAME, [0, 0, 75, 50, 28]),
     row::<lags::Lags>("absence", [0, 0, 10, 0, 0]),
     row::<successions::Successions>(successions::NAME, [0, 0, 10, 0, 0]),
     row::<maintenance::Maintenance>("maintenance", [0, 0, 10, 10, 7]),
     row::<silences::Silences>("silence", [0, 0, 30, 0, 0]),
     row::<swaps::Swaps>("swap", [0, 0, 3, 0, 0]),
     row::<stretches::Stretches>("stretch", [0, 0, 2, 20, 15]),
-    row::<overlaps::Overlaps>("overlap", [0, 0, 60, 0, 0]),
-    row::<elections::Elections>("election", [0, 0, 100, 0, 0]),
+    row::<overlaps::Overlaps>(overlaps::NAME, [0, 0, 5, 0, 0]),
+    row::<elections::Elections>("election", [0, 0, 190, 0, 0]),
 ];
 
 pub(super) struct Row {

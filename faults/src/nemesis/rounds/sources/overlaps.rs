@@ -14,12 +14,13 @@ use crate::target::Target;
 use std::ops::Range;
 use std::time::Duration;
 
+pub(super) const NAME: &str = "overlap";
 /// A round is played only if the run lasts at least this many failover times.
 const LEAST_FAILOVERS: u32 = 20;
 
 /// Which of the absent nodes return first.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum FirstBack {
+pub(super) enum FirstBack {
     Leader,
     Followers,
 }
@@ -31,6 +32,13 @@ pub(super) struct Overlaps {
 }
 
 impl RoundSource for Overlaps {
+    /// The first round does not wait for its share, which a short run would never earn.
+    fn is_due(&self, run: &RunState<'_>, log: &MomentLog) -> bool {
+        let composer = &run.composer;
+        let is_on = composer.playback.explores && composer.environment.share(NAME) != Some(0);
+        is_on && self.last.is_none() && log.replayed.is_empty()
+    }
+
     fn propose(&mut self, run: &mut RunState<'_>, _log: &mut MomentLog) -> Option<Proposal> {
         let has_failovers = run.pacer.has_measured() || run.composer.environment.leader().is_some();
         if !has_failovers {
@@ -49,7 +57,7 @@ impl RoundSource for Overlaps {
 }
 
 /// Returns the round, or `None` if the system does not claim to survive it or the run is too short.
-fn overlap(composer: &mut Composer<'_>, first_back: FirstBack) -> Option<Vec<Entry>> {
+pub(super) fn overlap(composer: &mut Composer<'_>, first_back: FirstBack) -> Option<Vec<Entry>> {
     let mut cut = composer.entry(&[(1, "partition")], None)?;
     // Otherwise the nodes would wait for TCP to retransmit.
     cut.heal = Some(Heal::Cut);

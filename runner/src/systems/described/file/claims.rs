@@ -150,10 +150,14 @@ pub(super) fn survives_replays(entry: &Entry<'_>, file: &mut Description) -> Par
 }
 
 pub(super) fn raft(entry: &Entry<'_>, file: &mut Description) -> Parsed {
+    let key = ClientKey::of_entry(entry)?;
+    if key.value.is_number() || key.value.is_boolean() {
+        return Err(entry.wrong(&format!("expected a file; write it like {}", entry.key.example)));
+    }
     if !file.claims.has_grpc_peers {
         return Err(entry.wrong("only gRPC messages can be read; add `grpc_peers = true`"));
     }
-    file.raft = Some(ClientKey::of_entry(entry)?.into_table("proto"));
+    file.raft = Some(key.into_table("proto"));
     Ok(())
 }
 
