@@ -68,20 +68,12 @@ pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'
     settings.node.companion = companion.as_ref().map(|companion| companion.address);
     let raft = RaftWatch::new(options.fail_fast);
     let claims = &settings.system.profile().faults;
-    let start_log = || CallLog::start(claims.raft.clone(), folder, clock.clone(), raft.listener());
+    let start_log = || CallLog::start(claims.raft.clone(), folder, clock, raft.listener());
     let calls = claims.has_grpc_peers.then(start_log).transpose()?;
     settings.calls = calls.as_ref().map(|calls| Arc::clone(&calls.watch));
     let call_watch = settings.calls.clone();
     let header = header(plan, workload);
-    let recorder = Recorder::start_on(clock, start_file(&folder.history(), Ok)?, &header)?;
-    let client_profile = &settings.system.profile().clients;
-    let shows_spellings = client_profile.has_spellings && plan.may_vary_spelling();
-    let recorder = recorder.keep_exchanges(
-        client_profile.is_standard || client_profile.detects_repeats || shows_spellings,
-    );
-    recorder.recovery().set_claim(claim(plan, workload));
-    // Only `--fail-fast` needs the events in memory.
-    let recorder = Arc::new(if options.fail_fast { recorder.keep_events() } else { recorder });
+    let recorder = recorder(plan, folder, options, workload, &header, &settings)?;
     let journal = journal(folder, &recorder)?;
     let receipts = receipts(folder)?;
     let revisions = revisions(host, &*settings.system, folder, &recorder)?;
@@ -148,6 +140,27 @@ pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'
     };
     run.emit(deployed(&run.nodes));
     Ok(run)
+}
+
+/// Starts the history, on the clock of `settings`.
+fn recorder(
+    plan: &Plan,
+    folder: &RunFolder,
+    options: &Options,
+    workload: &dyn Workload,
+    header: &Header,
+    settings: &StartSettings,
+) -> Result<Arc<Recorder>, Failure> {
+    let recorder =
+        Recorder::start_on(settings.clock.clone(), start_file(&folder.history(), Ok)?, header)?;
+    let client_profile = &settings.system.profile().clients;
+    let shows_spellings = client_profile.has_spellings && plan.may_vary_spelling();
+    let recorder = recorder.keep_exchanges(
+        client_profile.is_standard || client_profile.detects_repeats || shows_spellings,
+    );
+    recorder.recovery().set_claim(claim(plan, workload));
+    // Only `--fail-fast` needs the events in memory.
+    Ok(Arc::new(if options.fail_fast { recorder.keep_events() } else { recorder }))
 }
 
 fn workload(plan: &Plan) -> Result<&'static dyn Workload, Failure> {
