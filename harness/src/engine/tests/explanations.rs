@@ -115,7 +115,9 @@ struct BugCounts {
     found: usize,
     /// The runs whose lines `Fault` name the planted cause.
     named: usize,
-    /// The runs whose failures are not exactly the [`true_kind`].
+    /// The runs that say that they cannot tell a stale read from a loss.
+    undecided: usize,
+    /// The other runs whose failures are not exactly the [`true_kind`].
     misnamed: usize,
 }
 
@@ -173,7 +175,11 @@ fn explanations_are_true_and_name_the_planted_cause() {
         named.push(is_named);
         counts.found += 1;
         counts.named += usize::from(is_named);
-        counts.misnamed += usize::from(true_kind(bug).is_some_and(|kind| kinds != [&kind]));
+        if kinds == [&FailureKind::MissedWrite] {
+            counts.undecided += 1;
+        } else {
+            counts.misnamed += usize::from(true_kind(bug).is_some_and(|kind| kinds != [&kind]));
+        }
     }
     for (bug, counts) in Bug::ALL.iter().zip(&all_counts) {
         eprintln!("{bug:?}: {counts:?}");
@@ -183,7 +189,8 @@ fn explanations_are_true_and_name_the_planted_cause() {
             counts.found * 100 >= counts.runs * least_percent_found(bug),
             "{bug:?}: {counts:?}"
         );
-        assert!(counts.misnamed * 20 <= counts.runs, "{bug:?}: {counts:?}");
+        assert_eq!(counts.misnamed, 0, "{bug:?}: {counts:?}");
+        assert!(counts.undecided * 10 <= counts.runs, "{bug:?}: {counts:?}");
     }
     let count = named.iter().filter(|is_named| **is_named).count();
     assert!(count > 0 && count * 10 >= named.len() * 9, "named in {count} of {}", named.len());
