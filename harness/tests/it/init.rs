@@ -68,9 +68,10 @@ fn the_api_example_loses_a_request_that_is_not_logged() {
         "run --system new/api.toml --faults kill --clients 3 --rate 200 --time 2m --fail-fast -- bug=yes",
     );
     assert_eq!(left.code, 1, "{} {}", left.stdout, left.stderr);
-    for part in ["`/items", "/reverse"] {
-        assert!(left.stdout.contains(part), "{}", left.stdout);
-    }
+    assert!(left.stdout.contains("`/items"), "{}", left.stdout);
+    // The terminal shows only the start of a long counterexample.
+    let counterexample = place.read("results/latest/counterexample.jsonl");
+    assert!(counterexample.contains("/reverse"), "{counterexample}");
 }
 
 #[test]

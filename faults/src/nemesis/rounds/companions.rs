@@ -60,14 +60,14 @@ mod tests {
 
     #[test]
     fn classes_share_a_round_only_if_they_act_by_other_means_on_running_nodes() {
-        let classes = ["flap", "unreachable", "packet-loss", "disk-slow", "kill"];
+        let classes = ["client-cut", "unreachable", "packet-loss", "disk-slow", "kill"];
         let settings = Settings::new(&classes, 3, Duration::from_secs(60), 1);
         let rounds = Round::draw(&settings, &RoundOptions::default()).unwrap();
         let entry = |class: &str| {
             let mut entries = rounds.iter().flat_map(|round| &round.schedule.entries);
             entries.find(|entry| entry.fault == class && entry.same_as.is_none()).unwrap().clone()
         };
-        let mut round = vec![entry("flap")];
+        let mut round = vec![entry("client-cut")];
         let joined = ["kill", "unreachable", "packet-loss", "disk-slow"]
             .map(|class| join(&mut round, &entry(class), &settings));
         assert_eq!(joined, [false, false, true, true]);
