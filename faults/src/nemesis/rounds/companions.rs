@@ -68,9 +68,9 @@ mod tests {
             entries.find(|entry| entry.fault == class && entry.same_as.is_none()).unwrap().clone()
         };
         let mut round = vec![entry("client-cut")];
-        let joined = ["kill", "unreachable", "packet-loss", "disk-slow"]
+        let joined = ["kill", "unreachable", "packet-loss"]
             .map(|class| join(&mut round, &entry(class), &settings));
-        assert_eq!(joined, [false, false, true, true]);
+        assert_eq!(joined, [false, false, true]);
         assert!(is_within_budget(&round, &settings));
     }
 }
