@@ -117,7 +117,7 @@ struct BugCounts {
     named: usize,
     /// The runs that say that they cannot tell a stale read from a loss.
     undecided: usize,
-    /// The other runs whose failures are not exactly the [`true_kind`].
+    /// The other runs that list a kind of failure besides the [`true_kind`].
     misnamed: usize,
 }
 

@@ -72,7 +72,7 @@ fn late_answers(composer: &mut Composer<'_>) -> Option<Vec<Entry>> {
     election_under(composer, json!(rule), whole_milliseconds(failover * 4))
 }
 
-/// Deposes a leader whose newest entry has reached only one follower.
+/// Deposes the leader when its newest entry has reached only one follower.
 fn half_sent_entry(composer: &mut Composer<'_>) -> Option<Vec<Entry>> {
     let mut depose = deposition(composer, &promotion::CLASSES)?;
     depose.set_aim(Some(&Aim::new(vec![Moment::Append], WRITE_WAIT)));

@@ -1,8 +1,8 @@
 //! Lets the absence of a leader overlap with that of other nodes, so that no majority exists for a while.
 //!
 //! If a leader is lost alone, its successor soon overwrites its unfinished work, and buries it under new work. Here the
-//! leader goes on taking requests while nobody can replace it. Either it then returns to a bare majority, or its
-//! successor has just begun when it is deposed too.
+//! leader goes on taking requests while no other node can be elected. Then either the old leader returns to a bare
+//! majority, or the next leader is deposed soon after its election.
 
 use super::composer::{Composer, LEAD_IN};
 use super::promotion;

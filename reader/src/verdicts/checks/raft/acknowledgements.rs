@@ -75,7 +75,7 @@ impl Acknowledgements {
         }
     }
 
-    /// Judges a request for a vote, whose candidate has `last` as its last entry.
+    /// Judges a request for a vote. `last` is the last entry of the candidate's log.
     pub(super) fn judge_candidacy(
         &self,
         message: RaftMessage,

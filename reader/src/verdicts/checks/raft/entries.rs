@@ -72,7 +72,7 @@ impl ShownEntries {
                 Position { term: sent.term, index: previous.index.saturating_add(offset) };
             shown.push(ShownEntry { position, command: Some(sent.command), message });
         }
-        shown.retain(|one| one.position.term > 0);
+        shown.retain(|shown_entry| shown_entry.position.term > 0);
         if let Some([before, after]) =
             shown.windows(2).find(|pair| pair[1].position < pair[0].position)
             && results.judges(KeptTail, leader)
@@ -124,7 +124,7 @@ fn judge_matching(pairs: &[(ShownEntry, ShownEntry)], leader: NodeId, results: &
     }
 }
 
-/// Looks for an entry that an earlier leader has committed, and in whose place this leader has another.
+/// Checks that this leader has not replaced an entry that an earlier leader has committed.
 fn judge_completeness(
     pairs: &[(ShownEntry, ShownEntry)],
     leader: NodeId,

@@ -60,7 +60,8 @@ fn events(line: &str, sent: Nanos) -> Vec<CallEvent> {
         [_, "append", _, previous, list, commit, _] => {
             let list = list.trim_matches(['[', ']']).split_terminator(',');
             let entries = Vec::from_iter(list.map(sent_entry));
-            let (previous, count) = (position(previous), entries.len() as u32);
+            let previous = position(previous);
+            let count = entries.len() as u32;
             let last = entries.last().map_or(previous, |last| Position {
                 term: last.term,
                 index: last.index.unwrap_or(previous.index + i64::from(count)),
@@ -91,7 +92,9 @@ fn judge(script: &str) -> Check {
 /// Returns the kind and the headline of each failure, after [`START`] and these calls.
 fn failures(script: &str) -> Vec<String> {
     let failures = judge(&format!("{START}; {script}")).failures();
-    failures.iter().map(|one| format!("{}: {}", one.signature.kind, one.headline)).collect()
+    let describe =
+        |failure: &DistinctFailure| format!("{}: {}", failure.signature.kind, failure.headline);
+    failures.iter().map(describe).collect()
 }
 
 #[test]
@@ -243,7 +246,8 @@ fn a_proof_has_its_messages_and_the_restart_between_them() {
 fn a_late_message_of_a_forgotten_term_accuses_nobody() {
     let mut script = START.to_owned();
     for term in 2..2 * elections::TERM_LIMIT {
-        let (previous, last) = (format!("{term}@{}", term - 1), term + 1);
+        let previous = format!("{term}@{}", term - 1);
+        let last = term + 1;
         script += &format!(
             "; 1>2 vote {term} {previous} yes; 1>2 append {term} {previous} [{term}a] 0 yes; 1>2 append {term} {last}@{term} [] {last} -"
         );
