@@ -175,9 +175,9 @@ impl Plan {
                 } else {
                     self.draw_for_kinds(&kinds::chosen(request, system, self.nodes)?, draw)?;
                 }
-                self.open_with_outage(request, system);
-                self.confine(request);
                 self.allow_further_rounds(request, has_fast_rounds);
+                self.open_with_outage(system);
+                self.confine(request);
             }
         }
         if has_fast_rounds {

@@ -1,32 +1,25 @@
 //! Decides whether a run strikes the moments that it learns, and checks the entries that name a moment.
 
-use super::rounds::explores_in_series;
+use super::rounds::{STRIKING_TIME, wants_to_explore};
 use crate::plans::{Plan, Request};
 use faults::{Entry, Fault, Schedule};
 use records::values::exit::Failure;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A shorter run of a cluster needs its time for the drawn rounds.
-const LEAST_TIME: Duration = Duration::from_secs(20);
 /// The least length of a run that tests the files of the first start.
 const FIRST_START_TIME: Duration = Duration::from_secs(120);
 
 impl Plan {
-    /// Decides which rounds the run adds to the drawn ones. A system that is tuned for fast rounds is in its rare states
-    /// all the time, so it explores only in a series.
+    /// Decides which rounds the run adds to the drawn ones.
     pub(in crate::plans) fn allow_further_rounds(&mut self, request: &Request, is_fast: bool) {
-        let is_tuned = is_fast && self.system().profile().nodes.fastest_timing.is_some();
-        let wants_to_explore = if is_tuned {
-            explores_in_series(request, self.seed)
-        } else {
-            self.has_time_to_explore(request, self.pacing.has_named_classes())
-        };
         self.pacing.strikes_moments = self.has_room_for_strikes();
-        self.pacing.explores = self.pacing.strikes_moments && wants_to_explore;
+        self.pacing.explores =
+            self.pacing.strikes_moments && wants_to_explore(request, &**self.system(), self.seed);
         if self.pacing.explores {
             self.limit_exploration(request);
-            // A tuned system would miss its short timeouts at a higher rate.
+            // A system with its fastest timing would miss its short timeouts at a higher rate.
+            let is_tuned = is_fast && self.system().profile().nodes.fastest_timing.is_some();
             self.pacing.keeps_rate |= is_tuned;
         }
         self.shares = self.usual_shares();
@@ -65,11 +58,11 @@ impl Plan {
     }
 
     /// Returns whether the drawn rounds leave room for strikes. The rounds of shards are long, and have their own aims.
-    pub(super) fn has_room_for_strikes(&self) -> bool {
+    fn has_room_for_strikes(&self) -> bool {
         let has = |class: &str| self.faults.iter().any(|chosen| chosen == class);
         let strikes_every_step = self.nodes == 1 && has(faults::PowerLoss.name());
         let can_strike = faults::Playback::striking_classes().any(has);
-        strikes_every_step || (can_strike && self.time >= LEAST_TIME && self.shards.is_none())
+        strikes_every_step || (can_strike && self.time >= STRIKING_TIME && self.shards.is_none())
     }
 
     /// Returns the name under which runs share their moments. Other settings or workloads reach other moments.
@@ -145,6 +138,15 @@ mod tests {
             let request = Request { faults, has_memory, ..Request::default() };
             let plans = (0..8).map(|seed| Plan::resolve(&request, Seed(seed)).unwrap());
             assert_eq!(plans.filter(|plan| plan.pacing.explores).count(), expected);
+        }
+    }
+
+    #[test]
+    fn the_reference_cluster_does_not_explore_in_a_single_run() {
+        for faults in ["all", "swarm", "partition,kill"] {
+            let faults = Some(faults.to_owned());
+            let request = Request { faults, time: Duration::from_secs(600), ..Request::default() };
+            assert!(!Plan::resolve(&request, Seed(1)).unwrap().pacing.explores);
         }
     }
 }

@@ -4,7 +4,7 @@
 //! A real server may need most of a run to come back from any other fault. The outage therefore comes first,
 //! unless the run explores: the nemesis then plays it at any time in the first half.
 
-use crate::plans::{Plan, Request};
+use crate::plans::Plan;
 use crate::systems::System;
 use faults::{Entry, Random, Round, Schedule, Target, Trigger};
 use serde_json::Value;
@@ -19,7 +19,7 @@ const TIME_PER_CLASS: Duration = Duration::from_millis(1500);
 
 impl Plan {
     /// Puts an outage before the drawn faults, if the system claims to be durable and a class of the run can cause one.
-    pub(in crate::plans) fn open_with_outage(&mut self, request: &Request, system: &dyn System) {
+    pub(in crate::plans) fn open_with_outage(&mut self, system: &dyn System) {
         let faults = &system.profile().faults;
         let nodes = usize::from(self.nodes);
         let has_named_classes = self.pacing.has_named_classes();
@@ -32,7 +32,7 @@ impl Plan {
         if is_wanted
             && has_time
             && nodes > 1
-            && let Some(outage) = self.outage(request)
+            && let Some(outage) = self.outage()
         {
             let schedule = Schedule { entries: vec![outage] };
             self.rounds.insert(0, Round { name: Round::OUTAGE.to_owned(), schedule });
@@ -41,7 +41,7 @@ impl Plan {
 
     /// Returns an entry that takes all nodes down early in the run. Of the run's classes, it uses the one that can lose
     /// the most data. Returns `None` if the run has no class that ends nodes.
-    fn outage(&self, request: &Request) -> Option<Entry> {
+    fn outage(&self) -> Option<Entry> {
         let sync_delay_ms = 200;
         let harshest_first = [
             ("power-loss", faults::PowerLoss::after_slow_syncs(sync_delay_ms)),
@@ -54,9 +54,7 @@ impl Plan {
         // The time varies, so that it does not always meet the same phase of a server's periodic flush.
         let mut random = Random::new(self.seed.derive("outage"), 0);
         let mut latest = LONGEST_WARM_UP.min(self.time / 8);
-        if self.has_room_for_strikes()
-            && self.has_time_to_explore(request, self.pacing.has_named_classes())
-        {
+        if self.pacing.explores {
             // An exploring run draws the time of the whole round as well.
             latest /= 4;
         }

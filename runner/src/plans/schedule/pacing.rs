@@ -100,6 +100,16 @@ mod tests {
     }
 
     #[test]
+    fn a_single_run_explores_after_one_minute_or_with_named_classes_after_three() {
+        for (faults, seconds) in [("all", 60), ("partition,kill", 180)] {
+            let explores = |seconds: u32| {
+                resolve("", &format!("--faults {faults} --time {seconds}s"), 1).pacing.explores
+            };
+            assert!(explores(seconds) && !explores(seconds - 1), "{faults}");
+        }
+    }
+
+    #[test]
     fn a_word_among_the_faults_keeps_the_usual_spelling() {
         for (faults, keeps_spelling) in [("all", false), ("all,-spelling", true)] {
             let playback = resolve("", &format!("--faults {faults} --time 60s"), 1).playback();

@@ -16,11 +16,13 @@ use std::time::Duration;
 const LEAST_CLASS_TIME: Duration = Duration::from_millis(400);
 /// The minimum length of a run in fast rounds, in election timeouts. It leaves time for one round per class.
 const LEAST_ELECTIONS: u32 = 300;
-/// The least length of a run of `all` or `swarm` that explores.
+/// The least length of a run of `all` or `swarm` that explores by itself.
 const EXPLORING_TIME: Duration = Duration::from_secs(60);
-/// The least length of a run of a series that explores.
-const SERIES_EXPLORING_TIME: Duration = Duration::from_secs(20);
-/// One in so many runs of a series is planned like a single run.
+/// The same for named classes. A user who names classes wants mostly their usual rounds.
+const NAMED_EXPLORING_TIME: Duration = Duration::from_secs(180);
+/// A shorter run of a cluster needs its time for the drawn rounds.
+pub(super) const STRIKING_TIME: Duration = Duration::from_secs(20);
+/// One in so many runs of a series is planned like a single run, so that the series also plays the drawn rounds.
 const PLAIN_EVERY: u64 = 4;
 /// How many attempts fit into the deadline of an operation.
 const ATTEMPTS: u32 = 5;
@@ -49,18 +51,23 @@ pub(in crate::plans) fn timing(
     allows_fast_rounds.then_some(timing)
 }
 
-/// Returns whether a short run of a series or a night plays themes. It then omits drawn rounds, which other runs of the
-/// series play. A run with a seeded bug keeps the drawn rounds, because they were tuned on that bug.
-pub(super) fn explores_in_series(request: &Request, seed: Seed) -> bool {
-    let is_plain = seed.0 % PLAIN_EVERY == PLAIN_EVERY - 1 || request.bug.is_some();
-    request.has_memory && !is_plain && request.time >= SERIES_EXPLORING_TIME
+/// Returns whether a run explores, provided that it has room for strikes.
+///
+/// The drawn rounds were tuned on the bugs of the reference cluster, which alone has a `fastest_timing`. So it explores
+/// only in a series, where other runs play those rounds.
+pub(super) fn wants_to_explore(request: &Request, system: &dyn System, seed: Seed) -> bool {
+    let is_plain = seed.0 % PLAIN_EVERY == PLAIN_EVERY - 1;
+    let is_chosen = request.has_memory && !is_plain && request.time >= STRIKING_TIME;
+    let least = if is_drawn(request) { EXPLORING_TIME } else { NAMED_EXPLORING_TIME };
+    let is_tuned = system.profile().nodes.fastest_timing.is_some();
+    is_chosen || (request.time >= least && !is_tuned)
 }
 
 /// Returns the cluster sizes from which the seed chooses.
 pub(in crate::plans) fn sizes(request: &Request, system: &dyn System, seed: Seed) -> [u16; 6] {
-    let has_time = request.time >= EXPLORING_TIME || explores_in_series(request, seed);
-    let explores = has_time && system.profile().nodes.fastest_timing.is_none();
-    if explores { choice::EXPLORING_SIZES } else { choice::SIZES }
+    let is_slow = system.profile().nodes.fastest_timing.is_none();
+    let prefers_few = is_slow && wants_to_explore(request, system, seed);
+    if prefers_few { choice::EXPLORING_SIZES } else { choice::SIZES }
 }
 
 impl Plan {
@@ -102,12 +109,6 @@ impl Plan {
         self.varies_snapshots = usual.is_some();
     }
 
-    /// Returns whether the run is long enough to explore. A user who names classes wants mostly their usual rounds.
-    pub(super) fn has_time_to_explore(&self, request: &Request, has_named_classes: bool) -> bool {
-        let least = EXPLORING_TIME * if has_named_classes { 3 } else { 1 };
-        self.time >= least || explores_in_series(request, self.seed)
-    }
-
     /// Draws the rounds. With `all` or `swarm`, the run need not have time for every class.
     pub(in crate::plans) fn draw_rounds(
         &mut self,
@@ -134,7 +135,7 @@ impl Plan {
         options.has_shards = self.shards.is_some();
         options.uses_udp = profile.uses_udp;
         options.skips_opening = is_fast;
-        options.shuffles_opening = self.has_time_to_explore(request, !may_omit);
+        options.shuffles_opening = wants_to_explore(request, system, self.seed);
         self.rounds = Round::draw(&self.schedule_settings(), &options)
             .map_err(|error| Failure::usage(error.to_string()))?;
         if !is_fast {
