@@ -1,6 +1,6 @@
 //! Follows `docs/start/walkthrough.md`: the page shows the example's files, and its commands end as it says.
 //!
-//! The page's times suit an idle machine, so the runs here end by the work done, or at the bug.
+//! The run that fails is played as the page shows it. The valid runs are shortened.
 
 use crate::command::{Left, Place, code_blocks};
 use std::io::Write;
@@ -86,9 +86,9 @@ fn the_bug_is_found_and_shrunk() {
     let [calm, failing, shrink, _] = ShownCommand::all();
     // On a busy machine, a node could miss the store's timeout without any fault, and so show the bug.
     place.file("store.py", STORE.replace("timeout=0.2", "timeout=60"));
-    calm.assert_passes(&place.valid(&calm.words.replace("--time 2s", "--min-time 300ms")));
+    calm.assert_passes(&place.valid(&calm.words.replace("--min-time 2s", "--min-time 300ms")));
     place.file("store.py", STORE);
-    let left = place.harness(&failing.words.replace("--time 6s", "--time 60s"));
+    let left = place.harness(failing.words);
     assert_eq!(left.code, 1, "{left:?}");
     let parts = [
         "Working with faults: partition",
@@ -118,5 +118,5 @@ fn the_bug_is_found_and_shrunk() {
 fn the_fixed_store_passes() {
     let Some(place) = place_with(&fixed_store()) else { return };
     let [.., fixed] = ShownCommand::all();
-    fixed.assert_passes(&place.valid(&fixed.words.replace("--time 6s", "--min-time 3s")));
+    fixed.assert_passes(&place.valid(&fixed.words.replace("--time 60s", "--min-time 3s")));
 }
