@@ -1,7 +1,10 @@
 # A night in four shards, for .gitlab-ci.yml. Put your nightly.toml and copy-masked.sh beside it. The image holds harness and
 # the system under test. For system files and disk faults, a Docker runner needs `privileged = true` in its config.toml.
 default:
-  image: registry.example.com/my-system-with-harness
+  image:
+    name: registry.example.com/my-system-with-harness
+    # GitLab needs a shell, but an image that is built from the Dockerfile starts `harness`.
+    entrypoint: [""]
 
 shard:
   parallel: 4

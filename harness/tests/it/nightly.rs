@@ -161,6 +161,16 @@ fn the_action_keeps_a_failed_run_and_evaluates_no_input() {
     );
 }
 
+/// GitLab passes a shell to the image's entry point, and that of the Dockerfile is `harness`.
+#[test]
+fn the_examples_for_gitlab_clear_the_entry_point() {
+    let example = include_str!("../../../examples/ci/gitlab.yml");
+    let page = include_str!("../../../docs/test/ci.md");
+    for text in [example, page] {
+        assert!(text.contains(r#"entrypoint: [""]"#));
+    }
+}
+
 /// Copies a run as the action does for its upload, and returns the copy. Checks that it has all records, and no file of a node.
 fn copy_masked(run: &Path, upload: &Path) -> PathBuf {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/ci/copy-masked.sh");
