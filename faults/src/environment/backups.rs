@@ -20,7 +20,8 @@ pub trait Backups: Send + Sync {
 pub enum BackupMode {
     /// The state is copied once.
     Copy,
-    /// The backup also archives the log for a while, and is restored at its end.
+    /// The backup also archives the log for a while, and is restored at its end. The cluster must have had that state
+    /// while the archive was being stopped.
     Follow,
     /// Like `Follow`, but restored at a revision that a read returned while the log was archived.
     AtRevision,

@@ -110,6 +110,7 @@ fn is_allowed(first: &dyn Fault, second: &dyn Fault, is_inside: bool, shares_nod
     !(is_twin || shares_node && (is_down || shares_disk))
 }
 
+/// Simulates 20 runs with the faults that etcd gets. `--nocapture` shows how many of the allowed pairs they play.
 #[tokio::test(start_paused = true)]
 async fn a_series_plays_nearly_all_pairs_of_actions() {
     let own =

@@ -14,7 +14,15 @@
 //! Directories of older versions have no such file. [`infer`] finds their founders where the other
 //! files show them. Otherwise the node learns them from a leader, like a node that joins. The oldest
 //! directories have no identity either, and show only whether the node may have run alone
-//! ([`needs_mark`]).
+//! ([`needs_mark`]). These mistakes in the first start after an upgrade cannot be recognized:
+//!
+//! * The settings omit a founder that the node has never heard from. The node stores too few
+//!   founders, and later refuses the right settings.
+//! * A node of 0.1.0 that was the last leader or a candidate starts without peers. It becomes a
+//!   cluster of its own, and the other nodes never see its new writes.
+//! * A node of 0.1.0 that ran alone starts with peers. Their leader can overwrite its log.
+//! * A leader of 0.2.0, which sends no cluster id, calls a node that has run alone by mistake. The
+//!   node follows that leader, and loses its own writes.
 //!
 //! ```text
 //! founders = "RAFTFNDR" format:u32 count:u32 cluster:u64 id:u64* crc:u32      see `record`

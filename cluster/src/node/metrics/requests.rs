@@ -1,5 +1,6 @@
 //! The durations and errors of clients' requests.
 //!
+//! The requests are the calls `Execute` and `OpenSession`, also on session streams.
 //! A request counts once, on the node that the client called, with the answer that the client gets.
 //! A request that a follower forwards thus does not count as refused, and not on the leader.
 

@@ -12,7 +12,7 @@
 //! ```
 //!
 //! The machine's end has no address and answers no ARP, and the switch addresses no IP packet to it. It vanishes with
-//! the namespace of the switch.
+//! the namespace of the switch. Its name begins with `hrn`.
 
 #[cfg(test)]
 pub(super) mod tests;

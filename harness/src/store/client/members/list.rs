@@ -21,12 +21,14 @@ const HEADINGS: [&str; 8] =
 #[derive(Serialize)]
 struct MemberRow {
     id: u64,
+    /// `leaving` is a voter that is being removed.
     kind: MemberKind,
     state: &'static str,
     peer_address: Option<SocketAddr>,
     client_address: Option<SocketAddr>,
+    /// How many of the leader's entries the member has not confirmed, or has lost since.
     lag: Option<u64>,
-    // The member itself reports the following fields.
+    // The member itself reports the following fields, so they are null if the command did not reach it.
     last_index: Option<u64>,
     last_term: Option<u64>,
     version: Option<String>,
