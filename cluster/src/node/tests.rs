@@ -7,10 +7,16 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use bytes::Bytes;
+use http_body_util::{BodyExt, StreamBody};
+use hyper::body::Frame;
+use hyper::client::conn::http2;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
+use tokio_stream::{Stream, StreamExt};
+use tonic::Code;
 use tonic::transport::Channel;
 
 use super::admission::greeting;
@@ -125,8 +131,50 @@ async fn a_request_for_no_service_or_method_is_unimplemented() {
         let codec = crate::codec::Codec::<StatusRequest, Response>::default();
         let path = path.parse().unwrap();
         let answer = client.unary(tonic::Request::new(StatusRequest {}), path, codec).await;
-        assert_eq!(answer.unwrap_err().code(), tonic::Code::Unimplemented);
+        assert_eq!(answer.unwrap_err().code(), Code::Unimplemented);
     }
+    node.stop().unwrap();
+}
+
+/// Calls `Kv.Execute` with a header and these pieces of a body, and returns the gRPC status.
+async fn status_of_call(
+    node: &Node,
+    (name, value): (&str, &str),
+    pieces: impl Stream<Item = &'static [u8]> + Send + Unpin + 'static,
+) -> Code {
+    let stream = TokioIo::new(TcpStream::connect(node.address).await.unwrap());
+    let (mut client, connection) = http2::handshake(TokioExecutor::new(), stream).await.unwrap();
+    tokio::spawn(connection);
+    let body = StreamBody::new(pieces.map(|piece| io::Result::Ok(Frame::data(piece))));
+    let call = hyper::Request::post("http://node/cluster.v1.Kv/Execute").header(name, value);
+    let (head, body) = client.send_request(call.body(body).unwrap()).await.unwrap().into_parts();
+    let body = body.collect().await.unwrap();
+    Code::from_bytes(body.trailers().unwrap_or(&head.headers)["grpc-status"].as_bytes())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_unary_call_has_the_same_status_with_and_without_tonic() {
+    simulate_time!();
+    let node = Node::start(&MemoryDisk::new());
+    let cases: [(&[&[u8]], Code); 8] = [
+        (&[&[0, 0, 0, 0, 2, 8, 1]], Code::Ok),
+        (&[&[0, 0], &[0, 0, 2, 8], &[], &[1]], Code::Ok),
+        (&[&[0, 0, 0, 0, 0]], Code::Ok),
+        (&[], Code::Internal),
+        (&[&[0, 0, 0, 0, 3, 8, 1]], Code::Internal),
+        (&[&[1, 0, 0, 0, 2, 8, 1]], Code::Internal),
+        (&[&[0, 0, 0, 0, 1, 8]], Code::Internal),
+        (&[&[0, 1, 0, 0, 1]], Code::OutOfRange),
+    ];
+    // The second header sends a call through tonic.
+    for header in [("te", "trailers"), ("grpc-encoding", "identity")] {
+        for (pieces, code) in cases {
+            let body = tokio_stream::iter(pieces.iter().copied());
+            assert_eq!(status_of_call(&node, header, body).await, code, "{header:?} {pieces:?}");
+        }
+    }
+    let endless = tokio_stream::pending();
+    assert_eq!(status_of_call(&node, ("grpc-timeout", "50m"), endless).await, Code::Cancelled);
     node.stop().unwrap();
 }
 

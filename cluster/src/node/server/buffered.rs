@@ -14,7 +14,6 @@ use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tonic::transport::server::Connected;
 
 /// The size of the buffer in bytes. It holds a full HTTP/2 frame plus the smaller frames before it.
 const BUFFER_SIZE: usize = 32 << 10;
@@ -81,14 +80,6 @@ impl<C: AsyncRead + Unpin> AsyncRead for BufferedConnection<C> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         Pin::new(&mut self.connection).poll_read(context, buffer)
-    }
-}
-
-impl<C: Connected> Connected for BufferedConnection<C> {
-    type ConnectInfo = C::ConnectInfo;
-
-    fn connect_info(&self) -> C::ConnectInfo {
-        self.connection.connect_info()
     }
 }
 

@@ -27,7 +27,6 @@ use crate::proto::{
 use crate::raft::Change;
 
 /// Serves client requests, locally or by forwarding them to the leader.
-#[derive(Clone)]
 pub(super) struct ClientService {
     driver: DriverHandle,
     forwarder: Forwarder,
@@ -36,6 +35,35 @@ pub(super) struct ClientService {
 impl ClientService {
     pub(super) fn new(driver: DriverHandle, forwarder: Forwarder) -> ClientService {
         ClientService { driver, forwarder }
+    }
+
+    /// Executes a request. If another node leads and the request allows it, forwards it there.
+    pub(super) async fn answer(&self, request: Request) -> Response {
+        let deadline = super::deadline(request.deadline_ms);
+        let arrival = self.driver.metrics.arrive(request.operation.as_ref().is_some_and(is_read));
+        let to_forward = request.forward.then(|| request.clone());
+        let reply = self.driver.execute(request, deadline).await;
+        let leader = reply.other_leader();
+        let local = reply.into_response(self.driver.id);
+        let mut answer = match (leader, to_forward) {
+            (Some(leader), Some(request)) => {
+                // Boxed, because the forwarding future is several times larger than that of a local
+                // call, and would otherwise increase the size of every call.
+                Box::pin(self.forwarder.execute(leader, request, deadline, local)).await
+            }
+            _ => local,
+        };
+        // Implements the bug `archive-stops-early`, on the empty transaction with which an archive
+        // asks for the current revision.
+        if self.driver.bugs.has_layer(LayerBug::ArchiveStopsEarly)
+            && let Some(response::Outcome::Transaction(result)) = &mut answer.outcome
+            && result.succeeded
+            && result.results.is_empty()
+        {
+            Box::pin(stop_archive_early(&self.driver, &mut result.revision)).await;
+        }
+        self.driver.metrics.record(arrival, &answer);
+        answer
     }
 }
 
@@ -61,34 +89,8 @@ impl Kv for ClientService {
         Ok(Answer::new(answer))
     }
 
-    /// Executes a request. If another node leads and the request allows it, forwards it there.
     async fn execute(&self, call: Call<Request>) -> Result<Answer<Response>, Status> {
-        let request = call.into_inner();
-        let deadline = super::deadline(request.deadline_ms);
-        let arrival = self.driver.metrics.arrive(request.operation.as_ref().is_some_and(is_read));
-        let to_forward = request.forward.then(|| request.clone());
-        let reply = self.driver.execute(request, deadline).await;
-        let leader = reply.other_leader();
-        let local = reply.into_response(self.driver.id);
-        let mut answer = match (leader, to_forward) {
-            (Some(leader), Some(request)) => {
-                // Boxed, because the forwarding future is several times larger than that of a local
-                // call, and would otherwise increase the size of every call.
-                Box::pin(self.forwarder.execute(leader, request, deadline, local)).await
-            }
-            _ => local,
-        };
-        // Implements the bug `archive-stops-early`, on the empty transaction with which an archive
-        // asks for the current revision.
-        if self.driver.bugs.has_layer(LayerBug::ArchiveStopsEarly)
-            && let Some(response::Outcome::Transaction(result)) = &mut answer.outcome
-            && result.succeeded
-            && result.results.is_empty()
-        {
-            Box::pin(stop_archive_early(&self.driver, &mut result.revision)).await;
-        }
-        self.driver.metrics.record(arrival, &answer);
-        Ok(Answer::new(answer))
+        Ok(Answer::new(self.answer(call.into_inner()).await))
     }
 
     type SessionStream = SessionStream;

@@ -5,12 +5,14 @@
 //! "overloaded" at once. A Raft message waits instead, which applies backpressure to its sender.
 //!
 //! Read `client` and `peer` first. `validate` checks a client's request, and `forward` passes it to
-//! the leader. `session`, `watch`, `backup` and `snapshot` serve the streams. `routes` and `buffered` only
-//! make the server faster. `monitoring` serves the metrics and `readiness` over HTTP.
+//! the leader. `session`, `watch`, `backup` and `snapshot` serve the streams. `connections`,
+//! `buffered`, `routes` and `unary` bring a call to its service, and know nothing of Raft.
+//! `monitoring` serves the metrics and `readiness` over HTTP.
 
 mod backup;
 mod buffered;
 mod client;
+mod connections;
 pub(super) mod forward;
 pub(super) mod layers;
 mod members;
@@ -21,6 +23,7 @@ mod routes;
 pub(super) mod session;
 mod shards;
 mod snapshot;
+mod unary;
 mod validate;
 mod watch;
 
@@ -31,11 +34,8 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
-use tokio_stream::StreamExt;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
-use tonic::transport::Server;
-use tonic::transport::server::TcpIncoming;
 
 use crate::bug::Bugs;
 use crate::node::NodeError;
@@ -66,7 +66,7 @@ use crate::proto::shards_server::ShardsServer;
 use crate::proto::{Error, ListMembersResponse, Reason, Request, StatusResponse};
 use crate::raft::{Message, NodeId};
 use crate::snapshot::SnapshotFiles;
-use buffered::BufferedConnection;
+use connections::serve;
 use forward::Forwarder;
 use routes::Routes;
 use validate::request_kind;
@@ -87,19 +87,9 @@ const SNAPSHOT_REQUEST_QUEUE: usize = 16;
 const SNAPSHOT_EVENT_QUEUE: usize = 16;
 /// The capacity of the driver's watch request queue.
 const WATCH_QUEUE: usize = 64;
-/// The maximum number of concurrent requests on one connection.
-const CONNECTION_STREAMS_MAX: u32 = 2048;
-/// The number of requests that a client may cancel on one connection before it is disconnected. A
-/// partitioned client cancels all its requests, and the cancellations arrive together when the
-/// partition heals. The default of 20 would then close the connection.
-const RESETS_MAX: usize = 1 << 16;
 /// The maximum size of a message between nodes. Large enough for an append with the largest
 /// entries.
 const PEER_MESSAGE_MAX: usize = 64 << 20;
-/// The HTTP/2 flow control window in bytes.
-const FLOW_CONTROL_WINDOW: u32 = 8 << 20;
-/// How long a connection may be idle before a keep-alive ping is sent.
-const KEEP_ALIVE: Duration = Duration::from_secs(10);
 
 /// The handle through which the services reach the driver.
 #[derive(Clone)]
@@ -304,9 +294,10 @@ pub(super) fn serve_clients(
     let members = MembersServer::new(members::MembersService { driver: driver.clone() });
     let backup = BackupServer::new(backup::BackupService::new(driver.clone(), forwarder.clone()));
     let shards = ShardsServer::new(shards::ShardsService { driver: driver.clone() });
-    let service = client::ClientService::new(driver, forwarder);
-    let kv = KvServer::new(service.clone()).max_decoding_message_size(REQUEST_MAX);
-    serve(Routes::Clients(kv, AdminServer::new(service), members, backup, shards), listener)
+    let service = Arc::new(client::ClientService::new(driver, forwarder));
+    let kv = KvServer::from_arc(Arc::clone(&service)).max_decoding_message_size(REQUEST_MAX);
+    let admin = AdminServer::from_arc(Arc::clone(&service));
+    serve(Routes::Clients { service, kv, admin, members, backup, shards }, listener)
 }
 
 /// Runs the service for the other nodes.
@@ -317,24 +308,8 @@ pub(super) fn serve_peers(
 ) -> impl Future<Output = NodeError> {
     let layers = LayersServer::new(layers::LayersService { driver: driver.clone(), queues })
         .max_decoding_message_size(PEER_MESSAGE_MAX);
-    let service = PeerServer::new(peer::PeerService::new(driver))
+    let peer = PeerServer::new(peer::PeerService::new(driver))
         .max_decoding_message_size(PEER_MESSAGE_MAX)
         .max_encoding_message_size(PEER_MESSAGE_MAX);
-    serve(Routes::Peers(service, layers), listener)
-}
-
-/// Serves a port. Returns only if the server fails.
-async fn serve(routes: Routes, listener: TcpListener) -> NodeError {
-    let incoming = TcpIncoming::from(listener)
-        .with_nodelay(Some(true))
-        .map(|accepted| accepted.map(BufferedConnection::new));
-    let server = Server::builder()
-        .max_concurrent_streams(CONNECTION_STREAMS_MAX)
-        .initial_stream_window_size(FLOW_CONTROL_WINDOW)
-        .initial_connection_window_size(FLOW_CONTROL_WINDOW)
-        .http2_keepalive_interval(Some(KEEP_ALIVE))
-        .http2_keepalive_timeout(Some(KEEP_ALIVE))
-        .http2_max_pending_accept_reset_streams(Some(RESETS_MAX))
-        .http2_max_local_error_reset_streams(Some(RESETS_MAX));
-    NodeError::Server(format!("{:?}", server.serve_with_incoming(routes, incoming).await))
+    serve(Routes::Peers { peer, layers }, listener)
 }

@@ -16,7 +16,7 @@ use prometheus_client::encoding::prometheus_text;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::forward::Forwarder;
 use super::{DriverHandle, readiness};
@@ -31,8 +31,6 @@ pub(crate) const CONNECTIONS_MAX: usize = 32;
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum size of a request in bytes.
 const REQUEST_SIZE_MAX: usize = 16 << 10;
-/// The pause after a connection could not be accepted, as when the process has no descriptor left.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// The minimum time that a node gets to prove that it is ready.
 const READY_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
@@ -71,10 +69,8 @@ async fn accept(endpoints: Arc<Endpoints>, listener: TcpListener) {
         if connections.len() == CONNECTIONS_MAX {
             connections.join_next().await;
         }
-        match listener.accept().await {
-            Ok((stream, _)) => drop(connections.spawn(converse(Arc::clone(&endpoints), stream))),
-            Err(_) => sleep(ACCEPT_PAUSE).await,
-        }
+        let stream = super::connections::accept(&listener).await;
+        connections.spawn(converse(Arc::clone(&endpoints), stream));
     }
 }
 

@@ -4,8 +4,9 @@
 //! services and paths, but it boxes and clones the services several times for each request.
 
 use std::convert::Infallible;
-use std::task::{Context, Poll};
+use std::sync::Arc;
 
+use hyper::body::Incoming;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture, Service};
@@ -16,6 +17,7 @@ use super::layers::LayersService;
 use super::members::MembersService;
 use super::peer::PeerService;
 use super::shards::ShardsService;
+use super::unary;
 use crate::proto::admin_server::{self, AdminServer};
 use crate::proto::backup_server::{self, BackupServer};
 use crate::proto::kv_server::KvServer;
@@ -26,18 +28,18 @@ use crate::proto::shards_server::{self, ShardsServer};
 
 /// The services of a port. Both ports use this one type, because the whole HTTP server is compiled
 /// again for each type of service.
-#[derive(Clone)]
 pub(super) enum Routes {
     /// The services for clients and for operators.
-    Clients(
-        KvServer<ClientService>,
-        AdminServer<ClientService>,
-        MembersServer<MembersService>,
-        BackupServer<BackupService>,
-        ShardsServer<ShardsService>,
-    ),
+    Clients {
+        service: Arc<ClientService>,
+        kv: KvServer<ClientService>,
+        admin: AdminServer<ClientService>,
+        members: MembersServer<MembersService>,
+        backup: BackupServer<BackupService>,
+        shards: ShardsServer<ShardsService>,
+    },
     /// The services for the other nodes.
-    Peers(PeerServer<PeerService>, LayersServer<LayersService>),
+    Peers { peer: PeerServer<PeerService>, layers: LayersServer<LayersService> },
 }
 
 /// Checks whether a path (`/package.Service/Method`) belongs to a service.
@@ -46,37 +48,31 @@ fn is_for(service: &str, path: &str) -> bool {
     path.is_some_and(|method| method.starts_with('/'))
 }
 
-impl Service<Request<Body>> for Routes {
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<Response<Body>, Infallible>;
-
-    /// The generated services are always ready.
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
+impl Routes {
     /// Passes a request to its service. A service answers "unimplemented" to an unknown path.
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
+    pub(super) fn call(&self, request: Request<Incoming>) -> BoxFuture<Response<Body>, Infallible> {
         let path = request.uri().path();
         match self {
-            Routes::Clients(_, admin, ..) if is_for(admin_server::SERVICE_NAME, path) => {
-                admin.call(request)
+            Routes::Clients { service, .. } if unary::is_execute(&request) => {
+                Box::pin(unary::execute(Arc::clone(service), request.into_body()))
             }
-            Routes::Clients(_, _, members, ..) if is_for(members_server::SERVICE_NAME, path) => {
-                members.call(request)
+            Routes::Clients { admin, .. } if is_for(admin_server::SERVICE_NAME, path) => {
+                admin.clone().call(request)
             }
-            Routes::Clients(.., backup, _) if is_for(backup_server::SERVICE_NAME, path) => {
-                backup.call(request)
+            Routes::Clients { members, .. } if is_for(members_server::SERVICE_NAME, path) => {
+                members.clone().call(request)
             }
-            Routes::Clients(.., shards) if is_for(shards_server::SERVICE_NAME, path) => {
-                shards.call(request)
+            Routes::Clients { backup, .. } if is_for(backup_server::SERVICE_NAME, path) => {
+                backup.clone().call(request)
             }
-            Routes::Clients(kv, ..) => kv.call(request),
-            Routes::Peers(_, layers) if is_for(layers_server::SERVICE_NAME, path) => {
-                layers.call(request)
+            Routes::Clients { shards, .. } if is_for(shards_server::SERVICE_NAME, path) => {
+                shards.clone().call(request)
             }
-            Routes::Peers(peer, _) => peer.call(request),
+            Routes::Clients { kv, .. } => kv.clone().call(request),
+            Routes::Peers { layers, .. } if is_for(layers_server::SERVICE_NAME, path) => {
+                layers.clone().call(request)
+            }
+            Routes::Peers { peer, .. } => peer.clone().call(request),
         }
     }
 }
