@@ -169,12 +169,18 @@ impl Driver {
         let mut requests = Vec::new();
         self.raft.start(&mut self.effects);
         let mut result = self.carry_out();
+        let mut timer = pin!(sleep_until(self.next_wake()));
         while result.is_ok() && !self.is_shut_down() {
+            // Moving the timer can cost a system call, and waking too early does no harm.
+            let wake = self.next_wake();
+            if timer.is_elapsed() || wake < timer.deadline() {
+                timer.as_mut().reset(wake);
+            }
             tokio::select! {
                 () = &mut stop, if self.shutdown == Shutdown::NotRequested => {
                     result = self.start_shutdown();
                 }
-                () = sleep_until(self.next_wake()) => {}
+                () = &mut timer => {}
                 changed = progress.changed() => result = changed.map_err(|_| wal_thread_ended()),
                 _ = inputs.messages.recv_many(&mut messages, INPUTS_AT_ONCE) => {}
                 _ = inputs.requests.recv_many(&mut requests, INPUTS_AT_ONCE) => {}
