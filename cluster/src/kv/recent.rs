@@ -74,7 +74,7 @@ pub struct TooOld {
 }
 
 /// The changes of consecutive revisions.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 struct Block {
     /// The revision of each change, and its end offset in `bytes`.
     changes: Vec<(Index, usize)>,
@@ -133,7 +133,10 @@ impl RecentChanges {
         let is_full =
             |block: &Arc<Block>| block.bytes.len() >= BLOCK_BYTES && block.last() < revision;
         if self.blocks.back().is_none_or(is_full) {
-            self.blocks.push_back(Arc::default());
+            // Growing a block copies it. Only the first block starts small, for small stores.
+            let capacity = if self.is_empty() { 0 } else { BLOCK_BYTES + BLOCK_BYTES / 4 };
+            let block = Block { changes: Vec::new(), bytes: Vec::with_capacity(capacity) };
+            self.blocks.push_back(Arc::new(block));
         }
         let Some(block) = self.blocks.back_mut().map(Arc::make_mut) else { return };
         let size_before = block.size();

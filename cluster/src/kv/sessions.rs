@@ -137,10 +137,8 @@ impl Sessions {
         // A client cannot acknowledge the command that it is sending, because it has no answer yet.
         let acknowledged = acknowledged.min(sequence.saturating_sub(1));
         if acknowledged > session.floor {
-            let kept = session.answers.split_off(&(acknowledged + 1));
-            let dropped = std::mem::replace(&mut session.answers, kept);
-            if session.bytes > 0 {
-                session.bytes -= dropped.values().map(value_bytes).sum::<usize>();
+            while session.answers.keys().next().is_some_and(|lowest| *lowest <= acknowledged) {
+                session.drop_lowest();
             }
             session.floor = acknowledged;
         }
