@@ -1,16 +1,15 @@
-//! A client for this cluster and for etcd, with the same channel settings and the same operations.
+//! A client for this cluster and for etcd, with the same connections and the same operations.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::proto::admin_client::AdminClient;
-use cluster::proto::kv_client::KvClient;
-use cluster::proto::{self, StatusRequest, request, response};
+use cluster::proto::{self, StatusRequest, StatusResponse, request, response};
 use tonic::transport::{Channel, Endpoint};
 
 use crate::Result;
-use crate::etcd::Etcd;
+use crate::etcd;
+use crate::grpc::Connection;
 
 /// The system under test: this cluster or etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,13 +18,15 @@ pub(crate) enum System {
     Etcd,
 }
 
+const EXECUTE: &str = "/cluster.v1.Kv/Execute";
+const STATUS: &str = "/cluster.v1.Admin/Status";
 const MISSING: &str = "a key that was written is missing";
 
 /// A client of one node.
 #[derive(Clone)]
-pub(crate) enum Client {
-    Ours(KvClient<Channel>, AdminClient<Channel>),
-    Etcd(Etcd),
+pub(crate) struct Client {
+    pub(crate) system: System,
+    pub(crate) connection: Connection,
 }
 
 /// The parts of a node's status that the benchmark needs.
@@ -36,7 +37,7 @@ pub(crate) struct MemberStatus {
     pub(crate) syncs: Option<u64>,
 }
 
-/// Opens a connection.
+/// Opens a connection for the generated clients of this cluster.
 pub(crate) async fn connect(address: SocketAddr) -> Result<Channel> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?;
     let endpoint = endpoint.tcp_nodelay(true).connect_timeout(Duration::from_secs(2));
@@ -44,47 +45,43 @@ pub(crate) async fn connect(address: SocketAddr) -> Result<Channel> {
 }
 
 impl Client {
-    pub(crate) fn new(system: System, channel: Channel) -> Client {
-        match system {
-            System::Ours => Client::Ours(KvClient::new(channel.clone()), AdminClient::new(channel)),
-            System::Etcd => Client::Etcd(Etcd::new(channel)),
-        }
-    }
-
     /// Writes a key durably. In both systems, a follower forwards the request to the leader.
     pub(crate) async fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
-        match self {
-            Client::Ours(kv, _) => {
-                let response = kv.execute(write(key, value)).await?.into_inner();
-                acknowledged(response)
+        match self.system {
+            System::Ours => acknowledged(self.connection.call(EXECUTE, write(key, value)).await?),
+            System::Etcd => {
+                let request = etcd::PutRequest { key, value };
+                let _: etcd::PutResponse = self.connection.call(etcd::PUT, request).await?;
+                Ok(())
             }
-            Client::Etcd(etcd) => Ok(etcd.put(key, value).await?),
         }
     }
 
     /// Reads an existing key linearizably.
     pub(crate) async fn get(&mut self, key: Bytes) -> Result<()> {
-        match self {
-            Client::Ours(kv, _) => acknowledged(kv.execute(read(key)).await?.into_inner()),
-            Client::Etcd(etcd) => match etcd.get(key).await? {
-                Some(_) => Ok(()),
-                None => Err(MISSING.into()),
-            },
+        match self.system {
+            System::Ours => acknowledged(self.connection.call(EXECUTE, read(key)).await?),
+            System::Etcd => {
+                let request = etcd::RangeRequest { key };
+                let found: etcd::RangeResponse = self.connection.call(etcd::RANGE, request).await?;
+                if found.pairs.is_empty() { Err(MISSING.into()) } else { Ok(()) }
+            }
         }
     }
 
     pub(crate) async fn status(&mut self) -> Result<MemberStatus> {
-        Ok(match self {
-            Client::Ours(_, admin) => {
-                let status = admin.status(StatusRequest {}).await?.into_inner();
+        Ok(match self.system {
+            System::Ours => {
+                let status: StatusResponse = self.connection.call(STATUS, StatusRequest {}).await?;
                 MemberStatus {
                     leads: status.leader == status.id,
                     has_leader: status.leader != 0,
                     syncs: Some(status.wal.map_or(0, |wal| wal.syncs)),
                 }
             }
-            Client::Etcd(etcd) => {
-                let status = etcd.status().await?;
+            System::Etcd => {
+                let status: etcd::StatusResponse =
+                    self.connection.call(etcd::STATUS, etcd::StatusRequest {}).await?;
                 let member = status.header.map_or(0, |header| header.member);
                 let leads = status.leader == member;
                 let has_leader = status.leader != 0;

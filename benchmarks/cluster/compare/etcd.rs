@@ -4,11 +4,11 @@
 //! The messages contain only the fields that the benchmark needs. protobuf ignores unknown fields.
 
 use bytes::Bytes;
-use cluster::codec::Codec;
-use tonic::client::Grpc;
-use tonic::codegen::http::uri::PathAndQuery;
-use tonic::transport::Channel;
-use tonic::{Request, Status};
+
+pub(crate) const PUT: &str = "/etcdserverpb.KV/Put";
+/// Reads keys, linearizably by default.
+pub(crate) const RANGE: &str = "/etcdserverpb.KV/Range";
+pub(crate) const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct PutRequest {
@@ -57,45 +57,4 @@ pub(crate) struct StatusResponse {
     pub(crate) header: Option<Header>,
     #[prost(uint64, tag = "4")]
     pub(crate) leader: u64,
-}
-
-/// A client of an etcd member.
-#[derive(Clone)]
-pub(crate) struct Etcd {
-    grpc: Grpc<Channel>,
-}
-
-impl Etcd {
-    pub(crate) fn new(channel: Channel) -> Etcd {
-        Etcd { grpc: Grpc::new(channel) }
-    }
-
-    pub(crate) async fn put(&mut self, key: Bytes, value: Bytes) -> Result<(), Status> {
-        let path = PathAndQuery::from_static("/etcdserverpb.KV/Put");
-        let _: PutResponse = self.call(path, PutRequest { key, value }).await?;
-        Ok(())
-    }
-
-    /// Reads a key. `Range` is linearizable by default.
-    pub(crate) async fn get(&mut self, key: Bytes) -> Result<Option<Bytes>, Status> {
-        let path = PathAndQuery::from_static("/etcdserverpb.KV/Range");
-        let response: RangeResponse = self.call(path, RangeRequest { key }).await?;
-        Ok(response.pairs.into_iter().next().map(|pair| pair.value))
-    }
-
-    pub(crate) async fn status(&mut self) -> Result<StatusResponse, Status> {
-        self.call(PathAndQuery::from_static("/etcdserverpb.Maintenance/Status"), StatusRequest {})
-            .await
-    }
-
-    async fn call<A, B>(&mut self, path: PathAndQuery, request: A) -> Result<B, Status>
-    where
-        A: prost::Message + 'static,
-        B: prost::Message + Default + 'static,
-    {
-        let ready = self.grpc.ready().await;
-        ready.map_err(|error| Status::unavailable(error.to_string()))?;
-        let codec = Codec::<A, B>::default();
-        Ok(self.grpc.unary(Request::new(request), path, codec).await?.into_inner())
-    }
 }

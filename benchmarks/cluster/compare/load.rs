@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use cluster::proto::kv_client::KvClient;
 use cluster::proto::session_request::Call;
 use cluster::proto::session_response::Answer as Answered;
 use cluster::proto::{SessionRequest, SessionResponse};
@@ -13,6 +14,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::transport::Channel;
 
 use crate::Result;
 use crate::client::{Client, System, acknowledged, connect, read, write};
@@ -170,18 +172,18 @@ pub(crate) async fn window(
     let mut clients = JoinSet::new();
     match load {
         Load::Write(count) | Load::Read(count) => {
-            let mut channels = Vec::new();
+            let mut connected = Vec::new();
             for _ in 0..count.min(CONNECTIONS) {
-                channels.push(connect(leader.client).await?);
+                connected.push(leader.connect(cluster.system).await?);
             }
             for number in 0..count {
-                let client = Client::new(cluster.system, channels[number % channels.len()].clone());
+                let client = connected[number % connected.len()].clone();
                 clients.spawn(unary(client, load, Keys(number as u64), Arc::clone(&meter)));
             }
         }
         Load::WriteStream(streams, outstanding) | Load::ReadStream(streams, outstanding) => {
             for number in 0..streams {
-                let client = leader.connect(cluster.system).await?;
+                let client = KvClient::new(connect(leader.client).await?);
                 let keys = Keys(number as u64);
                 let meter = Arc::clone(&meter);
                 clients.spawn(async move {
@@ -232,13 +234,12 @@ async fn unary(mut client: Client, load: Load, mut keys: Keys, meter: Arc<Meter>
 
 /// Runs a client with a session stream and a constant number of outstanding operations.
 async fn session(
-    client: Client,
+    mut kv: KvClient<Channel>,
     load: Load,
     outstanding: usize,
     mut keys: Keys,
     meter: &Meter,
 ) -> Result<()> {
-    let Client::Ours(mut kv, _) = client else { return Err("etcd has no such stream".into()) };
     let (sender, calls) = mpsc::channel(outstanding);
     let mut next = |id| {
         let request = match load {

@@ -30,6 +30,7 @@ mod client;
 mod cpu;
 mod etcd;
 mod failover;
+mod grpc;
 mod links;
 mod load;
 mod metrics;

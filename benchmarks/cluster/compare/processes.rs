@@ -20,7 +20,8 @@ use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
 use crate::Result;
-use crate::client::{Client, System, connect};
+use crate::client::{Client, System};
+use crate::grpc::Connection;
 use crate::links::Links;
 
 /// The first argument of a child process that runs a node of this cluster.
@@ -109,7 +110,7 @@ impl Member {
 
     /// Connects a client to the member.
     pub(crate) async fn connect(&self, system: System) -> Result<Client> {
-        Ok(Client::new(system, connect(self.client).await?))
+        Ok(Client { system, connection: Connection::open(self.client).await? })
     }
 }
 
