@@ -7,19 +7,23 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const CRATES: [&str; 9] = [
+const CRATES: [&str; 13] = [
     "history",
     "checker",
     "workloads",
     "faults",
     "cluster",
     "records",
+    "runner/recording",
+    "runner/systems",
+    "runner/drivers",
+    "runner/deployment",
     "runner",
     "reader",
     "harness",
 ];
 /// The sources of the crates that make up the program.
-const PROGRAM: &str = "records/src runner/src reader/src harness/src";
+const PROGRAM: &str = "records/src runner reader/src harness/src";
 const IO: [&str; 7] =
     ["std::fs", "std::net", "std::process", "tokio", "File::", "stdout()", "stderr()"];
 const CLOCK: [&str; 5] = ["Instant::now", "SystemTime", "clock_gettime", "thread_rng", "getrandom"];
@@ -119,7 +123,7 @@ fn only_the_reference_system_and_the_node_command_name_the_cluster() {
     forbid(
         PROGRAM,
         &["cluster::"],
-        &["runner/src/systems/reference", "harness/src/store/node"],
+        &["runner/drivers/src/reference", "harness/src/store/node"],
         "the harness knows its cluster as bytes on a socket; go through harness::systems",
     );
     for folder in ["history", "checker", "workloads", "faults"] {
@@ -185,10 +189,10 @@ const OWN_WRITERS: &[&str] = &[
     "records/src/folder/writing.rs",
     "records/src/folder/json_lines.rs",
     "records/src/files/limits.rs",
-    "runner/src/deployment/containers/hooks.rs",
-    "runner/src/deployment/launcher/side_logs/",
-    "runner/src/deployment/supervisor/child.rs",
-    "runner/src/recording/ring.rs",
+    "runner/deployment/src/containers/hooks.rs",
+    "runner/deployment/src/launcher/side_logs/",
+    "runner/deployment/src/supervisor/child.rs",
+    "runner/recording/src/ring.rs",
     "harness/src/batch/trials.rs",
     "harness/src/engine/monitors/client_notes.rs",
     "harness/src/engine/phases/opening.rs",
@@ -197,7 +201,7 @@ const OWN_WRITERS: &[&str] = &[
     "harness/src/exact/emulator.rs",
     // It copies or converts masked records.
     "records/src/files/messages/ring.rs",
-    "runner/src/recording/logs/stamper.rs",
+    "runner/recording/src/logs/stamper.rs",
     "reader/src/commands/report.rs",
     "reader/src/verdicts/judging/certificate.rs",
     "reader/src/verdicts/judging/crash_states.rs",
@@ -206,22 +210,22 @@ const OWN_WRITERS: &[&str] = &[
     "harness/src/nights/journal.rs",
     "harness/src/nights/merge.rs",
     // It writes an input of a run, with the arguments hidden.
-    "runner/src/deployment/containers/images.rs",
-    "runner/src/deployment/containers/setup.rs",
+    "runner/deployment/src/containers/images.rs",
+    "runner/deployment/src/containers/setup.rs",
     "runner/src/plans/replay/secrets.rs",
     "harness/src/exact/record.rs",
     "harness/src/shrinking/execution.rs",
     "harness/src/shrinking/publish.rs",
     // It writes the nodes' own files or packets, which are not masked and not uploaded.
-    "runner/src/deployment/assertions/mod.rs",
-    "runner/src/deployment/containers/instrumented.rs",
-    "runner/src/deployment/hosts/archive.rs",
-    "runner/src/deployment/hosts/fleet.rs",
-    "runner/src/deployment/launcher/files.rs",
-    "runner/src/deployment/starting/sandbox.rs",
-    "runner/src/deployment/traffic/packets.rs",
-    "runner/src/systems/postgres/node/",
-    "runner/src/systems/reference/backup.rs",
+    "runner/deployment/src/assertions/mod.rs",
+    "runner/deployment/src/containers/instrumented.rs",
+    "runner/deployment/src/hosts/archive.rs",
+    "runner/deployment/src/hosts/fleet.rs",
+    "runner/deployment/src/launcher/files.rs",
+    "runner/deployment/src/starting/sandbox.rs",
+    "runner/deployment/src/traffic/packets.rs",
+    "runner/drivers/src/postgres/node/",
+    "runner/drivers/src/reference/backup.rs",
     // It writes outside of run folders.
     "harness/src/args/reference.rs",
     "harness/src/exact/channel.rs",
@@ -255,7 +259,7 @@ fn only_the_recorder_stamps_time() {
     forbid(
         PROGRAM,
         &["CLOCK_MONOTONIC"],
-        &["runner/src/recording"],
+        &["runner/recording/src"],
         "the recorder's clock is the only one that a history knows",
     );
 }
@@ -293,7 +297,7 @@ fn no_catch_all_modules() {
 
 /// The parts of the crates of the program. Each may use only those before it, so they form no circle.
 const PARTS: [(&str, &[&str]); 3] = [
-    ("runner", &["recording", "systems", "deployment", "plans", "released"]),
+    ("runner", &["systems", "plans", "released"]),
     ("reader", &["verdicts", "output", "commands", "released"]),
     (
         "harness",
@@ -349,6 +353,8 @@ fn neither_wing_depends_on_the_other() {
         ("records", &["runner", "reader", "cluster", "tokio", "mechanisms"][..]),
         ("reader", &["runner", "cluster", "tokio", "mechanisms"]),
         ("runner", &["reader"]),
+        ("runner/drivers", &["reader", "deployment"]),
+        ("runner/deployment", &["reader", "drivers", "cluster"]),
     ] {
         let manifest =
             fs::read_to_string(root().join(name).join("Cargo.toml")).expect("a manifest");
@@ -362,8 +368,8 @@ fn neither_wing_depends_on_the_other() {
 #[test]
 fn shared_code_names_no_system() {
     let names = ["etcd", "Etcd", "maelstrom", "Maelstrom", "postgres", "Postgres", "reference::"];
-    let own = ["etcd", "maelstrom", "postgres", "reference", "registry.rs", "mod.rs"]
-        .map(|own| format!("runner/src/systems/{own}"));
+    let own = ["etcd", "maelstrom", "postgres", "reference", "registry.rs", "lib.rs"]
+        .map(|own| format!("runner/drivers/src/{own}"));
     // Commands, the parts that serve a particular system, and the released paths may name systems.
     let others = [
         "records/src/plan/built_in",
@@ -376,7 +382,7 @@ fn shared_code_names_no_system() {
         "harness/src/store",
         "harness/src/released",
         "harness/src/lib.rs",
-        "runner/src/lib.rs",
+        "runner/src/systems/mod.rs",
     ];
     let except = [&own.each_ref().map(String::as_str)[..], &others].concat();
     let why = "what is special about a system belongs in its folder; state it in its `Profile`";

@@ -1,4 +1,4 @@
-//! Compiles `shim/voidstar.c` into a shared object, which `src/deployment/containers/instrumented.rs` embeds.
+//! Compiles `shim/voidstar.c` into a shared object, which `src/containers/instrumented.rs` embeds.
 
 use std::env;
 use std::path::PathBuf;

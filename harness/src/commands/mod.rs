@@ -101,7 +101,9 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Supervisor(args) => supervisor::execute(args),
         Command::Guest => exact::guest::execute(),
         Command::Disk(args) => disk_server::execute(args),
-        Command::Agent { folder, ended } => hosts::agent::execute(&folder, ended),
+        Command::Agent { folder, ended } => {
+            hosts::agent::execute(&folder, ended, runner::systems::load)
+        }
         Command::Uplinks { namespace, devices } => traffic::add_uplinks(&namespace, &devices)
             .map(|()| Exit::Valid)
             .map_err(Failure::environment),

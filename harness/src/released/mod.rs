@@ -111,7 +111,7 @@ pub mod run {
     use std::sync::Arc;
     use std::time::Duration;
 
-    runner::predecessor! {
+    runner::released::predecessor! {
         #[derive(Clone, Debug)]
         Options of crate::engine::Options {
             fail_fast: bool,

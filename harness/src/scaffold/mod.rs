@@ -146,7 +146,11 @@ impl Language {
 pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
     let client = args.client.client();
     let is_program = !client.files.is_empty();
-    let mut outline = args.from.as_deref().map(compose::outline).transpose()?;
+    let mut outline = args
+        .from
+        .as_deref()
+        .map(|file| compose::outline(file, runner::systems::catalog()))
+        .transpose()?;
     // A protocol that the user names replaces the client of a system that the harness recognises.
     if !is_program && let Some(outline) = &mut outline {
         outline.built_in = None;

@@ -255,7 +255,7 @@ impl Test {
         if subject.system.is_some() {
             return Ok(());
         }
-        let system = SharedSystem::load(&request.selection(), ClientKind::Rust)?;
+        let system = systems::load(&request.selection(), ClientKind::Rust)?;
         if !systems::is_file(&request.system) {
             request.system = users_name(&*system);
         }

@@ -17,14 +17,25 @@ use paths::released_paths;
 use std::collections::BTreeSet;
 use std::path::Path;
 
+const CRATES: [&str; 8] = [
+    "records",
+    "runner/recording",
+    "runner/systems",
+    "runner/drivers",
+    "runner/deployment",
+    "runner",
+    "reader",
+    "harness",
+];
 const LIST: &str = "harness/tests/exposed/items.txt";
 
 #[test]
 fn harness_exposes_only_the_listed_items_of_its_parts() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace");
     let mut declarations = Declarations::default();
-    for name in ["records", "runner", "reader", "harness"] {
-        let folder = root.join(name).join("src");
+    for path in CRATES {
+        let name = path.trim_start_matches("runner/");
+        let folder = root.join(path).join("src");
         declarations.read_file(name, &folder.join("lib.rs"), &folder);
     }
     let exposed = released_paths(declarations, "harness");

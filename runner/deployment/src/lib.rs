@@ -32,6 +32,9 @@
 //! The deployment writes no results to the run folder; it returns the data instead. It does not
 //! decide whether an unexplained exit is a violation; the verdict does.
 
+#![allow(missing_docs, reason = "much is public only for the other crates of the program")]
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
+
 #[doc(hidden)]
 pub mod assertions;
 mod audit;
@@ -47,6 +50,8 @@ mod leak;
 mod logs;
 mod node_process;
 mod process_log;
+#[doc(hidden)]
+pub mod released;
 mod reports;
 mod settings;
 mod starting;
@@ -68,7 +73,6 @@ pub use node_process::NodeProcess;
 pub use process_log::{EventListener, NodeEvent, NodeExit};
 pub use records::deployment::{DeploymentRecord, NodeRecord};
 pub use reports::crashes::PanicSearch;
-pub(crate) use settings::HostSetup;
 #[doc(hidden)]
 pub use settings::StartSettings;
 pub use settings::{Clock, NodePaths, Settings};
@@ -80,7 +84,6 @@ pub use starting::sandbox::{Sandbox, SandboxServer};
 pub use stopping::Stopped;
 pub use traffic::check_caller_search;
 
-use crate::systems::{BugCount, KindProfile, NodeSpec, Probe, SharedSystem, System};
 use faults::netns::NamespaceHandle;
 use history::NodeId;
 use launcher::{LaunchError, Launcher, NodeSignal};
@@ -93,6 +96,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::{BugCount, KindProfile, NodeSpec, Probe, SharedSystem, System};
 use traffic::Traffic;
 
 /// How long to wait for a process to exit after SIGKILL.

@@ -2,7 +2,6 @@
 //! that affect the verdict.
 
 use super::supervisor::LEFT_PROCESSES;
-use crate::systems::ProtocolMarks;
 use history::NodeId;
 use records::fatal_error::{self, Uncaught, is_rust_panic};
 use records::logs::{
@@ -14,6 +13,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::iter::Peekable;
 use std::path::Path;
+use systems::ProtocolMarks;
 
 /// How many bytes at the end of a log to search for a fatal error. Stack traces can be long.
 const TAIL_BYTES: u64 = 1 << 20;

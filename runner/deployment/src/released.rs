@@ -1,16 +1,18 @@
 //! The released settings of a deployment, which name a system by the released traits, and the released methods that
 //! show its proxies and disks.
 
-use super::system::{self, NodeSettings, System};
-use crate::deployment::traffic::{FixedNetwork, Proxies};
-pub use crate::deployment::*;
+use crate::hosts::HostSetup;
+use crate::supervisor::Supervisor;
+use crate::traffic::{FixedNetwork, Proxies};
+use crate::{Deployment, NodePaths};
 use faults::Hub;
 use faults::message::Relays;
 use history::NodeId;
-pub use records::CallerStats;
 use std::any::Any;
 use std::collections::BTreeMap;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::PathBuf;
+use systems::released::{self as system, NodeSettings, System};
 
 #[derive(Clone)]
 pub struct Settings {
@@ -23,7 +25,7 @@ pub struct Settings {
     pub shared_network: bool,
 }
 
-impl From<Settings> for crate::deployment::Settings {
+impl From<Settings> for crate::Settings {
     fn from(old: Settings) -> Self {
         let Settings { system, nodes, node, slow_node, clock_shim, relays, shared_network } = old;
         let system = system::adapt(system);
@@ -32,13 +34,13 @@ impl From<Settings> for crate::deployment::Settings {
     }
 }
 
-crate::predecessor! {
+systems::predecessor! {
     #[derive(Clone)]
-    StartSettings of crate::deployment::StartSettings {
-        clock: crate::recording::recorder::RunClock,
-        system: crate::systems::SharedSystem,
+    StartSettings of crate::StartSettings {
+        clock: recording::recorder::RunClock,
+        system: systems::SharedSystem,
         nodes: BTreeMap<NodeId, NodePaths>,
-        node: crate::systems::NodeSettings,
+        node: systems::NodeSettings,
         slow_node: Option<NodeId>,
         relays: bool,
         shared_network: bool,
@@ -53,13 +55,13 @@ crate::predecessor! {
 
 impl StartSettings {
     pub fn has_stamped_logs(&self) -> bool {
-        crate::deployment::StartSettings::from(self.clone()).has_stamped_logs()
+        crate::StartSettings::from(self.clone()).has_stamped_logs()
     }
 }
 
-impl From<crate::deployment::Settings> for StartSettings {
-    fn from(settings: crate::deployment::Settings) -> Self {
-        crate::deployment::StartSettings::from(settings).into()
+impl From<crate::Settings> for StartSettings {
+    fn from(settings: crate::Settings) -> Self {
+        crate::StartSettings::from(settings).into()
     }
 }
 
@@ -97,3 +99,7 @@ impl Deployment {
         fixed.or_else(|| traffic.downcast_ref())
     }
 }
+
+// The supervisor was released as unwind safe, which a lock without poisoning is not by itself.
+impl RefUnwindSafe for Supervisor {}
+impl UnwindSafe for Supervisor {}

@@ -1,15 +1,15 @@
 //! What a deployment is started from.
 
-use crate::recording::recorder::RunClock;
-use crate::systems::{NodeSettings, Selection, SharedSystem, System};
 use faults::message::calls::CallWatch;
 use history::{Nanos, NodeId};
+use recording::recorder::RunClock;
 use records::RunFolder;
 use records::values::secrets::Secret;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::{NodeSettings, Selection, SharedSystem, System};
 
 /// Returns the time since the start of the run, on the recorder's clock.
 pub type Clock = Arc<dyn Fn() -> Nanos + Send + Sync>;
@@ -121,7 +121,7 @@ impl NodePaths {
 /// The hosts of a run, and the system that they are to run.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HostSetup {
-    pub(crate) hosts: Vec<String>,
-    pub(crate) selection: Selection,
-    pub(crate) has_shards: bool,
+    pub hosts: Vec<String>,
+    pub selection: Selection,
+    pub has_shards: bool,
 }

@@ -3,20 +3,20 @@
 use super::launcher::{ExitHook, ExitStatus, LaunchError, Launcher, NodeSignal, ProcessExit, Step};
 use super::{DeployError, Deployment, NodePaths, NodeProcess, PanicSearch, StartSettings};
 use super::{RealEnvironment, RunObserver, traffic};
-use crate::recording::recorder::RunClock;
-use crate::systems::{
-    ClientObservers, ClientSettings, NodeCommand, NodeSettings, NodeSpec, Profile, SharedSystem,
-    System,
-};
 use faults::disk::DiskCommand;
 use faults::{CpuShare, Environment, ProcessState, ProcessUsage, Receipt};
 use history::{Nanos, NodeId};
 use parking_lot::Mutex;
+use recording::recorder::RunClock;
 use records::ExitCause;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use systems::{
+    ClientObservers, ClientSettings, NodeCommand, NodeSettings, NodeSpec, Profile, SharedSystem,
+    System,
+};
 use workloads::KvClient;
 
 const N1: NodeId = NodeId(1);

@@ -26,17 +26,17 @@ tokio::task_local! {
 }
 
 /// Notes a request of the current operation.
-pub(crate) fn sent(text: impl FnOnce() -> String) {
+pub fn sent(text: impl FnOnce() -> String) {
     note('>', text);
 }
 
 /// Notes an answer to the current operation.
-pub(crate) fn received(text: impl FnOnce() -> String) {
+pub fn received(text: impl FnOnce() -> String) {
     note('<', text);
 }
 
 /// Notes a doubt about how the last answer was read, or why a request is sent again.
-pub(crate) fn remark(text: &str) {
+pub fn remark(text: &str) {
     note('!', || text.to_owned());
 }
 
@@ -56,27 +56,27 @@ fn note(direction: char, text: impl FnOnce() -> String) {
 
 /// The place of one operation in the log.
 #[derive(Clone)]
-pub(crate) struct Exchange {
+pub struct Exchange {
     log: ExchangeLog,
     invoked: Nanos,
 }
 
 impl Exchange {
     /// Returns the exchange of this task's operation. Elsewhere, returns one that nothing reads.
-    pub(crate) fn current() -> Self {
+    pub fn current() -> Self {
         let unread = |_| Self { log: ExchangeLog::default(), invoked: Nanos(0) };
         CURRENT.try_with(Self::clone).unwrap_or_else(unread)
     }
 
     /// Adds what a client notes during `work`.
-    pub(crate) async fn extend<T>(&self, work: impl Future<Output = T>) -> T {
+    pub async fn extend<T>(&self, work: impl Future<Output = T>) -> T {
         self.log.record(self.invoked, work).await
     }
 }
 
 /// The exchanges of the newest operations of a run.
 #[derive(Clone, Default)]
-pub(crate) struct ExchangeLog(Arc<Mutex<Texts>>);
+pub struct ExchangeLog(Arc<Mutex<Texts>>);
 
 #[derive(Default)]
 struct Texts {
@@ -87,7 +87,7 @@ struct Texts {
 
 impl ExchangeLog {
     /// Performs an operation, and keeps what its client notes.
-    pub(crate) async fn record<T>(&self, invoked: Nanos, operation: impl Future<Output = T>) -> T {
+    pub async fn record<T>(&self, invoked: Nanos, operation: impl Future<Output = T>) -> T {
         let recorded = async {
             let outcome = operation.await;
             self.insert(invoked, LINES.with(RefCell::take).join("\n"));
@@ -97,7 +97,7 @@ impl ExchangeLog {
         CURRENT.scope(exchange, LINES.scope(RefCell::default(), recorded)).await
     }
 
-    pub(crate) fn get(&self, invoked: Nanos) -> Option<String> {
+    pub fn get(&self, invoked: Nanos) -> Option<String> {
         self.0.lock().by_invocation.get(&invoked).cloned()
     }
 

@@ -4,15 +4,19 @@
 //! [`stall`] measures how the machine fares. `exchanges` keeps what built-in clients sent and received,
 //! and `calls` what the nodes sent each other by gRPC.
 
+#![allow(missing_docs, reason = "much is public only for the other crates of the program")]
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
+
 pub mod calls;
-pub(crate) mod exchanges;
-pub(crate) mod live_recovery;
+pub mod exchanges;
+pub mod live_recovery;
 pub mod logs;
 pub mod network;
 pub mod recorder;
+mod released;
 pub mod resources;
 pub mod ring;
 pub mod stall;
 mod thread;
 
-pub(crate) use thread::OwnedThread;
+pub use thread::OwnedThread;

@@ -46,22 +46,22 @@ static OWN: LazyLock<Option<Mutex<Ring>>> =
     LazyLock::new(|| Ring::open(std::env::var_os(VARIABLE)?.into(), SIZE).ok().map(Mutex::new));
 
 /// Returns the variable that gives the node with this data folder a ring.
-pub(crate) fn variable(data: &Path) -> (String, String) {
+pub fn variable(data: &Path) -> (String, String) {
     (VARIABLE.to_owned(), records::node_ring(data).display().to_string())
 }
 
 /// Opens the ring of this process, and returns whether there is one.
-pub(crate) fn open() -> bool {
+pub fn open() -> bool {
     OWN.is_some()
 }
 
 /// Records that a message was sent.
-pub(crate) fn sent(from: u16, to: u16, content: &[u8]) -> MessageId {
+pub fn sent(from: u16, to: u16, content: &[u8]) -> MessageId {
     sent_as(MessageId::new(to, content), from, content)
 }
 
 /// Like [`sent`], for a text that may hold a secret.
-pub(crate) fn sent_text(from: u16, to: u16, text: &[u8]) -> MessageId {
+pub fn sent_text(from: u16, to: u16, text: &[u8]) -> MessageId {
     let start = String::from_utf8_lossy(&text[..text.len().min(2 * CONTENT_BYTES)]);
     sent_as(MessageId::new(to, text), from, masked(&start).as_bytes())
 }
@@ -73,7 +73,7 @@ fn sent_as(id: MessageId, from: u16, content: &[u8]) -> MessageId {
 }
 
 /// Records that a message was delivered or dropped.
-pub(crate) fn ended(step: Step, id: MessageId) {
+pub fn ended(step: Step, id: MessageId) {
     append(Record { step, from: 0, id, time: machine_time(), content: &[] });
 }
 

@@ -4,10 +4,10 @@ use std::thread::{Builder, JoinHandle};
 
 /// Waits for its thread when it is dropped. The owner must have told the thread to end, so this is its last field.
 #[derive(Debug)]
-pub(crate) struct OwnedThread(Option<JoinHandle<()>>);
+pub struct OwnedThread(Option<JoinHandle<()>>);
 
 impl OwnedThread {
-    pub(crate) fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> std::io::Result<Self> {
+    pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> std::io::Result<Self> {
         Ok(Self(Some(Builder::new().name(name.to_owned()).spawn(work)?)))
     }
 }

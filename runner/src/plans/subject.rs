@@ -74,7 +74,7 @@ impl Subject {
                 return Ok(system.clone());
             }
         }
-        let system = SharedSystem::load(&selection, client)?;
+        let system = drivers::load(&selection, client)?;
         self.loaded = Some((selection, client, system.clone()));
         Ok(system)
     }

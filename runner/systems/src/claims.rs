@@ -28,12 +28,12 @@ pub struct FaultProfile {
     /// How soon the nodes serve requests again after a fault.
     pub recovery: Recovery,
     /// Whether drawn faults begin with a crash of all nodes.
-    pub(crate) opens_with_outage: bool,
+    pub opens_with_outage: bool,
     /// Whether the system survives damage to any byte of its files, also where it looks like a torn write. A node then
     /// counts as damaged for the rest of the run, because the harness cannot see when its peers have repaired it.
-    pub(crate) survives_damage_anywhere: bool,
+    pub survives_damage_anywhere: bool,
     /// Whether an upgraded node may return to the version that it ran before.
-    pub(crate) survives_downgrade: bool,
+    pub survives_downgrade: bool,
     /// Whether the system's file says that its nodes call each other by gRPC without TLS.
     #[doc(hidden)]
     pub has_grpc_peers: bool,
@@ -41,16 +41,16 @@ pub struct FaultProfile {
     #[doc(hidden)]
     pub raft: Option<RaftLayout>,
     /// Whether the messages of such nodes may be repeated, and lost or reordered within a stream.
-    pub(crate) survives_replays: bool,
+    pub survives_replays: bool,
     /// How far the wall clock of a node may be from the true time, if the system claims a bound.
-    pub(crate) max_clock_skew: Option<Duration>,
+    pub max_clock_skew: Option<Duration>,
     /// If a node writes to two logs at once, the prefix of the names of the second one's files.
-    pub(crate) second_log: Option<&'static str>,
+    pub second_log: Option<&'static str>,
     /// Whether all that the nodes wrote before the work is made durable, as on a machine that was set up long ago.
     #[doc(hidden)]
     pub is_set_up_durable: bool,
     /// Backs the system up and restores it, if it can.
-    pub(crate) try_backup: Option<TryBackup>,
+    pub try_backup: Option<TryBackup>,
 }
 
 impl Default for FaultProfile {
@@ -93,7 +93,7 @@ impl FaultProfile {
     }
 
     /// Returns why a class of faults cannot be injected into the nodes of `system`, or `None` if it can.
-    pub(crate) fn why_impossible(&self, fault: &dyn Fault, system: &str) -> Option<String> {
+    pub fn why_impossible(&self, fault: &dyn Fault, system: &str) -> Option<String> {
         if fault.is_own() {
             return None;
         }

@@ -1,8 +1,8 @@
 //! Side information from clients: revisions, and the behaviour of external client programs.
 
 use super::RepeatSchedule;
-use crate::recording::recorder::RevisionLog;
 use history::NodeId;
+use recording::recorder::RevisionLog;
 use std::sync::Arc;
 
 /// The receivers of a client's side information.

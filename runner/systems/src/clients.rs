@@ -47,14 +47,14 @@ pub struct ClientProfile {
     /// Whether a system file has chosen the client with `protocol`.
     #[doc(hidden)]
     pub is_standard: bool,
-    /// Whether the clients of a built-in system [spell](super::spelling) operations in several ways.
+    /// Whether the clients of a built-in system spell operations in several ways.
     #[doc(hidden)]
     pub has_spellings: bool,
     /// Whether the system claims to execute a repeated request only once.
     #[doc(hidden)]
     pub detects_repeats: bool,
     /// The functions for which a file describes a request, if its built-in client takes descriptions.
-    pub(crate) described: Option<Vec<&'static str>>,
+    pub described: Option<Vec<&'static str>>,
     /// What must succeed once before the first operation, if the nodes do not do it themselves.
     #[doc(hidden)]
     pub set_up: Option<SetUp>,
@@ -86,12 +86,12 @@ impl Default for ClientProfile {
 
 impl ClientProfile {
     /// Returns whether the clients can perform a workload.
-    pub(crate) fn supports(&self, workload: &dyn Workload) -> bool {
+    pub fn supports(&self, workload: &dyn Workload) -> bool {
         self.workloads.contains(&workload.name()) || self.is_store && workload.on_store().is_some()
     }
 
     /// Returns whether the clients can be given the operations of a model.
-    pub(crate) fn can_perform_model(&self) -> bool {
+    pub fn can_perform_model(&self) -> bool {
         self.is_program || self.described.is_some()
     }
 }

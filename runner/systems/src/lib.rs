@@ -1,11 +1,12 @@
-//! What is under test: the trait [`System`], and one folder for each built-in system.
+//! What is under test: the trait [`System`], and the systems that files describe.
 //!
 //! A system says three things: what it is ([`Profile`]), how a node is started, and how a client is created. The other
 //! methods of the trait have defaults. Everything else (processes, proxies, faults, recording, checking) is shared by
 //! all systems and never refers to one of them by name.
 //!
-//! To add a built-in system, write a folder here and add a line to `registry`. A system can also be described in a
-//! file, without any Rust code (`described`), or be started by a compose file (`compose`).
+//! A system file describes a system without any Rust code (`described`), and a compose file starts one in containers
+//! (`compose`). The built-in systems and protocols are in the crate `drivers`, which lends them to these files as a
+//! `Catalog`.
 //!
 //! The files beside this one hold the types that the trait uses. Two folders serve all systems: `connector` opens
 //! connections, and `process` runs auxiliary processes.
@@ -19,51 +20,51 @@
 //!
 //! Invariants:
 //!
-//! - Only `systems::reference` and the command `harness node` use the `cluster` crate.
 //! - The command line of a node depends only on the plan and on addresses, never on a clock or a
 //!   random source.
 //! - A client never runs past its deadline. It reports that an operation failed definitely only if
 //!   the node itself said so, or if nothing was sent.
 
+#![allow(missing_docs, reason = "much is public only for the other crates of the program")]
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
+
 mod administrator;
 mod backups;
-#[doc(hidden)]
-pub mod ballast;
 mod bugs;
+mod catalog;
 mod claims;
 mod client_notes;
 mod clients;
 mod companion;
 #[doc(hidden)]
 pub mod compose;
-mod connector;
+#[doc(hidden)]
+pub mod connector;
 #[doc(hidden)]
 pub mod described;
-#[doc(hidden)]
-pub mod etcd;
-#[doc(hidden)]
-pub mod maelstrom;
 mod nodes;
-mod offer;
-#[cfg(feature = "postgres")]
 #[doc(hidden)]
-pub mod postgres;
-pub(crate) mod process;
+pub mod process;
 mod profile;
-#[cfg(feature = "reference")]
-pub mod reference;
-mod registry;
-mod retry_timer;
 #[doc(hidden)]
-pub mod spelling;
+pub mod released;
+#[doc(hidden)]
+pub mod retry_timer;
+#[cfg(any(test, feature = "samples"))]
+#[doc(hidden)]
+pub mod samples;
+mod selection;
 mod status;
 mod workplace;
 
 pub use administrator::{Administrator, AdministratorView, Change};
 #[doc(hidden)]
 pub use administrator::{HandoverError, HandoverRequest, NodeShards, ShardCalls, ShardReader};
-pub(crate) use backups::{BackupTrial, RestoredState, TryBackup};
+#[doc(hidden)]
+pub use backups::{BackupTrial, RestoredState, TryBackup};
 pub use bugs::{BugCount, SeededBug};
+#[doc(hidden)]
+pub use catalog::Catalog;
 pub use claims::{FaultProfile, Recovery};
 pub use client_notes::{ClientNotes, ClientObservers, Finding, NoNotes};
 #[doc(hidden)]
@@ -88,13 +89,16 @@ pub use process::{Background, CommandOutput, call};
 pub use profile::{Choice, OwnCommand, OwnPrograms, Scaling};
 pub use profile::{Installation, Profile, Setting, Side};
 pub use records::Role;
-pub(crate) use records::plan::workload::RESTORE_WORKLOADS;
-pub use registry::{Selection, all, select};
 #[doc(hidden)]
-pub use registry::{SharedSystem, built_in};
-pub(crate) use status::NoProbe;
+pub use records::plan::workload::RESTORE_WORKLOADS;
+pub use selection::Selection;
+#[doc(hidden)]
+pub use selection::SharedSystem;
+#[doc(hidden)]
+pub use status::NoProbe;
 pub use status::{NodeStatus, Probe, RaftState, ReplicaState};
-pub(crate) use workplace::{Account, Workplace};
+#[doc(hidden)]
+pub use workplace::{Account, Workplace};
 
 use faults::netns::NamespaceHandle;
 use faults::{Budget, NodeKind};
@@ -248,7 +252,7 @@ impl dyn System {
 
     /// Returns the secrets that other hosts may learn. Of this machine's environment, these are only the variables that
     /// the system's file names, and those whose values are `typed` on the command line.
-    pub(crate) fn secrets_for_hosts(&self, typed: &[Secret]) -> Vec<Secret> {
+    pub fn secrets_for_hosts(&self, typed: &[Secret]) -> Vec<Secret> {
         let is_named = |name: &str| self.lifecycle().is_some_and(|file| file.mentions(name));
         let mut all = Secrets::known().all().to_vec();
         all.retain(|secret| {
@@ -265,15 +269,4 @@ impl dyn System {
         let found = self.check_prerequisites().ok().and_then(|found| found.version);
         found.unwrap_or_else(|| self.profile().version_note.unwrap_or("unknown").to_owned())
     }
-}
-
-/// Makes paused time pass in small steps, for a test whose own tasks talk over loopback without Nagle's algorithm.
-/// Otherwise, time jumps to the next timeout whenever the kernel delivers a packet late.
-#[cfg(test)]
-pub(crate) fn step_paused_time() {
-    tokio::spawn(async {
-        loop {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-    });
 }

@@ -35,14 +35,14 @@ pub struct NodeProfile {
     /// How the nodes reach each other.
     pub addressing: Addressing,
     /// Whether nodes with [`Addressing::Pairs`] listen on the address of their [host](NodeSpec::host) if they have one.
-    pub(crate) can_run_on_hosts: bool,
+    pub can_run_on_hosts: bool,
     /// The kinds of node, the main one first. Empty if all nodes are alike.
     #[doc(hidden)]
     pub kinds: Vec<KindProfile>,
     /// The default of `--nodes`, if the system has its own.
     pub default_count: Option<u16>,
     /// The upper limit of `--nodes`.
-    pub(crate) max_count: u16,
+    pub max_count: u16,
     /// Whether the nodes of the main kind report a leader through their probe. If not, the harness does not wait for a
     /// leader, and faults that target the leader have no target.
     pub has_leaders: bool,
@@ -56,27 +56,25 @@ pub struct NodeProfile {
     #[doc(hidden)]
     pub is_probe_a_program: bool,
     /// Whether the nodes of the main kind have a built-in probe, even if those of other kinds have programs.
-    pub(crate) is_main_probe_built_in: bool,
+    pub is_main_probe_built_in: bool,
     /// A note on the node names in the program's messages and logs, if they differ from those in the report.
     pub names: Option<&'static str>,
     /// The program that every node runs, if it is the same for all.
     pub program: Option<PathBuf>,
-    /// Whether `--bin` is a path even if it has no folder. If not, such a name is looked up on the PATH.
-    pub(crate) is_program_a_path: bool,
     /// Whether the command of a built-in system follows the program of a [`NodeVariant`].
-    pub(crate) has_variants: bool,
+    pub has_variants: bool,
     /// How long a node may take to become ready, if it needs longer than most systems.
     pub ready_limit: Option<Duration>,
     /// The further steps in the life of nodes that a file describes.
     #[doc(hidden)]
     pub lifecycle: Option<Arc<Lifecycle>>,
     /// The project whose containers are the nodes, if a compose file starts them.
-    pub(crate) containers: Option<Arc<Project>>,
+    pub containers: Option<Arc<Project>>,
     /// Whether the nodes are killed at the end of a run instead of being told to stop. No operations are in progress
     /// then.
     pub is_killed_at_the_end: bool,
     /// Whether a new member can start only once the cluster has added it, and must be told exactly the current members.
-    pub(crate) is_added_before_start: bool,
+    pub is_added_before_start: bool,
     /// A log line that contains one of these texts means that the node, or a part of it, has crashed.
     pub crash_marks: Vec<String>,
     /// Whether the nodes honour `--heartbeat`, `--election` and `--snapshot-every`.
@@ -115,7 +113,6 @@ impl Default for NodeProfile {
             is_main_probe_built_in: false,
             names: None,
             program: None,
-            is_program_a_path: false,
             has_variants: false,
             ready_limit: None,
             lifecycle: None,
@@ -136,13 +133,13 @@ impl Default for NodeProfile {
 
 impl NodeProfile {
     /// Returns whether the probe of a node is a program that runs beside it.
-    pub(crate) fn is_probed_by_program(&self, node: NodeId) -> bool {
+    pub fn is_probed_by_program(&self, node: NodeId) -> bool {
         let is_main = self.kinds.first().is_none_or(|main| main.kind.nodes.contains(&node));
         self.is_probe_a_program && !(is_main && self.is_main_probe_built_in)
     }
 
     /// Returns the ports of a node that has one address for all peers.
-    pub(crate) fn ports(&self, node: NodeId) -> Ports {
+    pub fn ports(&self, node: NodeId) -> Ports {
         match (
             self.kinds.iter().find(|profile| profile.kind.nodes.contains(&node)),
             &self.addressing,
@@ -220,12 +217,12 @@ pub struct NodeSettings {
 
 impl NodeSpec {
     /// Returns the program of the node's variant, if it has one.
-    pub(crate) fn upgraded_program(&self) -> Option<&Path> {
+    pub fn upgraded_program(&self) -> Option<&Path> {
         self.settings.variant.as_ref()?.program.as_deref()
     }
 
     /// Returns the program that the node runs: that of its variant, or else the `usual` one.
-    pub(crate) fn program_or(&self, usual: &Path) -> PathBuf {
+    pub fn program_or(&self, usual: &Path) -> PathBuf {
         self.upgraded_program().unwrap_or(usual).to_owned()
     }
 }

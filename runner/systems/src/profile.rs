@@ -38,18 +38,18 @@ pub struct Profile {
     #[doc(hidden)]
     pub is_leaderless: bool,
     /// Whether the nodes talk to each other by UDP.
-    pub(crate) uses_udp: bool,
+    pub uses_udp: bool,
     /// The TCP ports outside the test's network that nodes and clients may reach.
-    pub(crate) reach: Vec<SocketAddrV4>,
+    pub reach: Vec<SocketAddrV4>,
     /// The user's own programs that the system's file names.
     #[doc(hidden)]
     pub programs: OwnPrograms,
     /// Creates the interface for administering the system while it runs, if there is one.
     pub administrator: CreateAdministrator,
     /// The classes of faults that [`Probe::maintain`](super::Probe::maintain) carries out.
-    pub(crate) maintenance: Vec<&'static faults::OwnClass>,
+    pub maintenance: Vec<&'static faults::OwnClass>,
     /// The flags for which `--faults all` and `--faults swarm` choose small values.
-    pub(crate) thresholds: Option<Thresholds>,
+    pub thresholds: Option<Thresholds>,
     /// Starts the companion service of the nodes for one run, within a Tokio runtime. The argument seeds the random
     /// choices of the service.
     #[doc(hidden)]
@@ -62,7 +62,7 @@ pub struct Profile {
     #[doc(hidden)]
     pub read_bug_counters: ReadBugCounters,
     /// Set if the system's client can also serve the containers of a compose file.
-    pub(crate) recognizer: Option<Recognizer>,
+    pub recognizer: Option<Recognizer>,
     /// Set if the system takes `--shards` and `--relays`.
     #[doc(hidden)]
     pub scaling: Option<Scaling>,
@@ -74,14 +74,14 @@ pub struct Profile {
 /// A flag or a variable whose value the seed chooses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Choice {
-    pub(crate) name: String,
-    pub(crate) values: Vec<String>,
+    pub name: String,
+    pub values: Vec<String>,
     /// Whether `--snapshot-every` sets it too.
-    pub(crate) is_snapshot_interval: bool,
+    pub is_snapshot_interval: bool,
 }
 
 impl Choice {
-    pub(crate) fn new(name: &str, values: &[impl ToString]) -> Self {
+    pub fn new(name: &str, values: &[impl ToString]) -> Self {
         let values = values.iter().map(ToString::to_string).collect();
         Self { name: name.to_owned(), values, is_snapshot_interval: false }
     }
@@ -91,11 +91,11 @@ impl Choice {
 #[derive(Clone, Copy)]
 pub struct Scaling {
     /// The system as it behaves with shards.
-    pub(crate) sharded: &'static dyn System,
+    pub sharded: &'static dyn System,
     /// The upper limit of `--shards`.
-    pub(crate) max_shards: u32,
+    pub max_shards: u32,
     /// The workloads that cannot run with shards, each with the reason.
-    pub(crate) unsharded_workloads: &'static [(&'static str, &'static str)],
+    pub unsharded_workloads: &'static [(&'static str, &'static str)],
     /// Returns the layers that the seeded bug of this name needs.
     pub layers_of_bug: fn(&str) -> Layers,
 }
@@ -153,6 +153,13 @@ pub struct Installation {
     pub version: Option<String>,
     /// A caveat that users should know before they trust a verdict on this version.
     pub warning: Option<String>,
+}
+
+impl Installation {
+    #[doc(hidden)]
+    pub fn new(version: Option<String>, warning: Option<String>) -> Self {
+        Self { version, warning }
+    }
 }
 
 /// The programs that one machine needs, if the nodes run on other hosts than the harness.

@@ -11,33 +11,33 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(160);
 const MAX_SKIPS: u32 = 2;
 /// The minimum timeout of an attempt. If less time is left, an operation makes only its first
 /// attempt.
-pub(super) const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
+pub const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
 
 /// The retry state of one operation: its deadline, its next backoff, and the number of attempts
 /// since the last backoff.
-pub(super) struct RetryTimer {
+pub struct RetryTimer {
     deadline: Instant,
     pause: Duration,
     skips: u32,
 }
 
 impl RetryTimer {
-    pub(super) fn until(deadline: Instant) -> Self {
+    pub fn until(deadline: Instant) -> Self {
         Self { deadline, pause: FIRST_PAUSE, skips: 0 }
     }
 
     /// Returns the time until the deadline, or `None` if it is too short for another attempt.
-    pub(super) fn left(&self) -> Option<Duration> {
+    pub fn left(&self) -> Option<Duration> {
         let left = self.deadline.saturating_duration_since(Instant::now());
         (left >= SHORTEST_ATTEMPT).then_some(left)
     }
 
-    pub(super) fn may_skip_pause(&mut self) -> bool {
+    pub fn may_skip_pause(&mut self) -> bool {
         self.skips += 1;
         self.skips <= MAX_SKIPS
     }
 
-    pub(super) async fn pause(&mut self) {
+    pub async fn pause(&mut self) {
         let end = (Instant::now() + self.pause).min(self.deadline);
         tokio::time::sleep_until(end).await;
         self.pause = (self.pause * 2).min(LONGEST_PAUSE);

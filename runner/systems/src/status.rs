@@ -182,7 +182,7 @@ pub trait Probe: Send {
 }
 
 /// The probe of a system whose nodes report no status.
-pub(crate) struct NoProbe;
+pub struct NoProbe;
 
 impl Probe for NoProbe {
     fn status<'a>(&'a mut self, _: Duration) -> BoxFuture<'a, Result<NodeStatus, String>> {

@@ -8,23 +8,23 @@ use std::path::{Path, PathBuf};
 
 /// The working directory and the user of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Workplace {
+pub struct Workplace {
     /// The working directory.
-    pub(crate) folder: PathBuf,
+    pub folder: PathBuf,
     /// `None` means the user of the harness.
-    pub(crate) account: Option<Account>,
+    pub account: Option<Account>,
     /// The folders that the user must be able to reach, even if they lie below a folder that it cannot enter.
-    pub(crate) needed: Vec<PathBuf>,
+    pub needed: Vec<PathBuf>,
 }
 
 /// A user of this machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Account {
-    pub(crate) name: String,
-    pub(crate) uid: u32,
-    pub(crate) gid: u32,
+pub struct Account {
+    pub name: String,
+    pub uid: u32,
+    pub gid: u32,
     /// All groups of the user.
-    pub(crate) groups: Vec<u32>,
+    pub groups: Vec<u32>,
 }
 
 impl Account {
@@ -37,7 +37,7 @@ impl Account {
     }
 
     /// Returns whether `folder` exists and its mode keeps the user out.
-    pub(crate) fn is_locked_out_of(&self, folder: &Path) -> bool {
+    pub fn is_locked_out_of(&self, folder: &Path) -> bool {
         std::fs::metadata(folder).is_ok_and(|metadata| {
             let search_bit =
                 match (metadata.uid() == self.uid, self.groups.contains(&metadata.gid())) {

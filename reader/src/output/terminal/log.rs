@@ -11,9 +11,13 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Metadata, Subscriber};
 
 /// The crates whose events are shown. Libraries such as `h2` log every frame.
-const CRATES: [&str; 9] = [
+const CRATES: [&str; 13] = [
     "harness",
     "records",
+    "recording",
+    "systems",
+    "drivers",
+    "deployment",
     "runner",
     "reader",
     "history",
@@ -85,7 +89,7 @@ mod tests {
         let log = Log { start: Instant::now(), style: Style::default(), live: false };
         tracing::subscriber::with_default(log, || {
             assert!(tracing::event_enabled!(target: "records::folder", tracing::Level::DEBUG));
-            assert!(tracing::event_enabled!(target: "runner::systems", tracing::Level::DEBUG));
+            assert!(tracing::event_enabled!(target: "drivers::etcd", tracing::Level::DEBUG));
             assert!(tracing::event_enabled!(tracing::Level::DEBUG));
             assert!(!tracing::event_enabled!(target: "h2::codec", tracing::Level::DEBUG));
         });

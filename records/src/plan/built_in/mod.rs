@@ -15,6 +15,8 @@ pub struct BuiltIn {
     pub has_protocol_check: bool,
     /// Whether a replica stops for good if it misses more of the WAL than the harness lets its primary keep.
     pub has_limited_wal: bool,
+    /// Whether `--bin` is a path even if it has no folder. If not, such a name is looked up on the PATH.
+    pub is_program_a_path: bool,
     /// How the nodes are named in the system's own messages, if the names differ from those in the report.
     pub names: Option<&'static str>,
     /// Returns the number under which a member logs, if a replaced node gets a new one.
@@ -35,6 +37,7 @@ const PLAIN: BuiltIn = BuiltIn {
     has_revisions: false,
     has_protocol_check: false,
     has_limited_wal: false,
+    is_program_a_path: false,
     names: None,
     logged_id: None,
     primary: |_| None,
@@ -56,7 +59,13 @@ const ALL: &[BuiltIn] = &[
         primary: |plan| postgres::primary(plan, None),
         ..PLAIN
     },
-    BuiltIn { name: "maelstrom", has_protocol_check: true, names: Some(MAELSTROM_NAMES), ..PLAIN },
+    BuiltIn {
+        name: "maelstrom",
+        has_protocol_check: true,
+        is_program_a_path: true,
+        names: Some(MAELSTROM_NAMES),
+        ..PLAIN
+    },
 ];
 
 /// Returns the built-in system of this name.

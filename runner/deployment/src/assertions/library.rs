@@ -5,7 +5,7 @@
 //! use no SDK keeps its verdict.
 
 use super::gap_line;
-use crate::recording::logs::Inotify;
+use recording::logs::Inotify;
 use std::path::Path;
 
 /// The path at which all SDKs look for the library.

@@ -15,13 +15,13 @@ pub use tail::{LINE_LIMIT_BYTES, Tail};
 
 use super::StartSettings;
 use super::launcher::assertion_file;
-use crate::systems::compose::Container;
 use faults::disk::Confined;
 use history::NodeId;
 use records::{ASSERTIONS_VARIABLE, RunFolder};
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use systems::compose::Container;
 
 /// The name of the file for an SDK, in a folder that holds nothing but the files of one writer.
 pub(crate) const SDK_FILE: &str = "local.jsonl";

@@ -53,8 +53,8 @@ pub(super) struct SocketSnapshot {
 
 /// A process of a node, as it was when the processes were listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::deployment) struct ListedProcess {
-    pub(in crate::deployment) node_process: NodeProcess,
+pub(crate) struct ListedProcess {
+    pub(crate) node_process: NodeProcess,
     /// The process's start time, on the kernel's clock. It distinguishes processes with the same
     /// ID.
     started: u64,
@@ -65,18 +65,18 @@ impl ListedProcess {
     ///
     /// # Errors
     /// Access to the process is denied.
-    pub(in crate::deployment) fn sockets(&self) -> Result<Vec<u64>, String> {
+    pub(crate) fn sockets(&self) -> Result<Vec<u64>, String> {
         sockets_of(&self.node_process.pid.to_string()).map(Option::unwrap_or_default)
     }
 
     /// Returns a copy that describes an earlier process with the same ID.
     #[cfg(test)]
-    pub(in crate::deployment) fn started_earlier(self) -> Self {
+    pub(crate) fn started_earlier(self) -> Self {
         Self { started: self.started - 1, ..self }
     }
 
     /// Returns whether this process is still running, and its ID was not reused.
-    pub(in crate::deployment) fn is_still_running(&self) -> bool {
+    pub(crate) fn is_still_running(&self) -> bool {
         process_info(self.node_process.pid).is_some_and(|process| process.started == self.started)
     }
 }
@@ -86,9 +86,7 @@ impl ListedProcess {
 ///
 /// # Errors
 /// `/proc` cannot be read.
-pub(in crate::deployment) fn processes(
-    nodes: &BTreeMap<NodeId, i32>,
-) -> Result<Vec<ListedProcess>, String> {
+pub(crate) fn processes(nodes: &BTreeMap<NodeId, i32>) -> Result<Vec<ListedProcess>, String> {
     let processes = all_processes()?;
     let started: BTreeMap<i32, u64> =
         processes.iter().map(|process| (process.pid, process.started)).collect();
@@ -103,7 +101,7 @@ pub(in crate::deployment) fn processes(
 ///
 /// # Errors
 /// Access to this process's own descriptors is denied.
-pub(in crate::deployment) fn sockets_of_this_process() -> Result<Vec<u64>, String> {
+pub(crate) fn sockets_of_this_process() -> Result<Vec<u64>, String> {
     sockets_of("self").map(Option::unwrap_or_default)
 }
 

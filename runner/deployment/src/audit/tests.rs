@@ -4,7 +4,7 @@
 use super::snapshot::{Holder, SocketSnapshot};
 use super::table::{SocketEntry, SocketState};
 use super::{Leak, NodeProcess, audit, leaks, unattributed_sockets};
-use crate::deployment::DeployError;
+use crate::DeployError;
 use faults::netns::{self, Namespaces};
 use history::NodeId;
 use nix::sys::socket::{Backlog, SockaddrIn, bind, listen};
@@ -185,7 +185,7 @@ struct Node(Child);
 impl Node {
     /// Starts a node, and waits until it has carried out `order`.
     fn start(mut command: Command, order: &str) -> Self {
-        command.args(["--exact", "deployment::audit::tests::stand_in", "--ignored", "--nocapture"]);
+        command.args(["--exact", "audit::tests::stand_in", "--ignored", "--nocapture"]);
         command.env(ORDER, order).stdin(Stdio::piped()).stdout(Stdio::piped()).process_group(0);
         let mut child = command.stderr(Stdio::null()).spawn().unwrap();
         let lines = BufReader::new(child.stdout.as_mut().unwrap()).lines();

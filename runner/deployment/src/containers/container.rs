@@ -1,13 +1,13 @@
 //! A container of a run, and how programs are run in it.
 
-use crate::deployment::launcher::Location;
-use crate::systems::{NodeCommand, RetriedCommand};
+use crate::launcher::Location;
 use faults::disk::Confined;
 use history::NodeId;
 use records::ASSERTIONS_VARIABLE;
 use std::io;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
+use systems::{NodeCommand, RetriedCommand};
 
 /// How long a command of the harness may take in a container.
 const SHELL_LIMIT: Duration = Duration::from_secs(20);
@@ -17,7 +17,7 @@ const SHELL_LIMIT: Duration = Duration::from_secs(20);
 pub(super) struct Container {
     /// The service and the number of the replica, such as `db-1`.
     pub(super) name: String,
-    pub(super) service: String,
+    pub service: String,
     pub(super) node: Option<NodeId>,
     /// Whether its name or its command says that it is a workload.
     pub(super) is_driver: bool,

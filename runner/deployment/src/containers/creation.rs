@@ -4,15 +4,15 @@ use super::docker::{Docker, Inspected};
 use super::labels;
 use super::layout::Layout;
 use super::supervision::ProjectSupervisor;
-use crate::deployment::launcher::{LaunchError, OnWait};
-use crate::deployment::logs::last_lines;
-use crate::deployment::supervisor::Spawn;
-use crate::systems::compose::{Container, Project};
+use crate::launcher::{LaunchError, OnWait};
+use crate::logs::last_lines;
+use crate::supervisor::Spawn;
 use records::RunFolder;
 use records::values::exit::Failure;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
+use systems::compose::{Container, Project};
 
 /// How long Compose may take. The images are present, but the engine may copy much of them into volumes.
 const CREATION_LIMIT: Duration = Duration::from_secs(600);

@@ -1,7 +1,6 @@
 //! Calls the `docker` program, with a time limit, and reads what it says about containers.
 
-use crate::deployment::launcher::ExitStatus;
-use crate::systems::call::{self, CallOutput};
+use crate::launcher::ExitStatus;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -9,6 +8,7 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
+use systems::call::{self, CallOutput};
 
 /// The time limit of one call.
 const CALL_LIMIT: Duration = Duration::from_secs(30);

@@ -3,8 +3,6 @@
 //! Contents and variables reach `docker` through its standard input, so they are neither in a file nor in an argument.
 
 use super::docker::Docker;
-use crate::systems::call;
-use crate::systems::compose::{Hook, InlineFile, Provisions};
 use records::values::secrets::{MaskedWriter, Secret, Secrets};
 use std::fs::File;
 use std::io::{self, Read};
@@ -13,6 +11,8 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
+use systems::call;
+use systems::compose::{Hook, InlineFile, Provisions};
 
 /// The longest variable that a file of variables can hold, in bytes.
 const MAX_LINE_BYTES: usize = 60_000;

@@ -6,13 +6,13 @@
 use super::creation;
 use super::docker::Docker;
 use super::supervision::ProjectSupervisor;
-use crate::systems::compose::Project;
 use records::values::exit::Failure;
 use records::{RunFolder, write_unmasked};
 use serde_json::Value;
+use systems::compose::Project;
 
 /// Returns the ID of an image that the engine has.
-pub(crate) fn image_id(image: &str) -> Result<String, String> {
+pub fn image_id(image: &str) -> Result<String, String> {
     let id = Docker::default().call(&["image", "inspect", "--format={{.Id}}", "--", image])?;
     Ok(id.trim().to_owned())
 }

@@ -9,8 +9,7 @@
 //! C++ end the process if it exists and does not load.
 
 use super::docker::{Docker, Inspected};
-use crate::deployment::assertions::LIBRARY;
-use crate::systems::compose::Container;
+use crate::assertions::LIBRARY;
 use faults::disk::Confined;
 use records::ResultsError;
 use records::values::exit::Failure;
@@ -18,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use systems::compose::Container;
 
 const REPLACEMENT: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/voidstar.so"));
 /// What the versions of `docker cp` say if a container lacks the file.

@@ -10,14 +10,13 @@ use super::hooks::{Hooks, Task};
 use super::images::Recreation;
 use super::processes::{follow_if_running, follow_start, signal_behind_shell};
 use super::supervision::ProjectSupervisor;
-use crate::deployment::assertions::STOP_FAULTS;
-use crate::deployment::launcher::{
+use crate::assertions::STOP_FAULTS;
+use crate::launcher::{
     DiskSet, EntryPoint, ExitHook, ExitStatus, FaultCommands, LaunchError, Launcher, Location,
     NodeClocks, NodeDisks, NodeSignal, ProcessExit, Step,
 };
-use crate::deployment::supervisor::{Spawn, evidence};
-use crate::deployment::{DeployError, KILL_LIMIT, NodeProcess};
-use crate::systems::{NodeSpec, System};
+use crate::supervisor::{Spawn, evidence};
+use crate::{DeployError, KILL_LIMIT, NodeProcess};
 use faults::disk::Confined;
 use faults::netns::Namespaces;
 use faults::{Clocks, CpuShare, ProcessState, ProcessUsage};
@@ -28,6 +27,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
+use systems::{NodeSpec, System};
 
 /// How long the engine may take to start a container.
 const START_LIMIT: Duration = Duration::from_secs(60);

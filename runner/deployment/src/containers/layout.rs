@@ -1,11 +1,11 @@
 //! The addresses and names of a run's containers. A container keeps its addresses for the whole run.
 
 use super::subnets;
-use crate::systems::compose::{Container, Project};
 use faults::packets::Subnet;
 use records::values::exit::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
+use systems::compose::{Container, Project};
 
 /// The networks and containers of one run.
 #[derive(Debug)]

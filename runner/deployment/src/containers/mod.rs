@@ -41,19 +41,19 @@ mod upkeep;
 mod volumes;
 
 pub use docker::Docker;
-pub(crate) use images::image_id;
+pub use images::image_id;
 pub use removal::{Leftover, Removal, leftovers};
-pub(crate) use volumes::disk_obstacle;
+pub use volumes::disk_obstacle;
 
 use super::launcher::OnWait;
 use super::supervisor::Supervisor;
 use super::{Clock, Deployment, Inner, StartSettings, side_by_side};
-use crate::systems::compose::Project;
 use history::NodeId;
 use records::values::exit::Failure;
 use startup::Startup;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::compose::Project;
 
 /// The name by which the supervisor knows the process of Compose. No node has it.
 const COMPOSE_KEY: NodeId = NodeId(u16::MAX);

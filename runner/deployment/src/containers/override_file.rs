@@ -8,11 +8,11 @@
 use super::container;
 use super::labels::{self, Owner};
 use super::layout::{Layout, aliases};
-use crate::deployment::assertions::{self, LIBRARY, SDK_FILE, STOP_FAULTS, STOP_FAULTS_VARIABLE};
-use crate::systems::compose::{Container, Project, Service};
+use crate::assertions::{self, LIBRARY, SDK_FILE, STOP_FAULTS, STOP_FAULTS_VARIABLE};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use systems::compose::{Container, Project, Service};
 
 /// Where every container finds its folder of the run.
 const SHARED_FOLDER: &str = container::Container::FOLDER;

@@ -1,7 +1,7 @@
 //! Finds the processes of a container in `/proc`, for what the engine cannot do: clocks, and signals past a shell.
 
 use super::docker::Docker;
-use crate::deployment::launcher::NodeClocks;
+use crate::launcher::NodeClocks;
 use faults::clock::process_tree;
 use history::NodeId;
 use nix::sys::signal::{Signal, kill};

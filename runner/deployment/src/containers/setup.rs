@@ -11,12 +11,11 @@ use super::override_file::Override;
 use super::removal::Removal;
 use super::supervision::ProjectSupervisor;
 use super::{creation, disk_obstacle, instrumented, subnets, volumes};
-use crate::deployment::assertions::{self, STOP_FAULTS};
-use crate::deployment::launcher::{DiskSet, OnWait};
-use crate::deployment::supervisor::Supervisor;
-use crate::deployment::traffic::{self, Helper, Role, Traffic, Uplinks};
-use crate::deployment::{DeployError, StartSettings};
-use crate::systems::compose::{Container, Project};
+use crate::assertions::{self, STOP_FAULTS};
+use crate::launcher::{DiskSet, OnWait};
+use crate::supervisor::Supervisor;
+use crate::traffic::{self, Helper, Role, Traffic, Uplinks};
+use crate::{DeployError, StartSettings};
 use history::NodeId;
 use parking_lot::Mutex;
 use records::values::exit::Failure;
@@ -29,6 +28,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use systems::compose::{Container, Project};
 
 /// A project whose containers exist, and have not been started.
 pub(super) struct Created {

@@ -15,10 +15,9 @@ use super::container::Container;
 use super::docker::{ContainerState, RestartPolicy, exit_status};
 use super::hooks::Task;
 use super::launcher::ContainerLauncher;
-use crate::deployment::launcher::OnWait;
-use crate::deployment::logs::last_lines;
-use crate::deployment::{DeployError, NodeProcess};
-use crate::systems::compose::{Condition, Project};
+use crate::launcher::OnWait;
+use crate::logs::last_lines;
+use crate::{DeployError, NodeProcess};
 use history::NodeId;
 use records::values::exit::Failure;
 use std::fs::File;
@@ -26,6 +25,7 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use systems::compose::{Condition, Project};
 
 /// How often to ask the engine for the state of the containers.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -2,8 +2,8 @@
 
 use super::docker::Docker;
 use super::removal::Removal;
-use crate::deployment::launcher::LaunchError;
-use crate::deployment::supervisor::Supervisor;
+use crate::launcher::LaunchError;
+use crate::supervisor::Supervisor;
 use parking_lot::Mutex;
 use std::os::unix::net::UnixDatagram;
 

@@ -11,13 +11,9 @@ use super::removal::{Kind, Leftover, Removal, leftovers};
 use super::startup::Startup;
 use super::supervision::ProjectSupervisor;
 use super::volumes;
-use crate::deployment::NodeProcess;
-use crate::deployment::launcher::{DiskSet, ExitStatus, Launcher, NodeSignal};
-use crate::deployment::supervisor::Supervisor;
-use crate::systems::compose::{
-    Attachment, Condition, Container, Hook, Mount, MountSource, Network, Project, Provisions,
-    Service, Volume,
-};
+use crate::NodeProcess;
+use crate::launcher::{DiskSet, ExitStatus, Launcher, NodeSignal};
+use crate::supervisor::Supervisor;
 use faults::packets::Subnet;
 use history::NodeId;
 use parking_lot::Mutex;
@@ -28,6 +24,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use systems::compose::{
+    Attachment, Condition, Container, Hook, Mount, MountSource, Network, Project, Provisions,
+    Service, Volume,
+};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -53,7 +53,7 @@ fn project() -> Project {
     };
     let db = Service {
         container_name: Some("main".to_owned()),
-        protected: vec![crate::systems::compose::ProtectedMount {
+        protected: vec![systems::compose::ProtectedMount {
             source: "/mine".into(),
             target: "/conf".to_owned(),
             label: None,
@@ -392,7 +392,7 @@ static BEFORE_MAIN: extern "C" fn() = supervise_if_asked;
 
 #[expect(clippy::exit, reason = "the `main` of the tests must not run")]
 extern "C" fn supervise_if_asked() {
-    use crate::deployment::supervisor::{Args, EMBEDDED_NAME, execute};
+    use crate::supervisor::{Args, EMBEDDED_NAME, execute};
     use clap::{Args as _, FromArgMatches};
     if std::env::args_os().next().is_some_and(|name| name == EMBEDDED_NAME) {
         // SAFETY: ignoring a signal installs no handler.

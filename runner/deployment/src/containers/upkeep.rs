@@ -6,10 +6,10 @@
 
 use super::docker::RestartPolicy;
 use super::launcher::{ContainerLauncher, Phase};
-use crate::deployment::launcher::{ExitStatus, Launcher};
-use crate::systems::compose::Project;
+use crate::launcher::{ExitStatus, Launcher};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use systems::compose::Project;
 
 /// How often to look at the containers. This asks nothing of the engine.
 const INTERVAL: Duration = Duration::from_millis(50);

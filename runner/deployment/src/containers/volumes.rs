@@ -5,14 +5,14 @@
 //! volume's folder does not exist for it, so it refuses to create the container.
 
 use super::docker::Docker;
-use crate::systems::compose::{MountSource, Project};
 use history::NodeId;
 use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::net::UnixStream;
+use systems::compose::{MountSource, Project};
 
 /// Returns why the nodes' volumes cannot lie in the run folder, and so not on simulated disks. `None` if they can.
-pub(crate) fn disk_obstacle() -> Option<String> {
+pub fn disk_obstacle() -> Option<String> {
     if !nix::unistd::geteuid().is_root() {
         return Some("only root can reach the files of a volume".to_owned());
     }

@@ -1,10 +1,10 @@
 //! Kills, restarts, pauses and resumes nodes, and returns evidence of the effect: the
 //! state of the process afterwards, and not just that a signal was sent.
 
-use crate::deployment::launcher::{LaunchError, NodeDisks, NodeSignal};
-use crate::deployment::node_process::sighting;
-use crate::deployment::process_log::Intent;
-use crate::deployment::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess};
+use crate::launcher::{LaunchError, NodeDisks, NodeSignal};
+use crate::node_process::sighting;
+use crate::process_log::Intent;
+use crate::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess};
 use faults::clock::Skew;
 use faults::disk::{DiskCommand, DiskReply, FlippedBit, Sightings, TruncatedFile, WatchCommand};
 use faults::{CpuShare, ObservedProcess, ProcessState, ProcessUsage};
@@ -88,7 +88,7 @@ impl Deployment {
         Ok(reply)
     }
 
-    pub(in crate::deployment) fn watch_disk(
+    pub(crate) fn watch_disk(
         &self,
         node: NodeId,
         command: WatchCommand,
@@ -234,7 +234,7 @@ impl Deployment {
 }
 
 impl Inner {
-    pub(in crate::deployment) fn disks(&self) -> Result<&dyn NodeDisks, DeployError> {
+    pub(crate) fn disks(&self) -> Result<&dyn NodeDisks, DeployError> {
         let missing = || DeployError::Disk("the launcher cannot reach the nodes' data".to_owned());
         self.launcher.disks().ok_or_else(missing)
     }
@@ -242,10 +242,7 @@ impl Inner {
     /// Waits until the ports of a killed node with fixed addresses are closed. An open port shows
     /// that a process was not recognised as the node's, and has survived the kill. Nodes without fixed
     /// addresses get new ports with each start, so there is nothing to wait for.
-    pub(in crate::deployment) fn await_closed_ports(
-        &self,
-        node: NodeId,
-    ) -> Result<(), DeployError> {
+    pub(crate) fn await_closed_ports(&self, node: NodeId) -> Result<(), DeployError> {
         let Some(fixed) = self.traffic.fixed_addresses(node) else { return Ok(()) };
         let ports = [fixed.own.peer, fixed.own.client];
         let deadline = Instant::now() + KILL_LIMIT;

@@ -7,11 +7,10 @@
 //! older than the last one observed is ignored.
 
 use super::{RealEnvironment, RunObserver};
-use crate::deployment::launcher::NodeSignal;
-use crate::deployment::node_process::sighting;
-use crate::deployment::process_log::Intent;
-use crate::deployment::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess};
-use crate::systems::{Administrator, AdministratorView, Change, INCARNATIONS};
+use crate::launcher::NodeSignal;
+use crate::node_process::sighting;
+use crate::process_log::Intent;
+use crate::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess};
 use faults::{
     Administration, BoxFuture, EnvironmentError, Handover, Member, Members, ObservedProcess,
     ProcessState, SnapshotTaken,
@@ -21,6 +20,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use systems::{Administrator, AdministratorView, Change, INCARNATIONS};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -119,7 +119,7 @@ impl Inner {
     }
 
     /// Deletes the data of a dead node, and returns whether there was a file.
-    pub(in crate::deployment) fn wipe(&self, node: NodeId) -> Result<bool, DeployError> {
+    pub(crate) fn wipe(&self, node: NodeId) -> Result<bool, DeployError> {
         let not_wiped = |reason: String| DeployError::NotWiped { node, reason };
         let disks = self.disks().map_err(|error| not_wiped(error.to_string()))?;
         let had_files = disks.wipe(node).map_err(|error| not_wiped(error.to_string()))?;
@@ -467,9 +467,9 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
 #[cfg(test)]
 mod tests {
     use super::{Views, has_current_leader, is_current, latest_configuration, leader, removal};
-    use crate::systems::{AdministratorView, Change};
     use faults::{Member, Members};
     use history::NodeId;
+    use systems::{AdministratorView, Change};
 
     fn views(told: &[(u64, bool, u64, bool)]) -> Views {
         let address = ([127, 0, 0, 1], 1).into();

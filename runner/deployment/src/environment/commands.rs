@@ -1,7 +1,7 @@
 //! Runs the commands of a system's own faults, and gives a node the state of a new machine.
 
 use super::{RealEnvironment, RunObserver};
-use crate::deployment::Deployment;
+use crate::Deployment;
 use faults::{BoxFuture, CommandCall, CommandStep, Commands, Environment, EnvironmentError};
 use history::NodeId;
 use records::values::duration;

@@ -20,7 +20,6 @@ mod upgrades;
 
 use super::stopping::SHUTDOWN_LIMIT;
 use super::{DeployError, Deployment};
-use crate::systems::Administrator;
 use faults::disk::{
     DiskCommand, DiskReply, Disks, FlippedBit, Sightings, TruncatedFile, WatchCommand,
 };
@@ -38,6 +37,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use systems::Administrator;
 use tokio::sync::watch;
 
 /// What the environment needs from outside the deployment: the recorder's clock and files, and the

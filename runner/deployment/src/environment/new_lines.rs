@@ -1,6 +1,6 @@
 //! Reads the lines that nodes add to their logs, so that a fault can wait for one.
 
-use crate::deployment::Deployment;
+use crate::Deployment;
 use history::NodeId;
 use records::values::text::without_colours;
 use std::collections::BTreeMap;

@@ -1,10 +1,10 @@
 //! Backups for the fault `restore`: chooses the addresses and the folder, and numbers the restored states.
 
 use super::{RealEnvironment, RunObserver};
-use crate::systems::{BackupTrial, RestoredState};
 use faults::{BackupMode, Backups, BoxFuture, Environment, RestoreOutcome};
 use history::NodeId;
 use std::collections::BTreeMap;
+use systems::{BackupTrial, RestoredState};
 
 /// The backups of a run so far.
 #[derive(Default)]

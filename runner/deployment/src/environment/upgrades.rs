@@ -3,8 +3,8 @@
 //! The variant is a part of a node's specification, so every later start, probe and command of the node follows it.
 
 use super::{RealEnvironment, RunObserver};
-use crate::deployment::stopping::SHUTDOWN_LIMIT;
-use crate::deployment::{DeployError, Deployment, NodeProcess};
+use crate::stopping::SHUTDOWN_LIMIT;
+use crate::{DeployError, Deployment, NodeProcess};
 use faults::{BoxFuture, EnvironmentError, ObservedProcess, ObservedVersion, Upgrades};
 use history::NodeId;
 use std::time::{Duration, Instant};

@@ -6,10 +6,10 @@
 use super::clock::HostClock;
 use super::protocol::{self, FromAgent, HOST_SILENCE_LIMIT, Pipe, Refusal, Request, ToAgent};
 use super::ssh::{self, Ssh};
-use crate::deployment::launcher::LaunchError;
-use crate::recording::ring::machine_time;
-use crate::recording::stall::Stalls;
+use crate::launcher::LaunchError;
 use parking_lot::Mutex;
+use recording::ring::machine_time;
+use recording::stall::Stalls;
 use records::values::exit::Failure;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

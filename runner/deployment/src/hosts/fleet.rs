@@ -3,15 +3,13 @@
 use super::archive::Spool;
 use super::connection::{CALL_LIMIT, Call, Connection, Listener, TRANSFER_LIMIT};
 use super::protocol::{FromAgent, NodeRequest, OutputFile, Request};
-use crate::deployment::launcher::{
-    ExitHook, ExitStatus, FileKind, LaunchError, ProcessExit, assertion_file,
-};
-use crate::deployment::{Clock, HostRecord, NodeProcess, StartSettings};
-use crate::recording::logs::StampedLog;
-use crate::recording::ring::{self, machine_time};
+use crate::launcher::{ExitHook, ExitStatus, FileKind, LaunchError, ProcessExit, assertion_file};
+use crate::{Clock, HostRecord, NodeProcess, StartSettings};
 use faults::packets::MAIN_PART;
 use history::{Nanos, NodeId};
 use parking_lot::{Condvar, Mutex};
+use recording::logs::StampedLog;
+use recording::ring::{self, machine_time};
 use records::RunFolder;
 use records::plan::placement;
 use records::values::exit::Failure;

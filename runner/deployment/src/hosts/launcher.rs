@@ -4,19 +4,18 @@ use super::connection::{CALL_LIMIT, TRANSFER_LIMIT};
 use super::fleet::{Fleet, Host};
 use super::paths;
 use super::protocol::{Audited, NodeRequest, PortableSpec, Request};
-use crate::deployment::launcher::{
+use crate::launcher::{
     ExitHook, ExitStatus, Fetcher, FileKind, LaunchError, Launcher, NodeDisks, NodeSignal,
     ReadyCheck, Step,
 };
-use crate::deployment::{DeployError, HostRecord, NodeProcess, StartSettings};
-use crate::recording::stall::Stalls;
-use crate::systems::{Lifecycle, NodeFile, NodeSpec, NodeStatus, Probe, ReplicaState, System};
+use crate::{DeployError, HostRecord, NodeProcess, StartSettings};
 use faults::clock::{ClockReading, Skew};
 use faults::disk::{DiskCommand, DiskReply, FlippedBit, Sightings, TruncatedFile, WatchCommand};
 use faults::netns::Namespaces;
 use faults::packets::PacketNetwork;
 use faults::{Clocks, CommandCall, CpuShare, EnvironmentError, ProcessState, ProcessUsage};
 use history::NodeId;
+use recording::stall::Stalls;
 use records::values::exit::Failure;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -24,6 +23,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
+use systems::{Lifecycle, NodeFile, NodeSpec, NodeStatus, Probe, ReplicaState, System};
 use tokio::sync::watch;
 use workloads::BoxFuture;
 

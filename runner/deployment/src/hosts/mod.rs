@@ -41,15 +41,14 @@ mod ssh;
 mod ssh_options;
 mod survey;
 
-pub(crate) use names::names;
-pub(crate) use protocol::HostFacts;
-pub(crate) use survey::survey;
+pub use super::settings::HostSetup;
+pub use names::names;
+pub use protocol::HostFacts;
+pub use survey::survey;
 
 use super::launcher::{FileKind, OnWait};
-use super::settings::HostSetup;
 use super::traffic;
 use super::{Clock, DeployError, Deployment, StartSettings};
-use crate::systems::Addressing;
 use faults::packets::{Layout, PacketNetwork};
 use fleet::Fleet;
 use launcher::HostLauncher;
@@ -57,6 +56,7 @@ use protocol::{NodeRequest, Orders, Request};
 use records::values::exit::Failure;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
+use systems::Addressing;
 
 /// Starts the nodes on the hosts, and waits until they are ready.
 ///

@@ -11,7 +11,7 @@ const FILE_LIMIT_BYTES: u64 = 64 << 10;
 ///
 /// # Errors
 /// The file cannot be read, or a name is unusable.
-pub(crate) fn names(value: &str) -> Result<Vec<String>, Failure> {
+pub fn names(value: &str) -> Result<Vec<String>, Failure> {
     let path = Path::new(value);
     let refuse = |why: String| {
         let read_as = if path.is_file() { " is a file" } else { "" };

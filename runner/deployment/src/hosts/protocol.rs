@@ -4,16 +4,15 @@
 //! frame = message_length:u32 bytes_length:u32 message:JSON bytes
 //! ```
 
-use crate::deployment::launcher::{ExitStatus, FileKind, NodeSignal, Step};
-use crate::deployment::leak::Leak;
-use crate::recording::stall::Stalls;
-use crate::systems::{FixedAddresses, Isolation, NodeFile, NodeSettings, NodeSpec};
+use crate::launcher::{ExitStatus, FileKind, NodeSignal, Step};
+use crate::leak::Leak;
 use faults::CpuShare;
 use faults::clock::Skew;
 use faults::disk::{DiskCommand, WatchCommand};
 use faults::packets::{Layout, PartRequest};
 use history::NodeId;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use recording::stall::Stalls;
 use records::values::secrets::Secret;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -24,6 +23,7 @@ use std::net::SocketAddr;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::PathBuf;
 use std::time::Duration;
+use systems::{FixedAddresses, Isolation, NodeFile, NodeSettings, NodeSpec};
 
 /// After how long a silence the harness gives a host up.
 pub(super) const HOST_SILENCE_LIMIT: Duration = Duration::from_secs(8);
@@ -176,16 +176,16 @@ pub(super) enum Place {
 
 /// What a host offers to the nodes of a system.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct HostFacts {
+pub struct HostFacts {
     /// The version of the system on the host.
-    pub(crate) version: Option<String>,
-    pub(crate) warning: Option<String>,
+    pub version: Option<String>,
+    pub warning: Option<String>,
     /// The classes of faults that the host does not allow, each with the reason.
-    pub(crate) obstacles: BTreeMap<String, String>,
+    pub obstacles: BTreeMap<String, String>,
     /// The folder that stays on the host.
-    pub(crate) cache: PathBuf,
+    pub cache: PathBuf,
     /// The shortest round trip to the host. The harness measures it.
-    pub(crate) round_trip: Duration,
+    pub round_trip: Duration,
 }
 
 /// Why a host cannot run the nodes of a system, and hints on what to do.

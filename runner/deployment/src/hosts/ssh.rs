@@ -8,7 +8,6 @@
 use super::archive::Bundle;
 use super::protocol::{MARK, Pipe};
 use super::ssh_options;
-use crate::systems::OWN_PROGRAM;
 use parking_lot::Mutex;
 use records::values::exit::Failure;
 use std::collections::VecDeque;
@@ -20,6 +19,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
+use systems::OWN_PROGRAM;
 
 /// How long a host may be silent until its agent runs.
 const START_LIMIT: Duration = Duration::from_secs(30);

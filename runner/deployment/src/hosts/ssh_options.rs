@@ -3,9 +3,9 @@
 //! `ssh` passes no option on to a jump host. `ProxyJump` is therefore replaced by the `ProxyCommand` that it stands
 //! for, with the options added.
 
-use crate::systems::call;
 use std::process::Command;
 use std::time::Duration;
+use systems::call;
 
 /// Options that override the user's. A prompt cannot be answered, and `ssh` must end by itself if it outlives both the
 /// harness and its host. It uses a master of the user, but never becomes one: the end of the run would end the user's

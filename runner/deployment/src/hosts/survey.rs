@@ -6,16 +6,16 @@
 use super::archive::Bundle;
 use super::connection::{CALL_LIMIT, Connection, TRANSFER_LIMIT};
 use super::protocol::{self, HostFacts, Place, Request, SystemCopy, ToAgent, Unfit};
-use crate::deployment::launcher::LaunchError;
-use crate::deployment::settings::HostSetup;
-use crate::deployment::side_by_side;
-use crate::systems::{Selection, is_file};
+use crate::launcher::LaunchError;
+use crate::settings::HostSetup;
+use crate::side_by_side;
 use parking_lot::Mutex;
 use records::values::exit::Failure;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::{Selection, is_file};
 
 /// How long a host may take to remove a run that has not begun.
 const LEAVE_LIMIT: Duration = Duration::from_secs(3);
@@ -29,7 +29,7 @@ static SURVEYED: Mutex<BTreeMap<HostSetup, Surveyed>> = Mutex::new(BTreeMap::new
 ///
 /// # Errors
 /// A host cannot be reached, or cannot run the system.
-pub(crate) fn survey(setup: &HostSetup) -> Result<Vec<HostFacts>, Failure> {
+pub fn survey(setup: &HostSetup) -> Result<Vec<HostFacts>, Failure> {
     let mut surveyed = SURVEYED.lock();
     if let Some((facts, _)) = surveyed.get(setup) {
         return Ok(facts.clone());

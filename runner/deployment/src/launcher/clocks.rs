@@ -12,7 +12,7 @@ type Lister = Box<dyn Fn() -> Vec<i32> + Send>;
 
 /// The clocks of the nodes that have been started.
 #[derive(Default)]
-pub(in crate::deployment) struct NodeClocks(Mutex<BTreeMap<NodeId, Arc<Tracked>>>);
+pub(crate) struct NodeClocks(Mutex<BTreeMap<NodeId, Arc<Tracked>>>);
 
 struct Tracked {
     clock: NodeClock,
@@ -21,23 +21,19 @@ struct Tracked {
 
 impl NodeClocks {
     /// Makes the processes of a node's latest start follow the node's clocks.
-    pub(in crate::deployment) fn follow(
-        &self,
-        node: NodeId,
-        lister: impl Fn() -> Vec<i32> + Send + 'static,
-    ) {
+    pub(crate) fn follow(&self, node: NodeId, lister: impl Fn() -> Vec<i32> + Send + 'static) {
         let tracked = self.tracked(node);
         *tracked.lister.lock() = Box::new(lister);
         tracked.clock.adopt();
     }
 
     /// Returns whether a new process of the node must not read a clock before it is [followed](Self::follow).
-    pub(in crate::deployment) fn is_skewed(&self, node: NodeId) -> bool {
+    pub(crate) fn is_skewed(&self, node: NodeId) -> bool {
         self.tracked(node).clock.is_skewed()
     }
 
     /// Returns the processes of all nodes.
-    pub(in crate::deployment) fn processes(&self) -> Vec<i32> {
+    pub(crate) fn processes(&self) -> Vec<i32> {
         self.0.lock().values().flat_map(|tracked| tracked.lister.lock()()).collect()
     }
 

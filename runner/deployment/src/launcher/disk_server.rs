@@ -66,7 +66,7 @@ pub fn mount(socket: &UnixDatagram, request: &MountRequest) -> Result<UnixStream
 /// When the descriptor is not a socket, or when a disk fails.
 pub fn execute(args: Args) -> std::result::Result<Exit, Failure> {
     let fd = args.socket_fd;
-    if !crate::deployment::supervisor::is_socket(fd) {
+    if !crate::supervisor::is_socket(fd) {
         let message = format!("descriptor {fd} in `--socket-fd` is not a socket");
         return Err(Failure::usage(message));
     }

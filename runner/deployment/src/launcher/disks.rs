@@ -16,9 +16,8 @@
 use super::NodeDisks;
 use super::damage::{self, Place, Reach, Undo};
 use super::disk_server::{MountRequest, mount};
-use crate::deployment::settings::NodePaths;
-use crate::deployment::supervisor::Supervisor;
-use crate::systems::{FaultProfile, System};
+use crate::settings::NodePaths;
+use crate::supervisor::Supervisor;
 use faults::disk::Confined;
 use faults::disk::{
     DiskCommand, DiskReply, FlippedBit, Image, Promises, Sightings, TruncatedFile, WatchCommand,
@@ -34,6 +33,7 @@ use std::io::{BufRead, BufReader, ErrorKind, Write};
 use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
+use systems::{FaultProfile, System};
 
 /// The timeout of a command. Discarding unsynced data takes up to two seconds, because the disk
 /// waits for files to be closed.
@@ -42,7 +42,7 @@ const ORDER_LIMIT: Duration = Duration::from_secs(8);
 const RELEASE_WAIT: Duration = Duration::from_millis(200);
 
 /// The disks of one deployment.
-pub(in crate::deployment) struct DiskSet {
+pub(crate) struct DiskSet {
     /// The connections to the disks. Empty without mounts.
     connections: BTreeMap<NodeId, Mutex<DiskConnection>>,
     /// Each node's data folder, as a path that the harness can read.
@@ -60,7 +60,7 @@ pub(in crate::deployment) struct DiskSet {
 
 impl DiskSet {
     /// Creates the set for a deployment, with mounts if the supervisor serves disks.
-    pub(in crate::deployment) fn new(
+    pub(crate) fn new(
         supervisor: &Supervisor,
         system: &dyn System,
         nodes: &BTreeMap<NodeId, NodePaths>,
@@ -88,7 +88,7 @@ impl DiskSet {
     }
 
     /// Creates a set without mounts.
-    pub(in crate::deployment) fn without_mounts(nodes: &BTreeMap<NodeId, NodePaths>) -> Self {
+    pub(crate) fn without_mounts(nodes: &BTreeMap<NodeId, NodePaths>) -> Self {
         let folders = nodes.iter().map(|(node, paths)| (*node, confine(&paths.data))).collect();
         Self {
             connections: BTreeMap::default(),
@@ -173,7 +173,7 @@ impl DiskSet {
 
     /// Copies the files of each node to its real data folder, for inspection after the mounts are
     /// gone.
-    pub(in crate::deployment) fn copy_files(&self) -> Result<(), String> {
+    pub(crate) fn copy_files(&self) -> Result<(), String> {
         self.connections
             .keys()
             .try_for_each(|node| self.request(*node, DiskCommand::Keep).map(drop))

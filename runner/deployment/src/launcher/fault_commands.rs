@@ -1,10 +1,10 @@
 //! Runs the commands of a system's own faults, and keeps what `inject` leaves in the background until the heal.
 
-use crate::systems::{Background, RetriedCommand};
 use faults::{CommandCall, CommandStep};
 use history::NodeId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use systems::{Background, RetriedCommand};
 
 /// The background processes of the current faults, by node and class.
 #[derive(Default)]
@@ -48,7 +48,7 @@ impl FaultCommands {
     }
 
     /// Kills the background processes beside a node, or beside all nodes.
-    pub(in crate::deployment) fn end(&self, node: Option<NodeId>) {
+    pub(crate) fn end(&self, node: Option<NodeId>) {
         self.0.lock().retain(|(beside, _), _| node.is_some_and(|node| node != *beside));
     }
 }

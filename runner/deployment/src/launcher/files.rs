@@ -1,13 +1,13 @@
 //! Creates the folders of a node that a file describes, and writes its configuration files.
 
-use crate::deployment::assertions;
-use crate::systems::{Account, Lifecycle, NodeFile, NodeSpec};
+use crate::assertions;
 use faults::disk::Confined;
 use records::{confine, node_assertions, shared_folder};
 use std::fs::{File, Metadata, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::Path;
+use systems::{Account, Lifecycle, NodeFile, NodeSpec};
 
 /// Writes a node's configuration files: with `in_data` those in its data folder, and otherwise those in its work
 /// folder.
@@ -53,7 +53,7 @@ fn create_shared_folder(path: &Path) -> io::Result<()> {
 }
 
 /// Writes certificates and keys that only their user can read. Some servers refuse any other key.
-pub(in crate::deployment) fn write_private(
+pub(crate) fn write_private(
     folder: &Path,
     files: &[NodeFile],
     account: Option<&Account>,

@@ -6,15 +6,12 @@ use super::disks::DiskSet;
 use super::fault_commands::FaultCommands;
 use super::side_logs::{FileSearch, NodeLog, SideLogs};
 use super::{ExitHook, ExitStatus, LaunchError, Launcher, NodeDisks, NodeSignal, Step, files};
-use crate::deployment::audit::audit;
-use crate::deployment::error::DeployError;
-use crate::deployment::node_process::NodeProcess;
-use crate::deployment::settings::NodePaths;
-use crate::deployment::supervisor::confinement::Confinement;
-use crate::deployment::supervisor::{
-    NamespacePaths, NodeMarks, Spawn, Supervisor, Surroundings, evidence,
-};
-use crate::systems::{Lifecycle, NodeCommand, NodeSpec, System, Workplace};
+use crate::audit::audit;
+use crate::error::DeployError;
+use crate::node_process::NodeProcess;
+use crate::settings::NodePaths;
+use crate::supervisor::confinement::Confinement;
+use crate::supervisor::{NamespacePaths, NodeMarks, Spawn, Supervisor, Surroundings, evidence};
 use faults::disk::namespace::DiskAccess;
 use faults::netns::{NamespaceHandle, Namespaces};
 use faults::{Clocks, CpuShare, ProcessState, ProcessUsage};
@@ -24,12 +21,13 @@ use std::os::fd::{AsRawFd, BorrowedFd};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use systems::{Lifecycle, NodeCommand, NodeSpec, System, Workplace};
 
 /// The launcher of local processes.
-pub(in crate::deployment) struct LocalLauncher {
-    pub(in crate::deployment) disks: DiskSet,
+pub(crate) struct LocalLauncher {
+    pub(crate) disks: DiskSet,
     /// Set in a sandbox.
-    pub(in crate::deployment) confinement: Option<Confinement>,
+    pub(crate) confinement: Option<Confinement>,
     supervisor: Supervisor,
     clocks: NodeClocks,
     commands: FaultCommands,
@@ -41,7 +39,7 @@ pub(in crate::deployment) struct LocalLauncher {
 
 impl LocalLauncher {
     /// Mounts the nodes' disks if the supervisor serves disks.
-    pub(in crate::deployment) fn new(
+    pub(crate) fn new(
         supervisor: Supervisor,
         system: &dyn System,
         nodes: &BTreeMap<NodeId, NodePaths>,
@@ -67,10 +65,7 @@ impl LocalLauncher {
     }
 
     /// Lets the commands that run beside a node see its simulated disk, if it has one.
-    pub(in crate::deployment) fn attach_disks(
-        &self,
-        namespaces: &Namespaces,
-    ) -> Result<(), DeployError> {
+    pub(crate) fn attach_disks(&self, namespaces: &Namespaces) -> Result<(), DeployError> {
         let Some((server, socket)) = self.supervisor.disks_pid().zip(self.supervisor.disks())
         else {
             return Ok(());

@@ -1,14 +1,14 @@
 //! The places in which the user's programs run: the clients' host, or a service that the launcher runs.
 
 use super::ExitStatus;
-use crate::deployment::assertions::{self, SDK_FILE, STOP_FAULTS_VARIABLE};
-use crate::systems::{NodeCommand, RetriedCommand};
+use crate::assertions::{self, SDK_FILE, STOP_FAULTS_VARIABLE};
 use faults::disk::Confined;
 use faults::netns::NamespaceHandle;
 use history::NodeId;
 use records::RunFolder;
 use std::path::PathBuf;
 use std::{fs, io};
+use systems::{NodeCommand, RetriedCommand};
 
 /// A place in which programs run. Each execution has a number that is unique in the run.
 pub trait Location: Send + Sync {

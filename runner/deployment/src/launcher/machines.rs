@@ -1,16 +1,16 @@
 //! Gives the nodes of this machine their own boot ids and folders, and finds the paths that must stay visible to them.
 
-use crate::deployment::settings::NodePaths;
-use crate::systems::{Addressing, Lifecycle, System};
+use crate::settings::NodePaths;
 use faults::netns::{Namespaces, VOLATILE_FOLDERS};
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::{env, fs};
+use systems::{Addressing, Lifecycle, System};
 
 /// Creates a machine for each node that has a fixed address. If the kernel does not allow that, the nodes use the real
 /// folders, and the receipt of each power loss says so.
-pub(in crate::deployment) fn create_machines(
+pub(crate) fn create_machines(
     namespaces: &Namespaces,
     system: &dyn System,
     nodes: &BTreeMap<NodeId, NodePaths>,

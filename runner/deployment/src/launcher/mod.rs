@@ -33,12 +33,11 @@ pub use steps::{ReadyCheck, Step, assertion_file};
 
 use super::error::DeployError;
 use super::node_process::NodeProcess;
-use crate::recording::stall::Stalls;
-use crate::systems::{Lifecycle, NodeFile, NodeSpec, Probe, System};
 use faults::disk::{DiskCommand, DiskReply, FlippedBit, Sightings, TruncatedFile, WatchCommand};
 use faults::netns::Namespaces;
 use faults::{Clocks, CommandCall, CpuShare, ProcessState, ProcessUsage};
 use history::NodeId;
+use recording::stall::Stalls;
 use records::values::exit::Failure;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -46,6 +45,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
+use systems::{Lifecycle, NodeFile, NodeSpec, Probe, System};
 use tokio::sync::watch;
 
 /// Is told again and again what the start is waiting for, as in `for n2: nothing is listening at …`.

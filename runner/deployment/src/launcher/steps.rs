@@ -1,10 +1,10 @@
 //! What a launcher runs for a node, and what a `ready` command says about it.
 
-use crate::deployment::assertions;
-use crate::systems::{CommandOutput, Lifecycle, NodeCommand, NodeSpec, System};
+use crate::assertions;
 use records::node_assertions;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
+use systems::{CommandOutput, Lifecycle, NodeCommand, NodeSpec, System};
 
 /// Which of its commands runs in the place of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

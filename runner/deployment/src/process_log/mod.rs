@@ -5,7 +5,6 @@ use super::Clock;
 use super::launcher::{ExitStatus, ProcessExit};
 use super::logs::{ProcessOutput, crash_lines, exit_lines, has_lasting_error, has_left_processes};
 use super::node_process::NodeProcess;
-use crate::systems::NodeAddresses;
 use history::{Nanos, NodeId};
 use records::ExitCause;
 use records::logs::exit_kind::ExitKind;
@@ -16,6 +15,7 @@ use records::{fatal_error, released};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use systems::NodeAddresses;
 
 /// The exit codes with which a node may react to its removal from the cluster: EX_CONFIG, or this
 /// program's own error code.

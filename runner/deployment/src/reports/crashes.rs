@@ -1,7 +1,7 @@
 //! Reports the panics and protocol violations in the logs of all nodes.
 
-use crate::deployment::Deployment;
-use crate::deployment::logs::{self, Panic, ProtocolReport, has_new_panic, protocol_report};
+use crate::Deployment;
+use crate::logs::{self, Panic, ProtocolReport, has_new_panic, protocol_report};
 use history::NodeId;
 use records::ExitCause;
 use std::collections::BTreeMap;
@@ -38,7 +38,7 @@ impl Deployment {
         self.logs().map(|(node, log)| (node, protocol_report(log, &marks))).collect()
     }
 
-    pub(in crate::deployment) fn logs(&self) -> impl Iterator<Item = (NodeId, &Path)> {
+    pub(crate) fn logs(&self) -> impl Iterator<Item = (NodeId, &Path)> {
         self.inner.settings.nodes.iter().map(|(node, paths)| (*node, paths.log.as_path()))
     }
 

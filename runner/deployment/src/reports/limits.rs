@@ -3,7 +3,7 @@
 //! Servers keep logs, sockets and process IDs outside `{data}`, which is harmless. A file there holds *data* only if it
 //! changes while its node serves, and is read after a power loss. Its time of access shows that.
 
-use crate::deployment::{Deployment, NodeEvent};
+use crate::{Deployment, NodeEvent};
 use faults::disk::{Confined, DiskCommand, Limitation, WatchCommand};
 use history::{Nanos, NodeId};
 use nix::sys::statvfs::{FsFlags, fstatvfs};
@@ -25,9 +25,9 @@ const VOLATILE_ENDINGS: [&str; 5] = ["pid", "pidfile", "lock", "lck", "shm"];
 
 /// The files outside `{data}` that may hold data.
 #[derive(Default)]
-pub(in crate::deployment) struct OutsideFiles {
+pub(crate) struct OutsideFiles {
     /// When the work began. All earlier changes count as durable.
-    pub(in crate::deployment) work_start: Option<Duration>,
+    pub(crate) work_start: Option<Duration>,
     /// What each local node had open for writing before its power failed.
     written: BTreeMap<NodeId, Vec<PathBuf>>,
     watched: BTreeMap<NodeId, Vec<WatchedFile>>,
@@ -119,7 +119,7 @@ impl Deployment {
     }
 
     /// Follows the steps of a power loss: the disk hangs while the node lives, and loses data when the node is dead.
-    pub(in crate::deployment) fn follow_power_loss(&self, node: NodeId, command: DiskCommand) {
+    pub(crate) fn follow_power_loss(&self, node: NodeId, command: DiskCommand) {
         if command == DiskCommand::Hang && !self.launcher().processes(node).is_empty() {
             let written = self.open_files(node, libc::S_IWUSR);
             self.inner.outside.lock().written.insert(node, written);

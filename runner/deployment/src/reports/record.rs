@@ -1,11 +1,11 @@
 //! Describes a running deployment for `deployment.json`.
 
-use crate::deployment::Inner;
-use crate::deployment::process_log::ProcessLog;
+use crate::Inner;
+use crate::process_log::ProcessLog;
 use history::NodeId;
 use records::deployment::{DeploymentRecord, NodeRecord};
 
-pub(in crate::deployment) fn of(inner: &Inner, process_log: &ProcessLog) -> DeploymentRecord {
+pub(crate) fn of(inner: &Inner, process_log: &ProcessLog) -> DeploymentRecord {
     let settings = &inner.settings;
     let peers = |node: NodeId| {
         inner.peers(node).into_iter().map(|(peer, at)| (peer.to_string(), at)).collect()

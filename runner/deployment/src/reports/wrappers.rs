@@ -1,8 +1,8 @@
 //! Reports the exits of servers that a wrapper has kept from being judged. The supervisor marks them in the log.
 
-use crate::deployment::Deployment;
-use crate::deployment::logs::plain;
-use crate::deployment::supervisor::{SERVER_REPLACED, STATUS_LOST};
+use crate::Deployment;
+use crate::logs::plain;
+use crate::supervisor::{SERVER_REPLACED, STATUS_LOST};
 use history::NodeId;
 use records::fatal_error::{find, uncaught};
 use std::collections::VecDeque;

@@ -2,7 +2,7 @@
 //!
 //! The end of that command would count as a crash of the node, although the mistake is in the system's file.
 
-use crate::deployment::Deployment;
+use crate::Deployment;
 use records::values::exit::Failure;
 
 /// What the user can do.

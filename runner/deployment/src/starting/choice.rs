@@ -1,14 +1,12 @@
 //! Chooses the launcher and the traffic for a cluster.
 
 use super::OnWait;
-use crate::deployment::launcher::LocalLauncher;
-use crate::deployment::settings::HostSetup;
-use crate::deployment::supervisor::{Mounts, Supervisor};
-use crate::deployment::{
-    Clock, DeployError, Deployment, Settings, StartSettings, containers, hosts, traffic,
-};
-use crate::systems::System;
+use crate::launcher::LocalLauncher;
+use crate::settings::HostSetup;
+use crate::supervisor::{Mounts, Supervisor};
+use crate::{Clock, DeployError, Deployment, Settings, StartSettings, containers, hosts, traffic};
 use records::values::exit::Failure;
+use systems::System;
 
 /// Returns how this machine's supervisor must mount simulated disks. `None` if the launcher mounts them elsewhere.
 pub fn mounts(system: &dyn System, hosts: Option<&HostSetup>) -> Option<Mounts> {

@@ -30,7 +30,6 @@ use super::launcher::{LaunchError, Launcher, OnWait, Step};
 use super::process_log::ProcessLog;
 use super::traffic::{Running, Traffic};
 use super::{Clock, DeployError, Deployment, Inner, LOG_LINES, NodeProcess, StartSettings};
-use crate::systems::{NodeAddresses, NodeSpec};
 use faults::disk::{StateCommand, WatchCommand};
 use history::NodeId;
 use parking_lot::Mutex;
@@ -38,6 +37,7 @@ use records::disks::CAPACITY_GIB;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::{NodeAddresses, NodeSpec};
 use tokio::time::Instant;
 
 /// The default timeout for a node to become ready after its start.

@@ -1,6 +1,6 @@
 //! Ends the wait for a start when a node has panicked. A process can outlive the panic of a thread, and never serve.
 
-use crate::deployment::{DeployError, Deployment, Inner, logs};
+use crate::{DeployError, Deployment, Inner, logs};
 use history::NodeId;
 use records::fatal_error::{Uncaught, uncaught};
 use std::time::Duration;

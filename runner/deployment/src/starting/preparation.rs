@@ -5,8 +5,8 @@
 //! folder are written after it, because many servers create their data only in an empty folder.
 
 use super::OnWait;
-use crate::deployment::launcher::{LaunchError, NodeSignal, Step, write_private};
-use crate::deployment::{DeployError, Inner, NodeProcess};
+use crate::launcher::{LaunchError, NodeSignal, Step, write_private};
+use crate::{DeployError, Inner, NodeProcess};
 use history::NodeId;
 use records::shared_folder;
 use std::time::Duration;
@@ -29,7 +29,7 @@ impl Inner {
     }
 
     /// Prepares a node that has lost its data, as if it were a new machine.
-    pub(in crate::deployment) fn prepare_again(&self, node: NodeId) -> Result<(), DeployError> {
+    pub(crate) fn prepare_again(&self, node: NodeId) -> Result<(), DeployError> {
         self.prepare_nodes(&[node], &drop).inspect_err(|_| {
             // A command that hangs would keep the place of the node. If it has ended, the signal is refused.
             let _ = self.signal(node, NodeSignal::Kill);

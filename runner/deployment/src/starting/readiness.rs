@@ -5,9 +5,8 @@
 //! report.
 
 use super::{OnWait, not_ready_in};
-use crate::deployment::launcher::{LaunchError, ReadyCheck};
-use crate::deployment::{DeployError, Inner, NodeProcess};
-use crate::systems::{Lifecycle, NodeAddresses, NodeSpec};
+use crate::launcher::{LaunchError, ReadyCheck};
+use crate::{DeployError, Inner, NodeProcess};
 use history::NodeId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -15,6 +14,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
+use systems::{Lifecycle, NodeAddresses, NodeSpec};
 use tokio::time::Instant;
 
 /// How often to check whether a node is listening.

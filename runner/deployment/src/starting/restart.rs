@@ -5,19 +5,19 @@
 //! misses that limit, it is killed, which the verdict counts against the system. If the file claims no limit, the node
 //! has `start_limit`, and is never killed or accused.
 
-use crate::deployment::launcher::{NodeSignal, Step};
-use crate::deployment::process_log::Intent;
-use crate::deployment::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess};
-use crate::recording::recorder::{FaultPhase, Recorder};
-use crate::systems::Lifecycle;
+use crate::launcher::{NodeSignal, Step};
+use crate::process_log::Intent;
+use crate::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess};
 use history::NodeId;
 use parking_lot::Mutex;
+use recording::recorder::{FaultPhase, Recorder};
 use records::ExitCause;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::Lifecycle;
 use tokio::time::Instant;
 
 /// The pause between two starts of a node that exits in order to be started again.
@@ -31,7 +31,7 @@ pub(super) enum Requester {
 }
 
 /// The faults that are in effect.
-pub(in crate::deployment) struct ActiveFaults {
+pub(crate) struct ActiveFaults {
     /// By the ID of the fault: the nodes that it kills. Empty for a fault that kills none.
     killed: BTreeMap<u64, Vec<NodeId>>,
     /// Likewise, the nodes that it kills or pauses.
@@ -39,7 +39,7 @@ pub(in crate::deployment) struct ActiveFaults {
     /// The node of each restart that is under way. It may have no process yet.
     restarting: Vec<NodeId>,
     /// Whether the run is over, so that no node may start.
-    pub(in crate::deployment) is_stopping: bool,
+    pub(crate) is_stopping: bool,
     /// When a fault was last seen in effect, or a node was last started.
     pub(super) calm_since: Instant,
     /// The recorder of the run, which knows how much time the nodes have lost.
@@ -83,7 +83,7 @@ impl Deployment {
     }
 
     /// Like [`Self::restart_limit`], without the wait for the kinds that a node starts after.
-    pub(in crate::deployment) fn own_restart_limit(&self) -> Duration {
+    pub(crate) fn own_restart_limit(&self) -> Duration {
         let lifecycle = self.tested_system().lifecycle();
         lifecycle.map_or(Duration::ZERO, |lifecycle| {
             self.inner.restart_limit(lifecycle) + lifecycle.longest_fault_commands()
@@ -97,7 +97,7 @@ impl Deployment {
     }
 
     /// Notes that a fault of this class begins or ends.
-    pub(in crate::deployment) fn note_fault(&self, class: &str, event: &Value) {
+    pub(crate) fn note_fault(&self, class: &str, event: &Value) {
         let Ok(FaultEvent { id, phase, nodes }) = FaultEvent::deserialize(event) else { return };
         if let Some(calls) = &self.inner.settings.calls
             && phase == FaultPhase::Start
@@ -129,7 +129,7 @@ impl Inner {
     }
 
     /// Starts a node unless it is running, and waits until it is ready.
-    pub(in crate::deployment) fn restart(&self, node: NodeId) -> Result<NodeProcess, DeployError> {
+    pub(crate) fn restart(&self, node: NodeId) -> Result<NodeProcess, DeployError> {
         let system = &*self.settings.system;
         let running = self.process_log.lock().pid(node).map(|pid| NodeProcess { node, pid });
         match (system.lifecycle(), running) {
@@ -299,8 +299,9 @@ fn longest_wait_for_turn(lifecycle: &Lifecycle, nodes: &[NodeId]) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::systems::described::ClientKind;
-    use crate::systems::{Selection, SharedSystem};
+    use systems::Selection;
+    use systems::described::{ClientKind, create_for};
+    use systems::samples::NO_DRIVERS;
 
     const FILE: &str = "name = 'db'\nabout = 'b'\nnodes = 3\nstart = ['sh']\nclient = ['sh']\nports.client = 1\n\
         start_limit = '70s'\n[kind.store]\nnodes = 1\nstart = ['sh']\n";
@@ -312,9 +313,10 @@ mod tests {
             let path = folder.path().join("db.toml");
             std::fs::write(&path, format!("{order}\n{FILE}")).unwrap();
             let selection = Selection { name: path.display().to_string(), ..Selection::default() };
-            let system = SharedSystem::load(&selection, ClientKind::Program).unwrap();
+            let system = create_for(&selection, ClientKind::Program, NO_DRIVERS).unwrap();
             let nodes = [1, 2, 3, 4].map(NodeId);
-            let wait = longest_wait_for_turn(system.lifecycle().unwrap(), &nodes);
+            let wait =
+                longest_wait_for_turn(system.profile().nodes.lifecycle.as_ref().unwrap(), &nodes);
             assert_eq!(wait, Duration::from_secs(seconds), "{order}");
         }
     }

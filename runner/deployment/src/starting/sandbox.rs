@@ -4,14 +4,11 @@
 //! therefore runs with the command and the paths of its node. Its peers refuse all connections.
 
 use super::service::EARLY_RESTART_LIMIT;
-use crate::deployment::launcher::{
-    ExitStatus, LaunchError, Launcher, LocalLauncher, NodeSignal, Step,
-};
-use crate::deployment::supervisor::Supervisor;
-use crate::deployment::supervisor::confinement::{Confinement, SIGNAL_BASE};
-use crate::deployment::traffic::{self, Traffic};
-use crate::deployment::{Deployment, KILL_LIMIT, NodeProcess, StartSettings, logs};
-use crate::systems::NodeSpec;
+use crate::launcher::{ExitStatus, LaunchError, Launcher, LocalLauncher, NodeSignal, Step};
+use crate::supervisor::Supervisor;
+use crate::supervisor::confinement::{Confinement, SIGNAL_BASE};
+use crate::traffic::{self, Traffic};
+use crate::{Deployment, KILL_LIMIT, NodeProcess, StartSettings, logs};
 use faults::PowerStep;
 use faults::disk::Confined;
 use faults::disk::{StateCommand, StateReply, WatchCommand};
@@ -30,6 +27,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use systems::NodeSpec;
 
 const WRITE_LIMIT: Duration = Duration::from_secs(60);
 const WRITE_PAUSE: Duration = Duration::from_millis(3);

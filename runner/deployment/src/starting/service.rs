@@ -4,8 +4,8 @@
 //! up if the node does not stay up within the limit of a restart.
 
 use super::restart::{RESTART_PAUSE, Requester};
-use crate::deployment::launcher::{ExitStatus, OnWait, Step};
-use crate::deployment::{DeployError, Deployment, Inner, NodeEvent, NodeProcess};
+use crate::launcher::{ExitStatus, OnWait, Step};
+use crate::{DeployError, Deployment, Inner, NodeEvent, NodeProcess};
 use history::NodeId;
 use records::ExitCause;
 use records::logs::exit_kind::{ExitKind, ORDER_ADVICE, STEADY, restart_advice};
@@ -21,7 +21,7 @@ pub(super) const EARLY_RESTART_LIMIT: usize = 5;
 
 /// The nodes that have exited on purpose, and have not stayed up since.
 #[derive(Default)]
-pub(in crate::deployment) struct Services {
+pub(crate) struct Services {
     restarted: BTreeMap<NodeId, Restarts>,
     given_up: BTreeSet<NodeId>,
     /// The error of a first start that a panic has ended.
@@ -282,7 +282,7 @@ impl Inner {
 
     /// Returns the ID of the node's last process, if it has exited in order to be started again.
     /// This explains why a signal has missed the node. An exit that is not yet recorded is awaited.
-    pub(in crate::deployment) fn exited_on_purpose(&self, node: NodeId) -> Option<i32> {
+    pub(crate) fn exited_on_purpose(&self, node: NodeId) -> Option<i32> {
         if self.restart_codes(node).is_empty() {
             return None;
         }

@@ -3,17 +3,17 @@
 //! Some bugs need frequent snapshots. Others need a long log, because a snapshot from the leader repairs a wrong one.
 //! A few need both at once, on different nodes. No single interval finds them all.
 
-use crate::systems::NodeSettings;
 use faults::Random;
 use history::NodeId;
 use std::collections::BTreeMap;
+use systems::NodeSettings;
 
 /// The intervals to choose from, in percent of the planned one.
 const PERCENTS: [u64; 6] = [6, 15, 40, 100, 1000, 1000];
 
 /// The random stream of each node that has started.
 #[derive(Default)]
-pub(in crate::deployment) struct SnapshotIntervals(BTreeMap<NodeId, Random>);
+pub(crate) struct SnapshotIntervals(BTreeMap<NodeId, Random>);
 
 impl SnapshotIntervals {
     /// Returns the interval for the node's next start. It depends only on the settings and on the number of that

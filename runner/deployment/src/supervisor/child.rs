@@ -13,8 +13,6 @@ use super::message::{NamespacePaths, Spawn, Surroundings};
 use super::stop_schedule::StopSchedule;
 use super::tree::{NODE_VARIABLE, NodeMarks};
 use super::workplace;
-use crate::systems::call::wait_or_kill;
-use crate::systems::{OWN_PROGRAM, READY_FD, Workplace};
 use faults::netns::NamespaceHandle;
 use history::NodeId;
 use nix::fcntl::OFlag;
@@ -30,6 +28,8 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
+use systems::call::wait_or_kill;
+use systems::{OWN_PROGRAM, READY_FD, Workplace};
 
 /// The maximum length of the ready line, in bytes.
 const READY_LINE_LIMIT_BYTES: usize = 4096;

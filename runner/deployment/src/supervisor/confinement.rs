@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
 /// A server that a signal has ended is reported with this exit code plus the signal, as by a shell.
-pub(in crate::deployment) const SIGNAL_BASE: i32 = 128;
+pub(crate) const SIGNAL_BASE: i32 = 128;
 const NONE: Option<&str> = None;
 
 /// The folder that a server gets in place of the live one.

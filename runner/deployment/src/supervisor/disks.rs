@@ -7,7 +7,6 @@
 
 use super::child::{die_with_supervisor, own_name};
 use super::message::Spawn;
-use crate::systems::OWN_PROGRAM;
 use faults::disk::listener;
 use faults::disk::namespace::{IdMaps, keep_capabilities};
 use nix::sched::{CloneFlags, setns};
@@ -20,6 +19,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
+use systems::OWN_PROGRAM;
 
 /// The process that serves the disks.
 pub(super) struct DiskProcess {

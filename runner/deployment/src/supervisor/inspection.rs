@@ -2,7 +2,6 @@
 
 use super::ExitStatus;
 use super::tree::children;
-use crate::systems::OWN_PROGRAM;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::unistd::Pid;
 use std::collections::VecDeque;
@@ -10,6 +9,7 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::path::PathBuf;
+use systems::OWN_PROGRAM;
 
 const SHELLS: [&str; 7] = ["sh", "ash", "bash", "busybox", "dash", "ksh", "zsh"];
 /// The state of a listening socket in `/proc/net/tcp`.

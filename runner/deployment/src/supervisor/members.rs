@@ -15,11 +15,10 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::time::{Duration, Instant};
 
 /// The line that the supervisor adds to the log when a new server follows one that has failed.
-pub(in crate::deployment) const SERVER_REPLACED: &str =
+pub(crate) const SERVER_REPLACED: &str =
     "harness: the server had ended, and its wrapper has started it again\n";
 /// The line that it adds when a wrapper may have hidden a crash.
-pub(in crate::deployment) const STATUS_LOST: &str =
-    "harness: the kernel did not tell how the server ended\n";
+pub(crate) const STATUS_LOST: &str = "harness: the kernel did not tell how the server ended\n";
 
 /// The pause between two looks grows with the age of the node, between these limits.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(1);

@@ -2,7 +2,6 @@
 //! queues are bounded on both sides, so neither side can exhaust the other's memory.
 
 use super::confinement::Confinement;
-use crate::systems::Workplace;
 use faults::CpuShare;
 use faults::netns::{HostNames, Machine};
 use history::NodeId;
@@ -10,6 +9,7 @@ use records::values::exit_status::ExitStatus;
 use records::values::secrets::Secret;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
+use systems::Workplace;
 
 /// The maximum length of a line, in bytes. A longer line is a protocol error.
 pub(super) const LINE_LIMIT_BYTES: usize = 256 * 1024;

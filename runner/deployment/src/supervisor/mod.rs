@@ -50,8 +50,6 @@ pub use message::{NamespacePaths, NodeSignal, Spawn};
 pub use records::values::exit_status::ExitStatus;
 pub(super) use tree::NodeMarks;
 
-use crate::systems::OWN_PROGRAM;
-use crate::systems::call::wait_or_kill;
 use faults::CpuShare;
 use history::NodeId;
 use message::{LineBuffer, Notice, Request};
@@ -68,6 +66,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
+use systems::OWN_PROGRAM;
+use systems::call::wait_or_kill;
 
 /// The `argv[0]` of helper processes if the executable is not the `harness` program, but a test that links this crate.
 /// Such a process executes its command before `main`; see `testing`.

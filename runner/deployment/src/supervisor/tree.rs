@@ -21,7 +21,7 @@ const MAX_SEARCHES: usize = 8;
 
 /// What identifies the orphans of a node.
 #[derive(Clone, Debug)]
-pub(in crate::deployment) struct NodeMarks {
+pub(crate) struct NodeMarks {
     /// The entry of [`NODE_VARIABLE`] in the environment.
     variable: String,
     /// The inode of the node's network namespace, if it has its own.
@@ -29,13 +29,13 @@ pub(in crate::deployment) struct NodeMarks {
 }
 
 impl NodeMarks {
-    pub(in crate::deployment) fn new(node: NodeId, network: Option<&Path>) -> Self {
+    pub(crate) fn new(node: NodeId, network: Option<&Path>) -> Self {
         Self { variable: format!("{NODE_VARIABLE}={node}"), network: network.and_then(inode) }
     }
 
     /// Returns all processes of the node that `supervisor` has started as `leader`, parents first. Returns none once the
     /// leader has been reaped, because its ID and its marks may then be reused.
-    pub(in crate::deployment) fn processes(&self, supervisor: i32, leader: i32) -> Vec<i32> {
+    pub(crate) fn processes(&self, supervisor: i32, leader: i32) -> Vec<i32> {
         let mut roots = children(Pid::from_raw(supervisor));
         let is_alive = roots.contains(&Pid::from_raw(leader));
         roots.retain(|pid| is_alive && (pid.as_raw() == leader || self.are_on(*pid)));

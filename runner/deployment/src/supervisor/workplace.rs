@@ -4,7 +4,6 @@
 //! node's own, an empty file system then covers that folder, and only the folders that the node needs appear in it,
 //! under their usual paths. No permission of the machine changes.
 
-use crate::systems::{Account, Workplace};
 use faults::disk::namespace::IdMaps;
 use nix::mount::{MsFlags, mount};
 use nix::sys::stat::{Mode, umask};
@@ -13,6 +12,7 @@ use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
+use systems::{Account, Workplace};
 
 const NONE: Option<&str> = None;
 

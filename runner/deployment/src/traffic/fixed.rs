@@ -14,9 +14,8 @@ use super::Traffic;
 use super::callers::{CallerFinder, Running};
 use super::forwarders::{ForwardTarget, Forwarders, inside};
 use super::proxies::Proxies;
-use crate::deployment::error::DeployError;
-use crate::deployment::settings::StartSettings;
-use crate::systems::{FixedAddresses, NodeAddresses, NodeProfile, Ports};
+use crate::error::DeployError;
+use crate::settings::StartSettings;
 use faults::netns::{self, Namespaces};
 use faults::proxy::{AddressBlock, Callers};
 use faults::{Messages, Network};
@@ -27,6 +26,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
+use systems::{FixedAddresses, NodeAddresses, NodeProfile, Ports};
 use tokio::net::TcpSocket;
 
 /// The connect timeout when checking whether a port is open.

@@ -9,15 +9,15 @@
 //! connections; further ones wait to be accepted. Connecting to a node times out after
 //! [`CONNECT_LIMIT`]. Dropping [`Forwarders`] ends all connections.
 
-use crate::recording::OwnedThread;
-use crate::systems::FixedAddresses;
 use faults::netns::Namespaces;
 use history::NodeId;
+use recording::OwnedThread;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::sync::Arc;
 use std::time::Duration;
+use systems::FixedAddresses;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{Semaphore, oneshot};
@@ -81,9 +81,9 @@ impl ForwardTarget {
 
 /// All forwarded ports of a deployment. See the [module](self).
 #[derive(Debug)]
-pub(in crate::deployment) struct Forwarders {
+pub(crate) struct Forwarders {
     /// The port by which a probe reaches each node.
-    pub(in crate::deployment) probes: BTreeMap<NodeId, SocketAddr>,
+    pub(crate) probes: BTreeMap<NodeId, SocketAddr>,
     /// Dropping this sender ends the thread.
     _end: oneshot::Sender<()>,
     _thread: OwnedThread,
@@ -274,7 +274,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn so_many_at_a_time_and_not_one_more() {
-        crate::systems::step_paused_time();
+        // Without small steps, time jumps to the next timeout whenever the kernel delivers a packet late.
+        tokio::spawn(async {
+            loop {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        });
         let node = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let new_socket = Arc::new(tokio::net::TcpSocket::new_v4);
         let target = ForwardTarget::on_loopback(node.local_addr().unwrap(), new_socket).unwrap();

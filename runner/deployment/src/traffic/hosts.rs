@@ -8,9 +8,8 @@ use super::fixed::numbered;
 use super::forwarders::Forwarders;
 use super::packets::{AskListening, PacketTraffic, open_ways};
 use super::proxies::{Proxies, base_plan};
-use crate::deployment::error::DeployError;
-use crate::deployment::settings::StartSettings;
-use crate::systems::{Addressing, Profile};
+use crate::error::DeployError;
+use crate::settings::StartSettings;
 use faults::netns::Namespaces;
 use faults::packets::{PROBES, PacketNetwork};
 use faults::{Heal, Link, NetworkPlan};
@@ -18,9 +17,10 @@ use history::NodeId;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use systems::{Addressing, Profile};
 
 /// Returns the rules that hold in the packet network for the whole run.
-pub(in crate::deployment) fn base_rules(settings: &StartSettings) -> NetworkPlan {
+pub(crate) fn base_rules(settings: &StartSettings) -> NetworkPlan {
     let nodes: Vec<NodeId> = settings.nodes.keys().copied().collect();
     if settings.system.profile().nodes.addressing != Addressing::Pairs {
         return base_plan(&nodes, settings);
@@ -32,7 +32,7 @@ pub(in crate::deployment) fn base_rules(settings: &StartSettings) -> NetworkPlan
 
 /// Starts the proxies and forwarded ports in this machine's part of the network. `is_listening`
 /// asks the agent of a node whether a port is open.
-pub(in crate::deployment) fn start(
+pub(crate) fn start(
     network: Arc<PacketNetwork>,
     settings: &StartSettings,
     is_listening: AskListening,
@@ -55,7 +55,7 @@ pub(in crate::deployment) fn start(
 }
 
 /// Opens the ports that an agent needs inside the namespaces of its nodes: for their probe programs, and for `reach`.
-pub(in crate::deployment) fn open_node_ports(
+pub(crate) fn open_node_ports(
     namespaces: &Arc<Namespaces>,
     profile: &Profile,
 ) -> io::Result<Forwarders> {

@@ -32,7 +32,6 @@ pub use proxies::Proxies;
 
 use super::error::DeployError;
 use super::settings::StartSettings;
-use crate::systems::{Addressing, FixedAddresses, NodeAddresses};
 use faults::netns::{NamespaceHandle, Namespaces};
 use faults::packets::PacketNetwork;
 use faults::{Messages, Network};
@@ -41,6 +40,7 @@ use records::CallerStats;
 use std::any::Any;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use systems::{Addressing, FixedAddresses, NodeAddresses};
 
 /// Carries the traffic of one deployment. The addresses for peers and clients stay the same for the
 /// whole run, and are `None` for an unknown node.

@@ -8,10 +8,9 @@ use super::Traffic;
 use super::fixed::numbered;
 use super::forwarders::{ForwardTarget, Forwarders, inside};
 use super::proxies::{Proxies, base_plan};
-use crate::deployment::error::DeployError;
-use crate::deployment::launcher::create_machines;
-use crate::deployment::settings::StartSettings;
-use crate::systems::{FixedAddresses, NodeAddresses, Profile};
+use crate::error::DeployError;
+use crate::launcher::create_machines;
+use crate::settings::StartSettings;
 use faults::disk::Confined;
 use faults::message::Relays;
 use faults::netns::{NamespaceHandle, Namespaces};
@@ -28,10 +27,11 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
+use systems::{FixedAddresses, NodeAddresses, Profile};
 use tokio::net::TcpSocket;
 
 /// Asks the host of a node whether the node listens at an address.
-pub(in crate::deployment) type AskListening = Box<dyn Fn(NodeId, SocketAddr) -> bool + Send + Sync>;
+pub(crate) type AskListening = Box<dyn Fn(NodeId, SocketAddr) -> bool + Send + Sync>;
 
 /// The loopback ports by which probe programs reach their nodes. The kernel hands out only lower ones.
 const PROBE_PORTS: Range<u16> = 61_000..65_096;
@@ -131,11 +131,7 @@ pub(super) fn open_ways(
 }
 
 /// Returns whether a node has a TCP or a UDP port at this address, as seen from its namespace.
-pub(in crate::deployment) fn is_listening_in(
-    namespaces: &Namespaces,
-    node: NodeId,
-    at: SocketAddr,
-) -> bool {
+pub(crate) fn is_listening_in(namespaces: &Namespaces, node: NodeId, at: SocketAddr) -> bool {
     matches!(at, SocketAddr::V4(at) if namespaces.can_connect(node, at))
         || namespaces.has_udp_port(node, at.port())
 }

@@ -3,9 +3,8 @@
 //! A slow node's latency applies for the whole run. Relays stand in front of the proxies.
 
 use super::Traffic;
-use crate::deployment::error::DeployError;
-use crate::deployment::settings::StartSettings;
-use crate::systems::NodeAddresses;
+use crate::error::DeployError;
+use crate::settings::StartSettings;
 use faults::message::Relays;
 use faults::netns::Namespaces;
 use faults::packets::PacketNetwork;
@@ -15,6 +14,7 @@ use history::NodeId;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::NodeAddresses;
 
 /// The additional latency of a slow node's connections, in each direction.
 const SLOW_NODE_LATENCY: Duration = Duration::from_millis(40);

@@ -5,7 +5,6 @@
 
 use super::api::{self, MemberListRequest, StatusRequest, Stub, within};
 use super::probe::node_at;
-use crate::systems::{Administrator, AdministratorView, Change};
 use faults::Member;
 use history::NodeId;
 use parking_lot::Mutex;
@@ -13,6 +12,7 @@ use prost::Message;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
+use systems::{Administrator, AdministratorView, Change};
 use tonic::Status;
 use tonic::codegen::http::uri::PathAndQuery;
 use workloads::BoxFuture;

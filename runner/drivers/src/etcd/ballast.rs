@@ -1,4 +1,4 @@
-//! Turns the [ballast](crate::systems::ballast) of a write into further steps of its transaction.
+//! Turns the [ballast](crate::ballast) of a write into further steps of its transaction.
 //!
 //! Ballast thus has no revision of its own, which a watch would wait for in vain.
 //!
@@ -6,7 +6,7 @@
 //! `--max-txn-ops` or `--config-file`.
 
 use super::api::{PutRequest, RequestOp};
-use crate::systems::ballast::Ballast;
+use crate::ballast::Ballast;
 
 /// Sorts after every key of a workload, because UTF-8 lacks the first byte.
 pub(super) const PREFIX: &[u8] = b"\xffballast/";

@@ -1,12 +1,12 @@
 //! Recognises etcd in the services of a compose file.
 
 use super::{CLIENT_PORT, Etcd, PROGRAM};
-use crate::systems::compose::{Adapter, Recognizer, ServiceConfig};
-use crate::systems::{Selection, System, Timing};
 use history::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use systems::compose::{Adapter, Recognizer, ServiceConfig};
+use systems::{Selection, System, Timing};
 
 pub(super) const RECOGNIZER: Recognizer = Recognizer { program: PROGRAM, images: &["etcd"], adapt };
 

@@ -1,10 +1,10 @@
 //! Brings etcd into the states that it reaches only after hours by default: maintenance on demand, and small thresholds.
 
 use super::api::{HashKvRequest, RangeRequest, Stub};
-use crate::systems::Choice;
 use faults::{OwnClass, Random};
 use prost::Message;
 use std::time::Duration;
+use systems::Choice;
 use tonic::Status;
 use tonic::codegen::http::uri::PathAndQuery;
 
@@ -93,7 +93,7 @@ pub(super) fn thresholds(version: Option<&str>) -> Vec<Choice> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::systems::etcd::api::channel;
+    use crate::etcd::api::channel;
 
     #[tokio::test(start_paused = true)]
     async fn a_compaction_soon_gives_up_on_a_silent_member() {

@@ -38,11 +38,6 @@ pub(super) mod protocol;
 mod replica;
 mod version;
 
-use super::{
-    Addressing, ClientObservers, ClientProfile, ClientSettings, FaultProfile, FixedAddresses,
-    Installation, NodeAddresses, NodeCommand, NodeProfile, NodeSpec, Probe, Profile, Recovery,
-    Selection, Setting, System, Timing,
-};
 use faults::disk::Promises;
 use faults::{Budget, Capability, Member, netns};
 use history::NodeId;
@@ -55,6 +50,11 @@ use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
+use systems::{
+    Addressing, ClientObservers, ClientProfile, ClientSettings, FaultProfile, FixedAddresses,
+    Installation, NodeAddresses, NodeCommand, NodeProfile, NodeSpec, Probe, Profile, Recovery,
+    Selection, Setting, System, Timing,
+};
 use workloads::KvClient;
 
 /// etcd's default port for peers.
@@ -188,7 +188,8 @@ impl System for Etcd {
     fn check_prerequisites(&self) -> Result<Installation, Failure> {
         let version = self.version.get_or_init(|| version::read_version(self.path())).clone()?;
         refuse_settings(std::env::vars_os().map(|(name, _)| name))?;
-        Ok(Installation { warning: version::warning(&version), version: Some(version) })
+        let warning = version::warning(&version);
+        Ok(Installation::new(Some(version), warning))
     }
 
     fn check(&self, setting: Setting) -> Result<(), Failure> {
@@ -213,6 +214,23 @@ fn clients() -> ClientProfile {
 
 fn profile(program: &Path) -> Profile {
     let about = "unmodified etcd (3.4, 3.5, 3.6), each member in a network namespace of its own where that is allowed; `--bin` names its program";
+    let mut faults = FaultProfile::default();
+    faults.capabilities = vec![
+        Capability::Cut,
+        Capability::Kill,
+        Capability::Pause,
+        Capability::Disk,
+        Capability::Clock,
+        Capability::Membership,
+        Capability::Transfer,
+    ];
+    faults.not_survived =
+        vec![("disk-full".to_owned(), "a member of etcd ends by itself when it finds no space")];
+    // etcd omits the sync of the parent folder that POSIX requires after creating a data folder.
+    faults.disk_promises = Promises::Ext4;
+    // This leaves time for a few failed elections, and for members to reconnect. Members retry every 100 ms at
+    // first, and then back off.
+    faults.recovery = Recovery::claimed(Duration::from_secs(30), 30);
     Profile {
         nodes: NodeProfile {
             addressing: Addressing::OneAddress {
@@ -238,27 +256,7 @@ fn profile(program: &Path) -> Profile {
             ..NodeProfile::default()
         },
         clients: ClientProfile { has_spellings: true, ..clients() },
-        faults: FaultProfile {
-            capabilities: vec![
-                Capability::Cut,
-                Capability::Kill,
-                Capability::Pause,
-                Capability::Disk,
-                Capability::Clock,
-                Capability::Membership,
-                Capability::Transfer,
-            ],
-            not_survived: vec![(
-                "disk-full".to_owned(),
-                "a member of etcd ends by itself when it finds no space",
-            )],
-            // etcd omits the sync of the parent folder that POSIX requires after creating a data folder.
-            disk_promises: Promises::Ext4,
-            // This leaves time for a few failed elections, and for members to reconnect. Members retry every 100 ms at
-            // first, and then back off.
-            recovery: Recovery::claimed(Duration::from_secs(30), 30),
-            ..FaultProfile::default()
-        },
+        faults,
         administrator: Box::new(|| Some(Box::new(administrator::EtcdAdministrator::default()))),
         maintenance: maintenance::classes(),
         thresholds: Some(maintenance::thresholds),
@@ -317,7 +315,7 @@ fn refuse_settings(names: impl Iterator<Item = OsString>) -> Result<(), Failure>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::systems::NodeSettings;
+    use systems::NodeSettings;
 
     static ON_PATH: Etcd = Etcd::new(None, Vec::new());
 
@@ -404,8 +402,7 @@ mod tests {
             let name = "etcd".to_owned();
             let program = Some(PathBuf::from(program));
             let arguments = argument.map(str::to_owned).into_iter().collect();
-            let system =
-                crate::systems::select(&Selection { name, program, arguments, isolation: None });
+            let system = crate::select(&Selection { name, program, arguments, isolation: None });
             (system.unwrap() as &dyn std::any::Any).downcast_ref::<Etcd>().unwrap()
         };
         assert!(std::ptr::eq(of("bin/etcd", None), of("bin/etcd", None)));

@@ -7,13 +7,13 @@ use super::api::{
     self, Login, MemberListRequest, MemberListResponse, StatusRequest, StatusResponse, Stub, within,
 };
 use super::{maintenance, replica};
-use crate::systems::{Connector, NodeStatus, Probe, ReplicaState, Role};
 use faults::{netns, proxy};
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, SocketAddrV4};
 use std::sync::Arc;
 use std::time::Duration;
+use systems::{Connector, NodeStatus, Probe, ReplicaState, Role};
 use tonic::Status;
 use tonic::transport::Channel;
 use workloads::BoxFuture;
@@ -215,7 +215,7 @@ fn view(status: &StatusResponse, leader: Option<NodeId>) -> Result<NodeStatus, S
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::systems::etcd::api::{Header, Member};
+    use crate::etcd::api::{Header, Member};
 
     #[test]
     fn a_member_is_known_by_the_address_of_its_peers() {

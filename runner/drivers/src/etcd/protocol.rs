@@ -3,14 +3,14 @@
 use super::api::{self, Login};
 use super::client::EtcdClient;
 use super::probe::{EtcdProbe, Hosts};
-use crate::systems::connector::{Connector, Preamble};
-use crate::systems::described::standard::{Protocol, ProtocolSettings};
-use crate::systems::{ClientObservers, ClientProfile, ClientSettings, Probe, SetUp, SetUpError};
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::connector::{Connector, Preamble};
+use systems::described::protocol::{Protocol, ProtocolSettings};
+use systems::{ClientObservers, ClientProfile, ClientSettings, Probe, SetUp, SetUpError};
 use workloads::KvClient;
 
 /// The timeout of one attempt to log in before the first operation.
@@ -24,9 +24,7 @@ const REFUSALS: [&str; 4] = [
     "etcdserver: authentication is not enabled",
 ];
 
-pub(in crate::systems) fn create(
-    settings: &ProtocolSettings<'_>,
-) -> Result<Box<dyn Protocol>, String> {
+pub(crate) fn create(settings: &ProtocolSettings<'_>) -> Result<Box<dyn Protocol>, String> {
     settings.table.allow(&["protocol", "user", "password", "tls"])?;
     // Without a token, etcd takes the user from the common name of the client's certificate.
     let needs_token =

@@ -9,10 +9,10 @@
 
 use super::api::{HashKvRequest, HashKvResponse, LocalRangeRequest, Stub};
 use super::ballast;
-use crate::systems::ReplicaState;
 use prost::Message;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use systems::ReplicaState;
 use tonic::Status;
 use tonic::codegen::http::uri::PathAndQuery;
 

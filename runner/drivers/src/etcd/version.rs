@@ -4,12 +4,12 @@
 //! answer is not etcd. The answer is deliberately trusted. A program that reports a wrong version
 //! is used anyway, and the plan records the reported version.
 
-use crate::systems::call;
 use records::values::exit::Failure;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
+use systems::call;
 
 /// The timeout of `etcd --version`.
 const LIMIT: Duration = Duration::from_secs(5);

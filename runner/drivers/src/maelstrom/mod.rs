@@ -27,12 +27,8 @@ pub mod probe;
 mod requests;
 mod service;
 
-use super::{
-    ClientObservers, ClientProfile, ClientSettings, FaultProfile, Installation, NodeCommand,
-    NodeProfile, NodeSpec, OWN_PROGRAM, Probe, Profile, READY_FD, Recovery, Selection, System,
-};
-use crate::recording::ring;
 use faults::Capability;
+use recording::ring;
 use records::messages::Format;
 use records::values::exit::Failure;
 use std::net::SocketAddr;
@@ -40,6 +36,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::Duration;
+use systems::{
+    ClientObservers, ClientProfile, ClientSettings, FaultProfile, Installation, NodeCommand,
+    NodeProfile, NodeSpec, OWN_PROGRAM, Probe, Profile, READY_FD, Recovery, Selection, System,
+};
 use workloads::KvClient;
 
 /// The system's name on the command line.
@@ -127,12 +127,17 @@ fn profile() -> Profile {
     let about = "an unmodified Maelstrom node (`--bin PATH`, its arguments after `--`); killed nodes lose their state, so `kill` runs only if named";
     let no_kills =
         "most Maelstrom nodes keep their state in memory and do not claim to survive a kill";
+    let mut faults = FaultProfile::default();
+    faults.capabilities = vec![Capability::Cut, Capability::Pause, Capability::Kill];
+    faults.only_by_name = vec![(Capability::Kill, no_kills)];
+    faults.loses_messages = true;
+    // Maelstrom's protocol sets no recovery limit.
+    faults.recovery = Recovery::unclaimed(RECOVERY_LIMIT);
     Profile {
         version_note: Some("not reported by its nodes"),
         nodes: NodeProfile {
             // Maelstrom numbers its nodes from 0, and some programs rely on that. The bridge translates.
             names: Some(records::plan::built_in::MAELSTROM_NAMES),
-            is_program_a_path: true,
             messages: Some(Format { describe: messages::describe, is_counted: true }),
             protocol_marks: Box::new(|token| Some(bridge::marks(token))),
             ..NodeProfile::default()
@@ -141,14 +146,7 @@ fn profile() -> Profile {
             workloads: requests::WORKLOADS.to_vec(),
             ..ClientProfile::default()
         },
-        faults: FaultProfile {
-            capabilities: vec![Capability::Cut, Capability::Pause, Capability::Kill],
-            only_by_name: vec![(Capability::Kill, no_kills)],
-            loses_messages: true,
-            // Maelstrom's protocol sets no recovery limit.
-            recovery: Recovery::unclaimed(RECOVERY_LIMIT),
-            ..FaultProfile::default()
-        },
+        faults,
         companion: Some(service::host::start),
         ..Profile::new(NAME, about)
     }

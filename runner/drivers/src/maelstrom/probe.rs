@@ -4,9 +4,9 @@
 //! node. Maelstrom's protocol has no request for a node's own view of the cluster.
 
 use super::connection::Connection;
-use crate::systems::{NodeStatus, Probe};
 use std::net::SocketAddr;
 use std::time::Duration;
+use systems::{NodeStatus, Probe};
 use tokio::time::timeout;
 use workloads::BoxFuture;
 

@@ -1,9 +1,9 @@
 //! Tests of the selection of programs, and of the command line of a bridge.
 
 use super::*;
-use crate::systems::{self, NodeSettings};
 use clap::Parser;
 use history::NodeId;
+use systems::{self, NodeSettings};
 
 fn selection(program: Option<&str>) -> Selection {
     Selection {
@@ -20,10 +20,10 @@ fn refused(result: Result<(), Failure>) -> String {
 
 #[test]
 fn a_program_is_needed_and_must_be_one() {
-    let none = systems::select(&selection(None)).expect("a system").check_prerequisites().map(drop);
+    let none = crate::select(&selection(None)).expect("a system").check_prerequisites().map(drop);
     assert_eq!(refused(none), "system `maelstrom` needs the program of its nodes");
     let machine = |path: &str| {
-        systems::select(&selection(Some(path))).expect("a system").check_prerequisites().map(drop)
+        crate::select(&selection(Some(path))).expect("a system").check_prerequisites().map(drop)
     };
     assert_eq!(
         refused(machine("/nowhere/node")),
@@ -40,7 +40,7 @@ fn a_program_is_needed_and_must_be_one() {
 #[test]
 fn one_selection_is_one_system() {
     let at = |program: &str| {
-        let system = systems::select(&selection(Some(program))).expect("a system");
+        let system = crate::select(&selection(Some(program))).expect("a system");
         std::ptr::from_ref(system).cast::<()>()
     };
     assert_eq!(at("/bin/a"), at("/bin/a"));
@@ -54,7 +54,7 @@ enum Command {
 
 #[test]
 fn a_bridge_understands_its_command_line() {
-    let system = systems::select(&selection(Some("node"))).expect("a system");
+    let system = crate::select(&selection(Some("node"))).expect("a system");
     let command = system.command(&NodeSpec {
         host: None,
         node: NodeId(2),

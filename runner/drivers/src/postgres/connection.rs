@@ -6,15 +6,15 @@
 //! The driver only logs in. It hides the tag of an answer, without which a commit looks like a rollback.
 
 use super::answer::{QueryAnswer, Report};
-use crate::recording::exchanges;
-use crate::systems::connector::{Connector, Stream};
-use crate::systems::{Isolation, Role};
 use bytes::BytesMut;
 use postgres_protocol::message::{backend::Message, frontend};
+use recording::exchanges;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use systems::connector::{Connector, Stream};
+use systems::{Isolation, Role};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_postgres::{Config, NoTls};
 

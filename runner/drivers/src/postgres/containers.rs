@@ -3,12 +3,12 @@
 use super::connection::{Connection, Login, USER, within};
 use super::tables::{self, SET_UP_LIMIT};
 use super::{FIRST_PRIMARY, Postgres};
-use crate::systems::compose::{Adapter, Recognizer, ServiceConfig};
-use crate::systems::{Connector, Role, Selection, SetUpError};
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use systems::compose::{Adapter, Recognizer, ServiceConfig};
+use systems::{Connector, Role, Selection, SetUpError};
 
 pub(super) const RECOGNIZER: Recognizer = Recognizer {
     program: "postgres",

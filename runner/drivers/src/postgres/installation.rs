@@ -1,11 +1,11 @@
 //! Finds PostgreSQL's programs, and checks that they can be used before anything starts.
 
 use super::sandbox::Sandbox;
-use crate::systems::{NodeCommand, process};
 use records::values::exit::Failure;
 use records::values::seed::Seed;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use systems::{NodeCommand, process};
 
 /// The oldest major version that supports all the settings that the nodes use.
 const OLDEST_VERSION: u32 = 12;

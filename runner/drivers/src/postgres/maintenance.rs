@@ -3,9 +3,9 @@
 use super::connection::{Connection, SqlError};
 use super::spellings;
 use super::statements::{SCHEMA, table_names};
-use crate::systems::Choice;
 use faults::{OwnClass, Random, Target};
 use std::time::Duration;
+use systems::Choice;
 
 const CHECKPOINT: &str = "checkpoint";
 const REINDEX: &str = "reindex";

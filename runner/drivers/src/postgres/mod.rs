@@ -37,11 +37,6 @@ mod spellings;
 mod statements;
 mod tables;
 
-use super::{
-    ClientObservers, ClientProfile, ClientSettings, FaultProfile, Isolation, NodeAddresses,
-    NodeCommand, NodeProfile, NodeSpec, OWN_PROGRAM, Probe, Profile, READY_FD, Selection, Setting,
-    System,
-};
 use connection::Login;
 use faults::disk::Promises;
 use faults::{Budget, Capability, Target};
@@ -53,6 +48,11 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::time::Duration;
+use systems::{
+    ClientObservers, ClientProfile, ClientSettings, FaultProfile, Isolation, NodeAddresses,
+    NodeCommand, NodeProfile, NodeSpec, OWN_PROGRAM, Probe, Profile, READY_FD, Selection, Setting,
+    System,
+};
 use workloads::{KvClient, Workload};
 
 /// PostgreSQL's default for `max_connections`.
@@ -172,17 +172,17 @@ impl System for Postgres {
         Ok(NodeAddresses { peer: address, client: address })
     }
 
-    fn check_prerequisites(&self) -> Result<super::Installation, Failure> {
+    fn check_prerequisites(&self) -> Result<systems::Installation, Failure> {
         let version = Some(self.installation().map_err(Clone::clone)?.version.clone());
         let warning = "replication is asynchronous, so a failover may lose commits; PostgreSQL's manual says so";
-        Ok(super::Installation { version, warning: self.has_failover.then(|| warning.to_owned()) })
+        Ok(systems::Installation::new(version, self.has_failover.then(|| warning.to_owned())))
     }
 
     fn check(&self, setting: Setting) -> Result<(), Failure> {
         match setting {
             Setting::Nodes(nodes) => self.check_nodes(nodes),
             Setting::Clients { clients, nodes } => self.check_clients(clients, nodes),
-            Setting::Timing(_) => Ok(()),
+            _ => Ok(()),
         }
     }
 
@@ -226,14 +226,10 @@ fn profile(has_failover: bool, isolation: Isolation) -> Profile {
             "the same, but a replica replaces an unreachable primary, which loses commits",
         ),
     };
-    let mut faults = FaultProfile {
-        not_survived: vec![(
-            "disk-full".to_owned(),
-            "PostgreSQL shuts down when its log finds no space",
-        )],
-        disk_promises: Promises::Ext4,
-        ..FaultProfile::default()
-    };
+    let mut faults = FaultProfile::default();
+    faults.not_survived =
+        vec![("disk-full".to_owned(), "PostgreSQL shuts down when its log finds no space")];
+    faults.disk_promises = Promises::Ext4;
     // The failover is the harness's own, so PostgreSQL is not to blame if it is slow.
     faults.recovery.is_claimed = !has_failover;
     faults.capabilities.push(Capability::Clock);

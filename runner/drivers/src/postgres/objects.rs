@@ -4,7 +4,7 @@
 
 use super::connection::{Connection, SqlError};
 use super::statements::SCHEMA;
-use crate::systems::offer::{Pool, Row, request, requests};
+use crate::offer::{Pool, Row, request, requests};
 use serde_json::{Value, json};
 
 /// In all statements, `TABLE` stands for the table with its schema.

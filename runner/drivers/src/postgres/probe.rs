@@ -2,9 +2,9 @@
 
 use super::connection::{Connection, Login, SqlError, within};
 use super::maintenance;
-use crate::systems::{NodeStatus, Probe, Role};
 use std::net::SocketAddr;
 use std::time::Duration;
+use systems::{NodeStatus, Probe, Role};
 use workloads::BoxFuture;
 
 /// A query for four numbers: whether the server is a replica and whether it is read-only (1 or 0), its timeline, and

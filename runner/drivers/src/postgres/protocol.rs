@@ -6,23 +6,19 @@ use super::client::PostgresClient;
 use super::connection::{Connection, Login, SqlError, USER, within};
 use super::probe::StatusProbe;
 use super::tables::{self, SET_UP_LIMIT};
-use crate::systems::connector::Preamble;
-use crate::systems::described::standard::{Protocol, ProtocolSettings};
-use crate::systems::{
-    ClientObservers, ClientProfile, ClientSettings, Isolation, Probe, Role, SetUpError,
-};
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use systems::connector::Preamble;
+use systems::described::protocol::{Protocol, ProtocolSettings};
+use systems::{ClientObservers, ClientProfile, ClientSettings, Isolation, Probe, Role, SetUpError};
 use workloads::{KvClient, Workload};
 
 /// The message `SSLRequest`.
 const SSL_REQUEST: &[u8] = &[0, 0, 0, 8, 4, 210, 22, 47];
 
-pub(in crate::systems) fn create(
-    settings: &ProtocolSettings<'_>,
-) -> Result<Box<dyn Protocol>, String> {
+pub(crate) fn create(settings: &ProtocolSettings<'_>) -> Result<Box<dyn Protocol>, String> {
     settings.table.allow(&["protocol", "user", "password", "database", "tls"])?;
     let user = settings.user.clone().unwrap_or_else(|| USER.to_owned());
     let preamble = Preamble { tls_request: Some(SSL_REQUEST), ..Preamble::default() };

@@ -1,7 +1,8 @@
-//! Other [spellings](crate::systems::spelling) of a read and a write, and other schemas for the same tables.
+//! Other [spellings](crate::spelling) of a read and a write, and other schemas for the same tables.
 
 use super::connection::{Connection, SqlError};
-use crate::systems::{Choice, spelling};
+use crate::spelling;
+use systems::Choice;
 
 /// The setting that names the schema. The server accepts any setting with a dot in its name, and ignores this one.
 const SCHEMA_SETTING: &str = "--harness.schema";

@@ -8,13 +8,13 @@
 
 use super::connection::{Connection, SqlError};
 use super::spellings::{self, WriteSpelling};
-use crate::systems::Isolation;
-use crate::systems::ballast::Ballast;
+use crate::ballast::Ballast;
 use records::values::secrets::masked;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Number, Value, json};
 use std::time::Duration;
+use systems::Isolation;
 use workloads::Invocation;
 
 pub(super) const SCHEMA: &str = "harness_test";

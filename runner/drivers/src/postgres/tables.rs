@@ -4,9 +4,9 @@
 
 use super::connection::{Connection, Login, SqlError};
 use super::statements::{self, SCHEMA};
-use crate::systems::SetUpError;
 use history::NodeId;
 use std::time::Duration;
+use systems::SetUpError;
 
 /// The timeout of one attempt to create the tables.
 pub(super) const SET_UP_LIMIT: Duration = Duration::from_secs(10);

@@ -6,7 +6,6 @@
 
 use super::channel;
 use super::client::milliseconds;
-use crate::systems::{Administrator, AdministratorView, Change};
 use cluster::proto::admin_client::AdminClient;
 use cluster::proto::{
     AddLearner, ChangeRequest, Error, Role, StatusRequest, StatusResponse, TakeSnapshotRequest,
@@ -19,6 +18,7 @@ pub use records::plan::built_in::encode_id;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::time::Duration;
+use systems::{Administrator, AdministratorView, Change};
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 use workloads::BoxFuture;

@@ -5,7 +5,6 @@
 //! question undecided.
 
 use super::channel;
-use crate::systems::{BackupTrial, OWN_PROGRAM, RestoredState};
 use cluster::backup::{self, BackupError, Progress, Source, Target};
 use cluster::node::Addresses;
 use cluster::proto::kv_client::KvClient as Stub;
@@ -21,6 +20,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
+use systems::{BackupTrial, OWN_PROGRAM, RestoredState};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -45,7 +45,7 @@ const READ_PAUSE: Duration = Duration::from_millis(10);
 type ReadRevision = (Nanos, Nanos, u64);
 
 /// Takes a backup, restores it, and returns the keys of the restored node. The error says whether the backup was not
-/// taken, is unusable, or could not be judged. Implements [`TryBackup`](crate::systems::TryBackup).
+/// taken, is unusable, or could not be judged. Implements [`TryBackup`](systems::TryBackup).
 pub(super) fn try_backup(
     trial: BackupTrial<'_>,
 ) -> BoxFuture<'_, Result<RestoredState, RestoreOutcome>> {

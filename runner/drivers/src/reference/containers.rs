@@ -1,10 +1,10 @@
 //! Recognises the nodes of the reference cluster in the services of a compose file.
 
 use super::Reference;
-use crate::systems::compose::{Adapter, Recognizer, ServiceConfig};
-use crate::systems::{Selection, System, Timing};
 use records::values::duration;
 use std::collections::BTreeSet;
+use systems::compose::{Adapter, Recognizer, ServiceConfig};
+use systems::{Selection, System, Timing};
 
 pub(super) const RECOGNIZER: Recognizer = Recognizer { program: "harness", images: &[], adapt };
 

@@ -1,10 +1,10 @@
 //! Records the messages of a node, and says what they mean. A log position is written as `index@term`.
 
 use super::administrator::decode_id;
-use crate::recording::ring::{self, MessageId};
 use cluster::kv::{Action, Command, Operation};
 use cluster::node::tap::{self, Step, Tapped};
 use cluster::proto::{Append, Entry, Position, envelope::Body};
+use recording::ring::{self, MessageId};
 use records::messages::{Content, Weight, numbers};
 
 /// Makes the node in this process record its messages, if it is a node of a run.

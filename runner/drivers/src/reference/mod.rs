@@ -36,20 +36,20 @@ mod release;
 pub mod shards;
 pub mod simulate;
 
-use super::{
-    BugCount, ClientObservers, ClientProfile, ClientSettings, FaultProfile, INCARNATIONS, Layers,
-    NodeCommand, NodeProfile, NodeSpec, OWN_PROGRAM, Probe, Profile, READY_FD, RESTORE_WORKLOADS,
-    Recovery, Scaling, SeededBug, Selection, System, Timing,
-};
-use crate::recording::ring;
 use cluster::bug::{Bug, LayerBug};
 use faults::{Budget, Capability, Member, netns};
+use recording::ring;
 use records::messages::Format;
 use records::values::exit::Failure;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::LazyLock;
 use std::time::Duration;
+use systems::{
+    BugCount, ClientObservers, ClientProfile, ClientSettings, FaultProfile, INCARNATIONS, Layers,
+    NodeCommand, NodeProfile, NodeSpec, OWN_PROGRAM, Probe, Profile, READY_FD, RESTORE_WORKLOADS,
+    Recovery, Scaling, SeededBug, Selection, System, Timing,
+};
 use workloads::KvClient;
 
 /// The default maximum clock drift when the nodes run with a lease-read bug. `--lease-drift`
@@ -187,6 +187,12 @@ fn profile() -> Profile {
     let about = "the Raft key-value cluster of this workspace, one `harness node` process a node";
     let heartbeat = Duration::from_millis(15);
     let election = Duration::from_millis(45);
+    let mut faults = FaultProfile::default();
+    faults.capabilities =
+        vec![Cut, Kill, Pause, Membership, Transfer, Snapshot, Disk, Clock, Message];
+    // This leaves time for a slow machine, a long log and a few failed elections.
+    faults.recovery = Recovery::claimed(Duration::from_secs(30), 100);
+    faults.try_backup = Some(backup::try_backup);
     Profile {
         recognizer: Some(containers::RECOGNIZER),
         scaling: Some(Scaling {
@@ -213,15 +219,7 @@ fn profile() -> Profile {
             ..NodeProfile::default()
         },
         clients: ClientProfile { is_store: true, has_leases: true, ..ClientProfile::default() },
-        faults: FaultProfile {
-            capabilities: vec![
-                Cut, Kill, Pause, Membership, Transfer, Snapshot, Disk, Clock, Message,
-            ],
-            // This leaves time for a slow machine, a long log and a few failed elections.
-            recovery: Recovery::claimed(Duration::from_secs(30), 100),
-            try_backup: Some(backup::try_backup),
-            ..FaultProfile::default()
-        },
+        faults,
         administrator: Box::new(|| Some(Box::new(administrator::ReferenceAdministrator))),
         bugs: (Bug::ALL.into_iter().map(seeded_bug))
             .chain(LayerBug::ALL.iter().map(seeded_layer_bug))

@@ -2,7 +2,6 @@
 
 use super::administrator::decode_id;
 use super::channel;
-use crate::systems::{NodeStatus, Probe, RaftState, ReplicaState, Role};
 use cluster::proto::admin_client::AdminClient;
 use cluster::proto::{self, ReadStateRequest, ReadStateResponse, StatusRequest, StatusResponse};
 use history::NodeId;
@@ -10,6 +9,7 @@ use records::Counters;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
+use systems::{NodeStatus, Probe, RaftState, ReplicaState, Role};
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 use workloads::BoxFuture;

@@ -1,16 +1,16 @@
 //! The reference cluster as the program of `--bin` runs it: another build or release of the harness.
 
 use super::Reference;
-use crate::systems::{
-    ClientObservers, ClientSettings, Installation, NodeCommand, NodeSpec, Probe, Profile, System,
-    call,
-};
 use faults::Budget;
 use records::values::exit::Failure;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
+use systems::{
+    ClientObservers, ClientSettings, Installation, NodeCommand, NodeSpec, Probe, Profile, System,
+    call,
+};
 use workloads::KvClient;
 
 /// The timeout of `harness --version`.
@@ -61,7 +61,7 @@ impl System for Release {
             output.stdout.strip_prefix("harness ").and_then(|rest| rest.split_whitespace().next());
         let version =
             version.ok_or_else(|| refuse("reports no version of the harness".to_owned()))?;
-        Ok(Installation { version: Some(version.to_owned()), warning: None })
+        Ok(Installation::new(Some(version.to_owned()), None))
     }
 
     fn fault_budget(&self, nodes: u16) -> Budget {

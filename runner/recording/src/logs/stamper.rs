@@ -78,14 +78,14 @@ pub struct StampedLog {
 }
 
 impl StampedLog {
-    pub(crate) fn create(folder: &RunFolder, node: NodeId) -> io::Result<Self> {
+    pub fn create(folder: &RunFolder, node: NodeId) -> io::Result<Self> {
         let log = LogFile { name: node.to_string(), path: folder.node_log(node) };
         let file = File::options().append(true).create(true).open(&log.path)?;
         Ok(Self { file, index: Index::new(log), time: Nanos(0) })
     }
 
     /// Appends bytes that the node had written by `time`. Stamps never go back, even if the estimate of a clock does.
-    pub(crate) fn append(&mut self, time: Nanos, bytes: &[u8]) -> io::Result<()> {
+    pub fn append(&mut self, time: Nanos, bytes: &[u8]) -> io::Result<()> {
         self.file.write_all(bytes)?;
         self.time = self.time.max(time);
         let time = self.time;
@@ -94,7 +94,7 @@ impl StampedLog {
     }
 
     /// Stamps the bytes whose stamp was put off.
-    pub(crate) fn finish(&mut self) {
+    pub fn finish(&mut self) {
         let time = self.time;
         self.index.poll(&|| time, true);
     }

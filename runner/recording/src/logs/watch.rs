@@ -4,7 +4,7 @@
 //! watches, the files are polled. A write from another machine is never reported, so every wait ends after
 //! [`QUIET_LIMIT`].
 
-use crate::recording::OwnedThread;
+use crate::OwnedThread;
 use libc::{IN_ATTRIB, IN_CREATE, IN_MODIFY, IN_MOVE_SELF, IN_MOVED_TO, IN_ONLYDIR};
 use nix::NixPath;
 use nix::errno::Errno;
@@ -27,7 +27,7 @@ pub struct Inotify(File);
 
 impl Inotify {
     /// Returns `None` if the kernel refuses.
-    pub(crate) fn new() -> Option<Self> {
+    pub fn new() -> Option<Self> {
         // SAFETY: the call takes no pointer.
         let descriptor = unsafe { libc::inotify_init1(libc::IN_NONBLOCK | libc::IN_CLOEXEC) };
         // SAFETY: the descriptor is new, so nothing else owns it.
@@ -35,7 +35,7 @@ impl Inotify {
     }
 
     /// Watches `path` for `events`, and returns the number of the watch. A new watch has the highest number so far.
-    pub(crate) fn add(&self, path: &Path, events: u32) -> nix::Result<i32> {
+    pub fn add(&self, path: &Path, events: u32) -> nix::Result<i32> {
         Errno::result(path.with_nix_path(|path| {
             // SAFETY: `path` ends with a NUL byte, and outlives the call.
             unsafe { libc::inotify_add_watch(self.0.as_raw_fd(), path.as_ptr(), events) }
@@ -43,7 +43,7 @@ impl Inotify {
     }
 
     /// Takes the events that have arrived. Returns whether one of them is not a write.
-    pub(crate) fn take_events(&self) -> bool {
+    pub fn take_events(&self) -> bool {
         const MASK_FIELD: std::ops::Range<usize> = 4..8;
         let mut events = [0; 4096];
         let count = (&self.0).read(&mut events).unwrap_or(0);

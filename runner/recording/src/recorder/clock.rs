@@ -38,7 +38,7 @@ impl RunClock {
     }
 
     /// Like [`elapsed`](Self::elapsed), up to about 584 years.
-    pub(in crate::recording) fn now(&self) -> Nanos {
+    pub(crate) fn now(&self) -> Nanos {
         Nanos(u64::try_from(self.elapsed().as_nanos()).unwrap_or(u64::MAX))
     }
 

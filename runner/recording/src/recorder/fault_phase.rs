@@ -6,7 +6,7 @@ use serde_json::Value;
 /// Whether an event of the nemesis begins or ends its fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum FaultPhase {
+pub enum FaultPhase {
     Start,
     #[serde(other)]
     End,

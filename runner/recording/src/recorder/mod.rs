@@ -38,7 +38,7 @@ pub use revisions::RevisionLog;
 #[doc(hidden)]
 pub use service::Service;
 
-pub(crate) use fault_phase::FaultPhase;
+pub use fault_phase::FaultPhase;
 
 use super::exchanges::ExchangeLog;
 use super::live_recovery::LiveRecovery;

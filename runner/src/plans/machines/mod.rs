@@ -6,8 +6,7 @@ pub(super) mod local;
 
 use super::request::USUAL_ATTEMPT;
 use super::{Plan, Request, Subject};
-use crate::deployment::HostSetup;
-use crate::deployment::hosts::{self, HostFacts};
+use crate::deployment::hosts::{self, HostFacts, HostSetup};
 use crate::systems::{Addressing, Installation, Lifecycle, Side, System, Timing};
 use faults::{Capability, Fault};
 use records::values::duration::text;
@@ -144,7 +143,7 @@ impl Machines {
             ));
         }
         let warning = (!warnings.is_empty()).then(|| warnings.join("; "));
-        Ok((Installation { version: first_facts.version.clone(), warning }, None))
+        Ok((Installation::new(first_facts.version.clone(), warning), None))
     }
 
     /// Returns a default timing, made as much slower as the distance of the hosts requires.

@@ -75,7 +75,7 @@ impl Plan {
         let nodes = find_nodes(request, system, seed);
         check_sizes(request, system, nodes)?;
         let machines = find_machines(request, system, nodes, &subject)?;
-        let (Installation { version, warning }, shared_network) = machines.check(system)?;
+        let (Installation { version, warning, .. }, shared_network) = machines.check(system)?;
         let timing = find_timing(request, system, &machines)?;
         let (workload, consistency) = find_promise(request, system, workload, nodes)?;
         let bug = request.bug.as_ref().map(|name| find_bug(name, system, workload)).transpose()?;
@@ -260,7 +260,7 @@ impl Plan {
         let machines = self.machines()?;
         let (installation, shared_network) = machines.check(system)?;
         machines.admit_timeouts(self, system)?;
-        Installation { version: self.version, warning: self.warning } = installation;
+        Installation { version: self.version, warning: self.warning, .. } = installation;
         self.renew_containers(system);
         self.kinds.clone_from(&system.profile().nodes.kinds);
         self.check_upgrade(system)?;

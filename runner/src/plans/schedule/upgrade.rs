@@ -8,7 +8,7 @@ use crate::deployment::containers::image_id;
 use crate::plans::{Plan, Request};
 use crate::systems::compose::Project;
 use crate::systems::described::{ClientKind, is_variable_name};
-use crate::systems::{NodeVariant, Selection, SharedSystem, System};
+use crate::systems::{NodeVariant, Selection, System};
 use faults::{Entry, Fault, NodeKind, Target, Trigger, Upgrade};
 use records::plan::UpgradePlan;
 use records::values::exit::Failure;
@@ -93,8 +93,7 @@ fn checked_version(mut new: Selection, upgrade: &UpgradePlan) -> Result<String, 
     // Words after a second `--` set no variables.
     let end_of_variables = new.arguments.iter().take_while(|word| *word != "--").count();
     new.arguments.splice(end_of_variables..end_of_variables, upgrade.words());
-    let checked =
-        SharedSystem::load(&new, ClientKind::Unused).and_then(|new| new.check_prerequisites());
+    let checked = drivers::load(&new, ClientKind::Unused).and_then(|new| new.check_prerequisites());
     let installation = checked.map_err(|failure| failure.within("`--upgrade-to`"))?;
     Ok(installation.version.unwrap_or_default())
 }

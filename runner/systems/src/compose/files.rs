@@ -15,7 +15,7 @@ const USUAL_NAMES: [&str; 2] = ["compose", "docker-compose"];
 const PATH_OPTIONS: [&str; 3] = ["-f", "--file", "--env-file"];
 
 /// Returns whether a name is that of a compose file.
-pub(crate) fn is_compose_file(name: &str) -> bool {
+pub fn is_compose_file(name: &str) -> bool {
     Path::new(name).extension().is_some_and(|end| end == "yaml" || end == "yml")
 }
 
@@ -26,7 +26,7 @@ pub(super) fn own_keys(name: &str) -> Option<Keys> {
 }
 
 /// Resolves the relative paths among the words after `--` against `folder`.
-pub(crate) fn typed_in(words: &[String], folder: &Path) -> Vec<String> {
+pub fn typed_in(words: &[String], folder: &Path) -> Vec<String> {
     let mut words = split_options(words);
     for at in 1..words.len() {
         if PATH_OPTIONS.contains(&words[at - 1].as_str()) {

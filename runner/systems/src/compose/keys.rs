@@ -4,7 +4,7 @@
 //! there.
 
 use super::yaml::{self, Document};
-use crate::systems::described::keys::{self, Key, Rule};
+use crate::described::keys::{self, Key, Rule};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

@@ -35,16 +35,17 @@ mod system;
 mod yaml;
 
 pub use engine::TEMPLATES;
-pub(crate) use files::{is_compose_file, typed_in};
-pub(super) use programs::Programs;
-pub(crate) use project::{
+pub use files::{is_compose_file, typed_in};
+pub use programs::Programs;
+pub use project::{
     Attachment, Compose, Condition, Container, Hook, ImageRecord, InlineFile, Mount, MountSource,
     Network, Project, ProjectRecord, ProtectedMount, Provisions, Service, Volume,
 };
-pub(crate) use server::{Adapter, Recognizer, ServiceConfig};
+pub use server::{Adapter, Recognizer, ServiceConfig};
 
 use super::described::ClientKind;
 use super::{Selection, System, is_file};
+use crate::Catalog;
 use engine::Images;
 use files::Inputs;
 use kinds::Kinds;
@@ -58,10 +59,11 @@ pub fn starts_containers(name: &str) -> bool {
 }
 
 /// Reads the system of a compose file, or of a system file that names one.
-pub(super) fn create_with(
+pub fn create_with(
     programs: &Programs,
     selection: &Selection,
     client: ClientKind,
+    catalog: Catalog,
 ) -> Result<Box<dyn System + Send>, Failure> {
     if selection.program.is_some() {
         return Err(Failure::usage("`--bin`: the compose file says what its containers run"));
@@ -78,8 +80,8 @@ pub(super) fn create_with(
     let images = engine::fetch(programs, &project, is_built)?;
     project.record.engine = engine;
     project.secrets = inputs.secrets(&resolved);
-    let services = configure(&mut project, &resolved, &images);
-    system::create(selection, inputs, project, &services, client, &|project| {
+    let services = configure(&mut project, &resolved, &images, catalog);
+    system::create(selection, inputs, project, &services, client, catalog, &|project| {
         engine::has_templates(programs, project)
     })
 }
@@ -108,7 +110,12 @@ fn resolve(programs: &Programs, inputs: &Inputs) -> Result<(Project, Value), Fai
 }
 
 /// Adds what the images say to the project, and returns what each service runs.
-fn configure(project: &mut Project, resolved: &Value, images: &Images) -> Vec<ServiceConfig> {
+fn configure(
+    project: &mut Project,
+    resolved: &Value,
+    images: &Images,
+    catalog: Catalog,
+) -> Vec<ServiceConfig> {
     for (name, image) in images {
         let id = yaml::text(&image["Id"]).unwrap_or_default();
         let digest = yaml::texts(&image["RepoDigests"]).into_iter().next();
@@ -117,7 +124,7 @@ fn configure(project: &mut Project, resolved: &Value, images: &Images) -> Vec<Se
     let configure = |(name, service): (&String, &mut Service)| {
         let image = images.get(&service.image).unwrap_or(&Value::Null);
         service.has_health_check = resolved::has_health_check(&resolved["services"][name], image);
-        ServiceConfig::new(name, service, resolved, image)
+        ServiceConfig::new(name, service, resolved, image, catalog)
     };
     project.services.iter_mut().map(configure).collect()
 }
@@ -139,12 +146,12 @@ pub struct Outline {
 
 /// Summarizes a compose file: its services, the likely nodes, their port, and the built-in system that fits them. Needs
 /// no engine, and fetches no image. Whatever cannot be guessed is left empty.
-pub fn outline(file: &str) -> Result<Outline, Failure> {
+pub fn outline(file: &str, catalog: Catalog) -> Result<Outline, Failure> {
     let programs = Programs::default();
     let inputs = Inputs::read(file, &[])?;
     let (mut project, resolved) = resolve(&programs, &inputs)?;
     let images = engine::check(&programs).map(|_| engine::inspect(&programs, &project));
-    let services = configure(&mut project, &resolved, &images.unwrap_or_default());
+    let services = configure(&mut project, &resolved, &images.unwrap_or_default(), catalog);
     let kinds = Kinds::choose(&project, &services, &inputs, None).unwrap_or_default();
     let mut all_nodes = kinds.all();
     let adapted = system::adapt(&mut all_nodes, &Selection::default()).ok();
@@ -159,6 +166,3 @@ pub fn outline(file: &str) -> Result<Outline, Failure> {
         built_in: adapted.map(|(name, _)| name),
     })
 }
-
-#[cfg(test)]
-pub(crate) mod tests;

@@ -1,8 +1,7 @@
 //! Decides which services are the nodes.
 
 use super::resolved::refusal;
-use super::{MountSource, Project, Recognizer, ServiceConfig};
-use crate::systems::all;
+use super::{MountSource, Project, ServiceConfig};
 use records::values::exit::{Failure, nearest};
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
@@ -22,13 +21,6 @@ enum Role {
     Job,
     /// It keeps running beside the servers: a toolbox, a driver or a proxy.
     Companion,
-}
-
-/// Returns the built-in system that recognises a service as its server.
-pub(super) fn recognize(service: &ServiceConfig) -> Option<(&'static str, Recognizer)> {
-    let offers =
-        all().iter().filter_map(|system| Some((system.name(), system.profile().recognizer?)));
-    offers.into_iter().find(|(_, recognizer)| recognizer.knows(service))
 }
 
 /// Returns the services of these names.
@@ -126,7 +118,7 @@ pub(super) fn guess(
     }
     let servers = likely.iter().copied().filter(|group| !is_proxy(group[0]));
     let (built_in_clusters, other_clusters): (Vec<_>, Vec<_>) =
-        servers.partition(|group| recognize(group[0]).is_some());
+        servers.partition(|group| group[0].built_in.is_some());
     let has_other_kinds = !built_in_clusters.is_empty() || !taken.is_empty();
     if other_clusters.len() != 1 || !has_other_kinds {
         return Err(ambiguous_nodes(&groups, &likely));
@@ -149,7 +141,7 @@ fn likely_groups<'a>(groups: &'a [Vec<&'a ServiceConfig>]) -> Vec<&'a Vec<&'a Se
     if !clusters.is_empty() {
         return clusters;
     }
-    groups.iter().filter(|group| groups.len() == 1 || recognize(group[0]).is_some()).collect()
+    groups.iter().filter(|group| groups.len() == 1 || group[0].built_in.is_some()).collect()
 }
 
 /// Returns the error that lists the `groups` of servers, and asks the user to name the nodes.
@@ -189,7 +181,7 @@ fn server_groups<'a>(
 /// of Patroni does with etcd.
 fn split_by_system(group: Vec<&ServiceConfig>) -> Vec<Vec<&ServiceConfig>> {
     let (known, others): (Vec<_>, Vec<_>) =
-        group.iter().partition(|config| recognize(config).is_some());
+        group.iter().partition(|config| config.built_in.is_some());
     if count(&known) > 1 && count(&others) > 1 { vec![known, others] } else { vec![group] }
 }
 
@@ -241,7 +233,7 @@ fn role(config: &ServiceConfig, services: &[ServiceConfig]) -> Role {
     awaited.retain(|sibling| service.depends_on.contains_key(&sibling.name));
     let keeps_data =
         service.mounts.iter().any(|mount| matches!(mount.source, MountSource::Volume(_)));
-    let is_known_server = recognize(config).is_some();
+    let is_known_server = config.built_in.is_some();
     let may_be_job =
         !awaited.is_empty() && !is_known_server && !keeps_data && service.replicas <= 1;
 

@@ -1,8 +1,8 @@
 //! Finds and runs the programs `docker` and Compose.
 
 use super::Compose;
-use crate::systems::call::{self, CallOutput};
-use crate::systems::process::end_with_thread;
+use crate::call::{self, CallOutput};
+use crate::process::end_with_thread;
 use records::values::exit::Failure;
 use std::io;
 use std::process::Command;
@@ -17,7 +17,7 @@ const QUOTED_LINES: usize = 8;
 
 /// The programs to call, each as words.
 #[derive(Clone, Debug)]
-pub(in crate::systems) struct Programs {
+pub struct Programs {
     pub(super) docker: Vec<String>,
     /// The Compose that is used if `docker` has none.
     pub(super) standalone: Vec<String>,

@@ -2,7 +2,7 @@
 
 use history::NodeId;
 use parking_lot::Mutex;
-pub(crate) use records::plan::{ImageRecord, ProjectRecord};
+pub use records::plan::{ImageRecord, ProjectRecord};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::Ipv4Addr;
@@ -12,28 +12,28 @@ use std::process::Command;
 /// The services of a compose file, as Compose has resolved them. Variables and commands may contain passwords, so only
 /// the [`Provisions`] hold any.
 #[derive(Debug, Default)]
-pub(crate) struct Project {
+pub struct Project {
     /// The name that Compose would give the project by itself. A run uses another.
-    pub(crate) name: String,
-    pub(crate) compose: Compose,
+    pub name: String,
+    pub compose: Compose,
     /// The services of the active profiles.
-    pub(crate) services: BTreeMap<String, Service>,
+    pub services: BTreeMap<String, Service>,
     /// The networks that the services use, by their keys in the file. `default` is listed like any other.
-    pub(crate) networks: BTreeMap<String, Network>,
+    pub networks: BTreeMap<String, Network>,
     /// The named volumes that the services use, by their keys in the file.
-    pub(crate) volumes: BTreeMap<String, Volume>,
-    pub(crate) nodes: BTreeMap<NodeId, Container>,
+    pub volumes: BTreeMap<String, Volume>,
+    pub nodes: BTreeMap<NodeId, Container>,
     /// The services that look like set-up jobs, although no other service waits for them.
-    pub(crate) jobs: Vec<String>,
+    pub jobs: Vec<String>,
     /// The services that are no nodes, and whose entry points look like workloads.
-    pub(crate) drivers: Vec<String>,
+    pub drivers: Vec<String>,
     /// Whether the system file has a `setup` command, without which a health check may never pass.
-    pub(crate) has_setup: bool,
+    pub has_setup: bool,
     /// The service in which the client program runs.
-    pub(crate) client_service: Option<String>,
-    pub(crate) record: ProjectRecord,
+    pub client_service: Option<String>,
+    pub record: ProjectRecord,
     /// The values that are masked in the run folder.
-    pub(crate) secrets: Vec<records::values::secrets::Secret>,
+    pub secrets: Vec<records::values::secrets::Secret>,
     /// The file and line of each key, such as `compose.yaml:12`, by its path.
     pub(super) lines: BTreeMap<Vec<String>, String>,
     /// The engine's ID of each container of the current run.
@@ -42,13 +42,13 @@ pub(crate) struct Project {
 
 impl Project {
     /// Returns where a key such as `["services", "db", "networks"]` stands, or else the nearest key above it.
-    pub(crate) fn line_of(&self, path: &[&str]) -> Option<&str> {
+    pub fn line_of(&self, path: &[&str]) -> Option<&str> {
         let path: Vec<String> = path.iter().map(|key| (*key).to_owned()).collect();
         (1..=path.len()).rev().find_map(|end| self.lines.get(&path[..end])).map(String::as_str)
     }
 
     /// Returns the node of each host name and fixed address. Replicas share their names, so they are left out.
-    pub(crate) fn node_hosts(&self) -> BTreeMap<String, NodeId> {
+    pub fn node_hosts(&self) -> BTreeMap<String, NodeId> {
         let hosts_of_node = |(node, Container { service: name, .. }): (&NodeId, &Container)| {
             let service = self.services.get(name).filter(|service| service.replicas == 1)?;
             Some(Vec::from_iter(service.hosts(name).map(|host| (host, *node))))
@@ -57,7 +57,7 @@ impl Project {
     }
 
     /// Records the ID of a container that was just created, so that commands can run in it.
-    pub(crate) fn set_id(&self, container: Container, id: String) {
+    pub fn set_id(&self, container: Container, id: String) {
         self.ids.lock().insert(container, id);
     }
 
@@ -69,20 +69,20 @@ impl Project {
 
 /// The Compose program, with the user's files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Compose {
+pub struct Compose {
     /// `docker compose` or `docker-compose`, as words.
     pub(crate) program: Vec<String>,
     /// Every `-f`, `--profile` and `--env-file`, with absolute paths.
-    pub(crate) arguments: Vec<String>,
+    pub arguments: Vec<String>,
     /// Whether this is Compose 1, which is written in Python.
-    pub(crate) is_legacy: bool,
+    pub is_legacy: bool,
     /// The `version` that the first file states. Compose 1 needs the same one in every further file.
-    pub(crate) file_version: Option<String>,
+    pub file_version: Option<String>,
 }
 
 impl Compose {
     /// Returns the program with the user's arguments. Further options and a subcommand can follow.
-    pub(crate) fn command(&self) -> Command {
+    pub fn command(&self) -> Command {
         let mut command = Command::new(&self.program[0]);
         command.args(&self.program[1..]).args(&self.arguments);
         command
@@ -91,10 +91,10 @@ impl Compose {
 
 /// One replica of a service.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Container {
-    pub(crate) service: String,
+pub struct Container {
+    pub service: String,
     /// Counts from 1, like the label `com.docker.compose.container-number`.
-    pub(crate) replica: u16,
+    pub replica: u16,
 }
 
 impl fmt::Display for Container {
@@ -105,36 +105,36 @@ impl fmt::Display for Container {
 
 /// A service of the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Service {
-    pub(crate) replicas: u16,
+pub struct Service {
+    pub replicas: u16,
     /// The name of the image. A service that is only built gets the name that `compose up` gives its image. That name
     /// depends on the project's, so a run must state it as `image`.
-    pub(crate) image: String,
-    pub(crate) container_name: Option<String>,
-    pub(crate) hostname: Option<String>,
+    pub image: String,
+    pub container_name: Option<String>,
+    pub hostname: Option<String>,
     /// The networks that the service joins. Empty if it uses the network of another service, or none.
-    pub(crate) networks: BTreeMap<String, Attachment>,
+    pub networks: BTreeMap<String, Attachment>,
     /// The service named by `network_mode: service:…`.
-    pub(crate) shares_network_of: Option<String>,
+    pub shares_network_of: Option<String>,
     /// Whether the file or the image has a health check that is not disabled.
-    pub(crate) has_health_check: bool,
-    pub(crate) depends_on: BTreeMap<String, Condition>,
+    pub has_health_check: bool,
+    pub depends_on: BTreeMap<String, Condition>,
     /// The keys of `depends_on` that have `required: false`.
-    pub(crate) optional: BTreeSet<String>,
+    pub optional: BTreeSet<String>,
     /// Whether it has `pid: service:…`, and so ends with that service.
-    pub(crate) shares_processes: bool,
+    pub shares_processes: bool,
     /// Whether another service waits for this one to complete.
-    pub(crate) is_one_shot: bool,
+    pub is_one_shot: bool,
     /// The entries of `volumes` and `tmpfs`.
-    pub(crate) mounts: Vec<Mount>,
+    pub mounts: Vec<Mount>,
     /// The user's files and folders that the file lets the service change, and that the run mounts read-only.
-    pub(crate) protected: Vec<ProtectedMount>,
+    pub protected: Vec<ProtectedMount>,
     /// The paths on the machine of the `devices` that it may write to.
-    pub(crate) devices: Vec<PathBuf>,
-    pub(crate) pull_policy: Option<String>,
+    pub devices: Vec<PathBuf>,
+    pub pull_policy: Option<String>,
     /// Whether the engine would pass its output on to a log server.
-    pub(crate) has_log_server: bool,
-    pub(crate) provisions: Provisions,
+    pub has_log_server: bool,
+    pub provisions: Provisions,
 }
 
 impl Service {
@@ -153,11 +153,11 @@ impl Service {
 
 /// What Compose gives a container when it starts or stops it. `Debug` shows nothing of it, because of passwords.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub(crate) struct Provisions {
-    pub(crate) files: Vec<InlineFile>,
-    pub(crate) pre_start: Vec<Hook>,
-    pub(crate) post_start: Vec<Hook>,
-    pub(crate) pre_stop: Vec<Hook>,
+pub struct Provisions {
+    pub files: Vec<InlineFile>,
+    pub pre_start: Vec<Hook>,
+    pub post_start: Vec<Hook>,
+    pub pre_stop: Vec<Hook>,
 }
 
 impl fmt::Debug for Provisions {
@@ -168,39 +168,39 @@ impl fmt::Debug for Provisions {
 
 /// A secret or a config that is copied into a container.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct InlineFile {
+pub struct InlineFile {
     /// The absolute path in the container.
-    pub(crate) target: String,
-    pub(crate) content: Vec<u8>,
-    pub(crate) mode: u32,
+    pub target: String,
+    pub content: Vec<u8>,
+    pub mode: u32,
     /// The IDs of the user and of the group.
-    pub(crate) owner: [u32; 2],
+    pub owner: [u32; 2],
 }
 
 /// An entry of `pre_start`, `post_start` or `pre_stop`.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub(crate) struct Hook {
-    pub(crate) words: Vec<String>,
-    pub(crate) environment: BTreeMap<String, String>,
-    pub(crate) user: Option<String>,
-    pub(crate) folder: Option<String>,
-    pub(crate) is_privileged: bool,
+pub struct Hook {
+    pub words: Vec<String>,
+    pub environment: BTreeMap<String, String>,
+    pub user: Option<String>,
+    pub folder: Option<String>,
+    pub is_privileged: bool,
     /// Only a hook of `pre_start` has an image.
-    pub(crate) image: Option<String>,
+    pub image: Option<String>,
     /// Whether a hook of `pre_start` runs for every replica, and not just for the first.
-    pub(crate) is_per_replica: bool,
+    pub is_per_replica: bool,
 }
 
 /// How a service joins a network.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Attachment {
-    pub(crate) aliases: Vec<String>,
-    pub(crate) address: Option<Ipv4Addr>,
+pub struct Attachment {
+    pub aliases: Vec<String>,
+    pub address: Option<Ipv4Addr>,
 }
 
 /// What a service waits for before it starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Condition {
+pub enum Condition {
     Started,
     Healthy,
     Completed,
@@ -208,27 +208,27 @@ pub(crate) enum Condition {
 
 /// Something that is mounted into a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Mount {
-    pub(crate) source: MountSource,
+pub struct Mount {
+    pub source: MountSource,
     /// The path in the container.
-    pub(crate) target: String,
-    pub(crate) is_read_only: bool,
+    pub target: String,
+    pub is_read_only: bool,
     /// `z` or `Z`, if the engine labels the source for SELinux.
-    pub(crate) label: Option<String>,
+    pub label: Option<String>,
 }
 
 /// A bind mount that the run makes read-only.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ProtectedMount {
-    pub(crate) source: PathBuf,
+pub struct ProtectedMount {
+    pub source: PathBuf,
     /// The path in the container. Compose 1 replaces an entry only by one that spells this path alike.
-    pub(crate) target: String,
-    pub(crate) label: Option<String>,
+    pub target: String,
+    pub label: Option<String>,
 }
 
 impl ProtectedMount {
     /// Returns the entry of `volumes` that replaces the user's.
-    pub(crate) fn entry(&self) -> String {
+    pub fn entry(&self) -> String {
         let label = self.label.as_ref().map_or(String::new(), |label| format!(",{label}"));
         format!("{}:{}:ro{label}", self.source.display(), self.target)
     }
@@ -236,7 +236,7 @@ impl ProtectedMount {
 
 /// What a mount shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum MountSource {
+pub enum MountSource {
     /// A key of [`Project::volumes`].
     Volume(String),
     Anonymous,
@@ -247,25 +247,25 @@ pub(crate) enum MountSource {
 
 /// A network of the file. External networks are refused.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Network {
+pub struct Network {
     /// The subnets that the file fixes, such as `10.5.0.0/24`.
-    pub(crate) subnets: Vec<String>,
+    pub subnets: Vec<String>,
     /// The gateways that the file fixes.
-    pub(crate) gateways: Vec<Ipv4Addr>,
+    pub gateways: Vec<Ipv4Addr>,
     /// The name that Compose would give the network by itself. A run uses another.
-    pub(crate) name: String,
+    pub name: String,
     /// Whether its containers get no default route.
-    pub(crate) is_internal: bool,
+    pub is_internal: bool,
 }
 
 /// A named volume of the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Volume {
+pub struct Volume {
     /// Whether the volume belongs to the user. It is never wiped or removed.
-    pub(crate) is_external: bool,
+    pub is_external: bool,
     /// Whether the file gives it a `name`. Unless the volume is external, a run must replace that name, or it would
     /// use and remove the user's own data.
-    pub(crate) has_fixed_name: bool,
+    pub has_fixed_name: bool,
     /// Whether it has a `driver` other than `local`, or `driver_opts`. Its data may then lie anywhere.
-    pub(crate) has_own_driver: bool,
+    pub has_own_driver: bool,
 }

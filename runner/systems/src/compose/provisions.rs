@@ -4,7 +4,7 @@
 use super::resolved::{self, refusal};
 use super::yaml::{entries, items, text, texts};
 use super::{Compose, Hook, InlineFile, Project, Provisions};
-use crate::systems::call;
+use crate::call;
 use records::values::exit::Failure;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;

@@ -3,7 +3,7 @@
 use super::resolved::has_health_check;
 use super::yaml::{entries, items, text, texts};
 use super::{MountSource, Service};
-use crate::systems::{Selection, System, Timing};
+use crate::{Catalog, Selection, System, Timing};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -16,17 +16,17 @@ const USER_WRAPPERS: [&str; 2] = ["gosu", "su-exec"];
 
 /// What a built-in system offers for containers.
 #[derive(Clone, Copy)]
-pub(crate) struct Recognizer {
+pub struct Recognizer {
     /// The name of the server's program.
-    pub(crate) program: &'static str,
+    pub program: &'static str,
     /// The usual images, without registry and tag. Their entry points start the server.
-    pub(crate) images: &'static [&'static str],
+    pub images: &'static [&'static str],
     /// Returns the adapter for these nodes, which it may reorder. The error says why its client cannot be used.
-    pub(crate) adapt: fn(&mut [ServiceConfig], &Selection) -> Result<Adapter, String>,
+    pub adapt: fn(&mut [ServiceConfig], &Selection) -> Result<Adapter, String>,
 }
 
 impl Recognizer {
-    pub(crate) fn knows(&self, service: &ServiceConfig) -> bool {
+    pub fn knows(&self, service: &ServiceConfig) -> bool {
         let (image, _) = service.image_parts();
         service.programs().contains(self.program)
             || self.images.contains(&image) && !service.has_own_program
@@ -34,24 +34,24 @@ impl Recognizer {
 }
 
 /// A built-in system that was set up for the containers of a compose file.
-pub(crate) struct Adapter {
+pub struct Adapter {
     /// Provides the client, the probe and the claims. It starts no node.
-    pub(crate) system: Box<dyn System + Send>,
-    pub(crate) port: u16,
+    pub system: Box<dyn System + Send>,
+    pub port: u16,
     /// Where each service keeps its data, if that is known.
-    pub(crate) data: BTreeMap<String, String>,
+    pub data: BTreeMap<String, String>,
     /// The timing that the file sets.
-    pub(crate) timing: Option<Timing>,
+    pub timing: Option<Timing>,
 }
 
 /// What the containers of a service run, from the file and the image together. It may hold passwords, so it is not
 /// `Debug`.
 #[derive(Clone)]
-pub(crate) struct ServiceConfig {
-    pub(crate) name: String,
-    pub(crate) service: Service,
+pub struct ServiceConfig {
+    pub name: String,
+    pub service: Service,
     /// The entry point and the command. Lines for a shell are split too, and `;` stands between their commands.
-    pub(crate) words: Vec<String>,
+    pub words: Vec<String>,
     environment: BTreeMap<String, String>,
     /// Whether the file replaces the image's program, and does not just give it options.
     has_own_program: bool,
@@ -61,6 +61,8 @@ pub(crate) struct ServiceConfig {
     pub(super) is_declared_server: bool,
     /// The same for all services that run the same image, also if each builds it under its own name.
     pub(super) origin: String,
+    /// The name of the built-in system that recognises the service as its server, and what that system offers.
+    pub(super) built_in: Option<(&'static str, Recognizer)>,
     /// The path on this machine of each secret and bind mount, by its path in the container.
     files: BTreeMap<PathBuf, PathBuf>,
 }
@@ -78,7 +80,13 @@ impl ServiceConfig {
     }
 
     /// Merges the keys of a service in the `resolved` file with the defaults of its `image`.
-    pub(super) fn new(name: &str, service: &Service, resolved: &Value, image: &Value) -> Self {
+    pub(super) fn new(
+        name: &str,
+        service: &Service,
+        resolved: &Value,
+        image: &Value,
+        catalog: Catalog,
+    ) -> Self {
         let keys = &resolved["services"][name];
         let defaults = &image["Config"];
         let mut ports: BTreeSet<u16> =
@@ -89,7 +97,7 @@ impl ServiceConfig {
             let exposed = entries(&defaults["ExposedPorts"]);
             ports.extend(exposed.filter_map(|(port, _)| tcp_port(&port.as_str().into())));
         }
-        Self {
+        let mut config = Self {
             name: name.to_owned(),
             service: service.clone(),
             words: command_line(keys, defaults),
@@ -98,8 +106,14 @@ impl ServiceConfig {
             ports,
             is_declared_server,
             origin: text(&keys["image"]).unwrap_or_else(|| keys["build"].to_string()),
+            built_in: None,
             files: files(service, keys, resolved),
-        }
+        };
+        let systems = catalog.systems.iter();
+        let mut offers =
+            systems.filter_map(|system| Some((system.name(), system.profile().recognizer?)));
+        config.built_in = offers.find(|(_, recognizer)| recognizer.knows(&config));
+        config
     }
 
     /// Returns the name of the image without its registry, and its tag.
@@ -154,7 +168,7 @@ impl ServiceConfig {
     }
 
     /// Returns a variable that is not empty. `NAME_FILE` may name a secret that holds it, as in many images.
-    pub(crate) fn variable(&self, name: &str) -> Option<String> {
+    pub fn variable(&self, name: &str) -> Option<String> {
         if let Some(value) = self.environment.get(name)
             && !value.is_empty()
         {
@@ -178,7 +192,7 @@ impl ServiceConfig {
 
     /// Returns the last value of an option, given as `OPTION=VALUE` or `OPTION VALUE`. An option without a value has
     /// an empty one.
-    pub(crate) fn option(&self, option: &str) -> Option<String> {
+    pub fn option(&self, option: &str) -> Option<String> {
         self.words.iter().enumerate().rev().find_map(|(at, word)| {
             match word.strip_prefix(option)? {
                 "" => {
@@ -191,7 +205,7 @@ impl ServiceConfig {
     }
 
     /// Returns the names and fixed addresses by which other containers reach this service.
-    pub(crate) fn hosts(&self) -> impl Iterator<Item = String> {
+    pub fn hosts(&self) -> impl Iterator<Item = String> {
         self.service.hosts(&self.name)
     }
 }
@@ -258,17 +272,19 @@ fn files(service: &Service, keys: &Value, resolved: &Value) -> BTreeMap<PathBuf,
     secrets.chain(binds).collect()
 }
 
-#[cfg(test)]
+#[cfg(any(test, feature = "samples"))]
 impl ServiceConfig {
     /// Returns the services in a YAML mapping, whose images all have this description.
-    pub(crate) fn parse_all(services: &str, image: &Value) -> Vec<Self> {
-        let resolved = super::resolved::parse(&format!("services: {services}")).unwrap();
+    pub fn parse_all(services: &str, image: &Value) -> Vec<Self> {
+        let resolved = super::resolved::parse(&format!("services: {services}")).expect("YAML");
         let mut project = super::Project::default();
-        super::resolved::read(&resolved, |_| true, &mut project).unwrap();
+        super::resolved::read(&resolved, |_| true, &mut project).expect("services");
         project
             .services
             .iter()
-            .map(|(name, service)| Self::new(name, service, &resolved, image))
+            .map(|(name, service)| {
+                Self::new(name, service, &resolved, image, crate::samples::NO_DRIVERS)
+            })
             .collect()
     }
 }

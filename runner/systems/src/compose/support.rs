@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn every_key_of_the_specification_is_in_one_row_here_and_in_the_manual() {
-        let specified = include_str!("../../../testdata/compose/service-keys.txt").lines().skip(1);
+        let specified = include_str!("../../testdata/service-keys.txt").lines().skip(1);
         let mut listed =
             Vec::from_iter(SERVICE_KEYS.iter().flat_map(|row| row.1.split_whitespace()));
         listed.sort_unstable();

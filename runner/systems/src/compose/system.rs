@@ -4,10 +4,10 @@ use super::data::{self, Storage};
 use super::files::{Inputs, absolute};
 use super::kinds::Kinds;
 use super::{Adapter, Container, Project, ServiceConfig, nodes};
-use crate::systems::described::{self, ClientKind, DescribedSystem};
-use crate::systems::{
-    ClientObservers, ClientProfile, ClientSettings, FaultProfile, Installation, NodeCommand,
-    NodeSpec, PROGRAMS, Probe, Profile, Selection, Setting, System,
+use crate::described::{self, ClientKind, DescribedSystem};
+use crate::{
+    Catalog, ClientObservers, ClientProfile, ClientSettings, FaultProfile, Installation,
+    NodeCommand, NodeSpec, PROGRAMS, Probe, Profile, Selection, Setting, System,
 };
 use faults::netns::NamespaceHandle;
 use faults::{Budget, Capability};
@@ -42,6 +42,7 @@ pub(super) fn create(
     mut project: Project,
     services: &[ServiceConfig],
     mut client: ClientKind,
+    catalog: Catalog,
     has_templates: &dyn Fn(&Project) -> bool,
 ) -> Result<Box<dyn System + Send>, Failure> {
     let client_key = inputs.keys.get("client");
@@ -82,8 +83,15 @@ pub(super) fn create(
 
     // The client of a built-in system is Rust code, so the keys need not name a program.
     let client = if adapter.is_some() { ClientKind::Rust } else { client };
-    let mut described =
-        describe_with_client(selection, &mut inputs, &project, &kinds, adapter.as_ref(), client)?;
+    let mut described = describe_with_client(
+        selection,
+        &mut inputs,
+        &project,
+        &kinds,
+        adapter.as_ref(),
+        client,
+        catalog,
+    )?;
     let profile = described.profile_mut();
     let has_only_own_workload = has_own_workload && inputs.keys.get("client").is_none();
     if has_only_own_workload || client == ClientKind::Unused {
@@ -122,6 +130,7 @@ fn describe_with_client(
     kinds: &Kinds,
     adapter: Option<&Adapter>,
     client: ClientKind,
+    catalog: Catalog,
 ) -> Result<DescribedSystem, Failure> {
     let port = adapter.map(|adapter| adapter.port).or_else(|| only_port(&kinds.main));
     // The user's programs know their ports themselves.
@@ -131,7 +140,9 @@ fn describe_with_client(
     // A description needs a port, so an unknown port gets a placeholder.
     let port = if is_port_unknown { Some(1) } else { port };
     let mut described = describe(inputs, project, port, client)?;
-    described.add_protocol(selection.isolation, client).map_err(|why| inputs.wrong(&why))?;
+    described
+        .add_protocol(selection.isolation, client, catalog)
+        .map_err(|why| inputs.wrong(&why))?;
     let profile = described.profile_mut();
     profile.nodes.is_port_unknown = is_port_unknown;
     if let Some(adapter) = adapter {
@@ -170,7 +181,7 @@ pub(super) fn adapt(
     selection: &Selection,
 ) -> Result<(&'static str, Adapter), Failure> {
     let names = Vec::from_iter(chosen.iter().map(|node| node.name.as_str())).join(", ");
-    let found = chosen.first().and_then(nodes::recognize);
+    let found = chosen.first().and_then(|node| node.built_in);
     let Some((name, recognizer)) =
         found.filter(|(_, recognizer)| chosen.iter().all(|node| recognizer.knows(node)))
     else {

@@ -21,27 +21,27 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-pub(crate) trait Socket: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
+pub trait Socket: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Socket for T {}
 
 /// An open connection. Writes must be flushed.
-pub(crate) type Stream = Box<dyn Socket>;
+pub type Stream = Box<dyn Socket>;
 
 /// How the connections of a protocol begin.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Preamble {
+pub struct Preamble {
     /// The name of the protocol in the handshake.
-    pub(crate) alpn: Option<&'static [u8]>,
+    pub alpn: Option<&'static [u8]>,
     /// A plain request that precedes the handshake. A server with TLS answers `S`, and one without `N`.
-    pub(crate) tls_request: Option<&'static [u8]>,
+    pub tls_request: Option<&'static [u8]>,
     /// A plain request without an effect, which only a server without TLS answers.
-    pub(crate) greeting: Option<&'static [u8]>,
+    pub greeting: Option<&'static [u8]>,
 }
 
 impl Preamble {
     /// The greeting is the preface of HTTP/2 with empty settings.
-    pub(crate) const GRPC: Self = Self {
+    pub const GRPC: Self = Self {
         alpn: Some(b"h2"),
         tls_request: None,
         greeting: Some(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0"),
@@ -53,7 +53,7 @@ impl Preamble {
 pub struct Connector {
     /// Returns the settings of the current run. Paths and addresses differ from run to run.
     pub(crate) tls: Option<Arc<dyn Fn() -> TlsSettings + Send + Sync>>,
-    pub(crate) preamble: Preamble,
+    pub preamble: Preamble,
 }
 
 impl std::fmt::Debug for Connector {
@@ -69,14 +69,14 @@ impl Connector {
     }
 
     /// Returns the host that requests to `address` name. A server may compare it with the name in the handshake.
-    pub(crate) fn host(&self, address: SocketAddr) -> String {
+    pub fn host(&self, address: SocketAddr) -> String {
         match self.tls.as_ref().and_then(|settings| settings().name) {
             Some(ServerName::DnsName(name)) => name.as_ref().to_owned(),
             _ => address.to_string(),
         }
     }
 
-    pub(crate) async fn connect(&self, address: SocketAddr) -> io::Result<Stream> {
+    pub async fn connect(&self, address: SocketAddr) -> io::Result<Stream> {
         let Some(settings) = &self.tls else { return Ok(Box::new(dial(address).await?)) };
         let settings = settings();
         let identity = settings.load_identity().map_err(|why| mistake(&why))?;

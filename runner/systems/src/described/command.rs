@@ -8,7 +8,7 @@
 
 use super::template::{self, Names, Piece, Scope};
 use super::values::{Values, variable_of};
-use crate::systems::NodeCommand;
+use crate::NodeCommand;
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -176,8 +176,8 @@ pub(super) fn check_word(word: &str, names: Names<'_>) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::values::tests::spec;
     use super::*;
+    use crate::samples::spec;
     use std::path::Path;
 
     const NAMES: Names<'_> = Names { scope: Scope::Node, variables: &[], kinds: &[] };

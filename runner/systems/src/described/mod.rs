@@ -14,7 +14,7 @@
 //! | `lifecycle` | how a node is configured, prepared, started and restarted, and how the cluster is set up |
 //! | `request` | the operations that a client is asked for, and their results |
 //! | `client` | a client that runs as a separate process |
-//! | `standard` | the built-in clients of standard protocols |
+//! | `protocol` | what the file tells the built-in client of a protocol |
 //! | `repeats` | the ids of requests, and when either kind of client sends a request again |
 //! | `ignoring` | adds the file's `api.ignore` to either kind of client |
 //! | `probe` | reads a node's role by running a command |
@@ -23,7 +23,7 @@
 //! namespaces are not available, nodes share a network if the file allows it. Each node then has
 //! its own address and the same ports.
 //!
-//! Not supported: seeded bugs. A system that needs them must be implemented in Rust, in a folder beside this one.
+//! Not supported: seeded bugs. A system that needs them must be implemented in Rust, in the crate `drivers`.
 
 mod certificates;
 mod client;
@@ -32,15 +32,17 @@ mod file;
 mod ignoring;
 mod lifecycle;
 mod probe;
-mod repeats;
-mod request;
-pub(super) mod standard;
-mod template;
+pub mod protocol;
+pub mod repeats;
+pub mod request;
+pub mod template;
 mod values;
 mod variant;
 
 pub use super::clients::ClientKind;
-pub(crate) use file::lifecycle::is_variable_name;
+pub use file::client::ClientKey;
+pub use file::lifecycle::is_variable_name;
+pub use file::workloads::{DEFAULT_WORKLOADS, missing_operation};
 pub(super) use file::{keys, parse};
 pub use lifecycle::{Lifecycle, NodeFile, RetriedCommand};
 pub use repeats::RepeatSchedule;
@@ -53,17 +55,17 @@ use super::{
     Isolation, NoProbe, NodeCommand, NodeProfile, NodeSpec, PROGRAMS, Probe, Profile, Recovery,
     Selection, Setting, Side, System,
 };
+use crate::Catalog;
 use client::ChildClient;
 use command::Command;
 use faults::Budget;
 use faults::netns::NamespaceHandle;
-use file::client::ClientKey;
 use file::{Description, Version};
 use ignoring::IgnoringClient;
 use probe::{Answers, CommandProbe};
+use protocol::{CreateProtocol, Protocol, ProtocolSettings};
 use records::values::exit::Failure;
 use records::values::secrets::excerpt;
-use standard::{Protocol, ProtocolSettings};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -91,9 +93,10 @@ pub fn is_file(name: &str) -> bool {
 ///
 /// # Errors
 /// The file cannot be read or is invalid, the selection sets an unknown variable, or `--bin` and `{bin}` are not used together.
-pub(super) fn create_for(
+pub fn create_for(
     selection: &Selection,
     client: ClientKind,
+    catalog: Catalog,
 ) -> Result<Box<dyn System + Send>, Failure> {
     let name = &selection.name;
     let mut description = read(name, client).map_err(|why| unusable(name, &why))?;
@@ -105,8 +108,10 @@ pub(super) fn create_for(
     let bin = selection.program.clone();
     let variant = Variant::parse(&words, bin, &description.lifecycle.variables)?;
     let mut system = DescribedSystem::new(name, description, variant, None);
-    system.add_protocol(selection.isolation, client).map_err(|why| unusable(name, &why))?;
-    system.add_raft().map_err(|why| unusable(name, &why))?;
+    system
+        .add_protocol(selection.isolation, client, catalog)
+        .map_err(|why| unusable(name, &why))?;
+    system.add_raft(catalog).map_err(|why| unusable(name, &why))?;
     check_bin(&system, selection)?;
     if let Some(class) = system.lifecycle.class_deleting_nothing() {
         let why =
@@ -161,6 +166,7 @@ pub(super) struct DescribedSystem {
     answers: Answers,
     /// The protocol that the key `client` names.
     protocol: Option<Box<dyn Protocol>>,
+    create_protocol: Option<CreateProtocol>,
 }
 
 impl DescribedSystem {
@@ -223,6 +229,7 @@ impl DescribedSystem {
             version: OnceLock::new(),
             answers: Answers::default(),
             protocol: None,
+            create_protocol: None,
         }
     }
 
@@ -231,17 +238,18 @@ impl DescribedSystem {
         &mut self,
         isolation: Option<Isolation>,
         client: ClientKind,
+        catalog: Catalog,
     ) -> Result<(), String> {
         let file = &self.description;
         let Some(table) = &file.protocol else { return Ok(()) };
-        let create = standard::find(table)?;
+        let create = protocol::find(table, catalog)?;
         let uses_client_of_file = client == ClientKind::Program;
         let mut settings = self.protocol_settings(table, isolation);
         settings.read_login(uses_client_of_file)?;
-        standard::secrets::find(&settings, self.lifecycle.typed_variables()).make_known();
+        protocol::secrets::find(&settings, self.lifecycle.typed_variables()).make_known();
         let protocol = create(&settings)?;
         if uses_client_of_file {
-            self.profile.clients = standard::clients(&*protocol, table, file)?;
+            self.profile.clients = protocol::clients(&*protocol, table, file)?;
         }
         let main = file.main();
         let nodes = &mut self.profile.nodes;
@@ -254,13 +262,14 @@ impl DescribedSystem {
             main_kind.has_probe = nodes.has_leaders;
         }
         self.protocol = Some(protocol);
+        self.create_protocol = Some(create);
         Ok(())
     }
 
     /// Finds the messages of Raft in the files that the key `raft` names.
-    fn add_raft(&mut self) -> Result<(), String> {
+    fn add_raft(&mut self, catalog: Catalog) -> Result<(), String> {
         if let Some(table) = &self.description.raft {
-            let layout = standard::http::raft_layout(&self.protocol_settings(table, None))?;
+            let layout = (catalog.raft_layout)(&self.protocol_settings(table, None))?;
             self.profile.faults.raft = Some(layout);
         }
         Ok(())
@@ -401,14 +410,13 @@ impl System for DescribedSystem {
         settings: &ClientSettings,
     ) -> Result<Box<dyn KvClient>, String> {
         let observers = &ClientObservers::discarding();
-        let Some(table) = &self.description.protocol else {
+        let (Some(table), Some(create)) = (&self.description.protocol, self.create_protocol) else {
             let values = self.lifecycle.client_values_in(shared);
             return Ok(self.program_client(host, &values, settings, observers));
         };
         // The clients of a protocol share what they learn, so this one gets a protocol of its own.
         let mut protocol_settings = self.protocol_settings(table, self.profile.clients.isolation);
         protocol_settings.read_login(/* is_needed */ true)?;
-        let create = standard::find(table)?;
         Ok(create(&protocol_settings)?.client(settings, observers))
     }
 
@@ -541,7 +549,7 @@ fn addressing(file: &Description) -> Addressing {
 }
 
 /// Returns `kv` if it is among the workloads, or else the first one.
-fn default_workload(workloads: &[&'static str]) -> &'static str {
+pub fn default_workload(workloads: &[&'static str]) -> &'static str {
     match workloads.first() {
         Some(&first) if !workloads.contains(&"kv") => first,
         _ => "kv",

@@ -94,7 +94,7 @@ impl Request for Invocation {
 }
 
 /// An operation of a model. Only the model knows which results fit, whatever the function is called.
-pub(super) struct ModelRequest<'a>(pub(super) &'a Invocation);
+pub struct ModelRequest<'a>(pub &'a Invocation);
 
 impl Request for ModelRequest<'_> {
     type Output = Value;

@@ -66,7 +66,7 @@ const ADDRESS_OF: &str = "address:";
 
 /// A part of a text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Piece<'a> {
+pub enum Piece<'a> {
     Text(&'a str),
     /// `{name}`.
     Name(&'a str),
@@ -77,7 +77,7 @@ pub(super) enum Piece<'a> {
 
 /// A text that is repeated for several nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct NodeList<'a> {
+pub struct NodeList<'a> {
     /// Whether the node that the command belongs to is left out.
     pub(super) is_of_peers: bool,
     /// The kind of the listed nodes. `None` means that of the own node, or else the main kind.
@@ -245,7 +245,7 @@ pub(super) fn line_with_unrepeated_text(text: &str) -> Option<usize> {
 }
 
 /// Splits a text into placeholders and what lies between them.
-pub(super) fn pieces(text: &str) -> Vec<Piece<'_>> {
+pub fn pieces(text: &str) -> Vec<Piece<'_>> {
     let mut pieces = Vec::new();
     let mut consumed = 0;
     for (brace, _) in text.match_indices('{') {

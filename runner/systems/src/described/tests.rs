@@ -29,24 +29,6 @@ fn a_file_is_read_however_an_editor_saved_it() {
 }
 
 #[test]
-fn a_file_is_read_once() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("my.toml");
-    let text = "name = \"one\"\nabout = \"a b\"\nstart = [\"sh\"]\nclient = [\"sh\"]\n\
-        ports = { peers = [1], client = 2 }\nversion = [\"echo\", \"v1\"]\n";
-    std::fs::write(&path, text).unwrap();
-    let selection = Selection::named(path.to_str().unwrap());
-    let first = super::super::select(&selection).unwrap();
-    assert_eq!(first.name(), "one");
-    assert_eq!(first.check_prerequisites().unwrap().version.as_deref(), Some("v1"));
-    let program = Selection { program: Some("x".into()), ..selection.clone() };
-    let refused = super::super::select(&program).err().unwrap();
-    assert!(refused.message.starts_with("`--bin`: what `"), "{refused}");
-    std::fs::write(&path, "nonsense").unwrap();
-    assert_eq!(super::super::select(&selection).unwrap().name(), "one");
-}
-
-#[test]
 fn what_is_missing_is_named_with_its_package() {
     let text = "name = \"one\"\nabout = \"a b\"\nclient = [\"sh\"]\nstart = [\"/absent/go\"]\n\
         ports = { peers = [1], client = 2 }\n";
@@ -93,7 +75,7 @@ fn a_stop_command_that_fails_or_is_cut_short_leaves_a_warning() {
         let file = parse(&text, Path::new("/"), ClientKind::Program).unwrap();
         let system = DescribedSystem::new("my.toml", file, Variant::default(), None);
         let address = SocketAddr::from(([127, 0, 0, 1], 2));
-        system.stop(&values::tests::spec(1), address, 1, Duration::from_secs(seconds));
+        system.stop(&crate::samples::spec(1), address, 1, Duration::from_secs(seconds));
         system.lifecycle.failed_stop.lock().take()
     };
     assert_eq!(warning("true", 30), None);

@@ -1,7 +1,7 @@
 //! The values of placeholders, and how they are filled into a text.
 
 use super::template::{self, NodeList, Piece};
-use crate::systems::NodeSpec;
+use crate::NodeSpec;
 use faults::netns;
 use history::NodeId;
 use records::{node_work_folder, shared_folder};
@@ -11,7 +11,7 @@ use std::path::Path;
 
 /// The values that replace the placeholders in a text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Values {
+pub struct Values {
     named: BTreeMap<String, String>,
     /// The words of `{args}`.
     args: Vec<String>,
@@ -129,7 +129,7 @@ impl Values {
     }
 
     /// Replaces all known placeholders in a text.
-    pub(super) fn fill(&self, text: &str) -> String {
+    pub fn fill(&self, text: &str) -> String {
         let mut filled = String::new();
         for piece in template::pieces(text) {
             let part = match piece {
@@ -187,25 +187,10 @@ pub(super) fn variable_of(name: &str) -> String {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use super::*;
-    use crate::systems::{FixedAddresses, NodeAddresses, NodeSettings};
-    use std::path::PathBuf;
-
-    /// Returns the spec of a node in a cluster of three.
-    pub(in super::super) fn spec(node: u16) -> NodeSpec {
-        let at = |node: u16| (NodeId(node), (netns::address(NodeId(node)), 7000).into());
-        NodeSpec {
-            host: None,
-            node: NodeId(node),
-            incarnation: 0,
-            addresses: None,
-            peers: (1..=3).filter(|peer| *peer != node).map(at).collect(),
-            data: PathBuf::from("/run/a {node}/data"),
-            bug_counters: PathBuf::new(),
-            settings: NodeSettings::default(),
-        }
-    }
+    use crate::samples::spec;
+    use crate::{FixedAddresses, NodeAddresses};
 
     fn values(spec: &NodeSpec) -> Values {
         Values::of_file(Path::new("/here"), None, &["-v".to_owned(), "a b".to_owned()])

@@ -2,7 +2,7 @@
 //!
 //! The commands of a system's file run under a subreaper instead (`commands`), because they may leave processes behind.
 
-pub(crate) use super::child::wait_or_kill;
+pub use super::child::wait_or_kill;
 
 use super::child::ChildProcess;
 use std::io::{self, Read, Write};
@@ -19,7 +19,7 @@ const OUTPUT_LIMIT_BYTES: u64 = 64 << 20;
 pub struct CallOutput {
     pub status: ExitStatus,
     pub stdout: String,
-    pub(crate) stderr: String,
+    pub stderr: String,
 }
 
 /// Runs a command without input, and collects its output. After `limit`, the error is [`io::ErrorKind::TimedOut`].
@@ -33,16 +33,12 @@ pub fn run(command: &mut Command, limit: Duration) -> io::Result<CallOutput> {
 }
 
 /// Like [`capture`], but the command reads `input`.
-pub(crate) fn feed(
-    command: &mut Command,
-    input: Vec<u8>,
-    limit: Duration,
-) -> io::Result<CallOutput> {
+pub fn feed(command: &mut Command, input: Vec<u8>, limit: Duration) -> io::Result<CallOutput> {
     run_with_input(command.stdout(Stdio::piped()).stderr(Stdio::piped()), Some(input), limit)
 }
 
 /// Like [`run`], but the command reads `input`.
-pub(crate) fn run_with_input(
+pub fn run_with_input(
     command: &mut Command,
     input: Option<Vec<u8>>,
     limit: Duration,

@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 const LONGEST_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A child process. Dropping it ends the process, without blocking.
-pub(in crate::systems) struct ChildProcess {
+pub struct ChildProcess {
     child: Child,
     /// Whether the child is a subreaper. It then exits with the status of its program, after all descendants have ended.
     is_subreaper: bool,
@@ -32,12 +32,12 @@ pub(in crate::systems) struct ChildProcess {
 
 impl ChildProcess {
     /// Starts a command with the streams that the caller has set. Its descendants may outlive it.
-    pub(in crate::systems) fn spawn(command: &mut Command) -> io::Result<Self> {
+    pub fn spawn(command: &mut Command) -> io::Result<Self> {
         Ok(Self { child: command.spawn()?, is_subreaper: false })
     }
 
     /// Starts a program with pipes as its outputs. `success` is as for [`Program::under_subreaper`].
-    pub(in crate::systems) fn spawn_under_subreaper(
+    pub(crate) fn spawn_under_subreaper(
         program: &Program,
         stdin: Stdio,
         success: Option<RawFd>,
@@ -55,21 +55,15 @@ impl ChildProcess {
         self.child.stderr.take()
     }
 
-    pub(in crate::systems) fn take_async_stdin(
-        &mut self,
-    ) -> io::Result<tokio::process::ChildStdin> {
+    pub fn take_async_stdin(&mut self) -> io::Result<tokio::process::ChildStdin> {
         tokio::process::ChildStdin::from_std(self.child.stdin.take().ok_or_else(no_pipe)?)
     }
 
-    pub(in crate::systems) fn take_async_stdout(
-        &mut self,
-    ) -> io::Result<tokio::process::ChildStdout> {
+    pub fn take_async_stdout(&mut self) -> io::Result<tokio::process::ChildStdout> {
         tokio::process::ChildStdout::from_std(self.take_stdout().ok_or_else(no_pipe)?)
     }
 
-    pub(in crate::systems) fn take_async_stderr(
-        &mut self,
-    ) -> io::Result<tokio::process::ChildStderr> {
+    pub(crate) fn take_async_stderr(&mut self) -> io::Result<tokio::process::ChildStderr> {
         tokio::process::ChildStderr::from_std(self.take_stderr().ok_or_else(no_pipe)?)
     }
 
@@ -89,7 +83,7 @@ impl ChildProcess {
     }
 
     /// Waits until the process exits. The wait may be cancelled, for example by a timeout.
-    pub(in crate::systems) async fn exited(&mut self) -> io::Result<ExitStatus> {
+    pub async fn exited(&mut self) -> io::Result<ExitStatus> {
         if self.is_running() {
             self.exit_watch().notified().await;
         }
@@ -105,7 +99,7 @@ impl ChildProcess {
     }
 
     /// Sends the signal that ends the process, and does not wait.
-    pub(in crate::systems) fn start_ending(&mut self) {
+    pub fn start_ending(&mut self) {
         if !self.is_running() {
             return;
         }
@@ -144,7 +138,7 @@ fn no_pipe() -> io::Error {
 }
 
 /// Like [`ChildProcess::wait_or_end`], for a child that the caller has started by itself.
-pub(crate) fn wait_or_kill(child: &mut Child, limit: Duration) -> io::Result<Option<ExitStatus>> {
+pub fn wait_or_kill(child: &mut Child, limit: Duration) -> io::Result<Option<ExitStatus>> {
     let status = wait_within(child, limit)?;
     if status.is_none() {
         // Errors are ignored, because the process may have ended by itself just now.

@@ -22,7 +22,7 @@ const CANCEL_INTERVAL: Duration = Duration::from_millis(25);
 /// # Errors
 /// The command cannot be started, takes longer than `limit`, prints too much, or fails. The message
 /// continues a sentence that starts with the command's name, and quotes the command's standard error.
-pub(in crate::systems) fn run(program: &Program, limit: Duration) -> Result<String, String> {
+pub fn run(program: &Program, limit: Duration) -> Result<String, String> {
     let deadline = Instant::now() + limit;
     let is_too_long = |output: &CommandOutput| output.stdout.dropped > 0;
     let output =
@@ -37,15 +37,12 @@ pub(in crate::systems) fn run(program: &Program, limit: Duration) -> Result<Stri
 }
 
 /// Runs a command until it ends or `is_over` returns true, and keeps the end of its output.
-pub(in crate::systems) fn run_until(
-    program: &Program,
-    is_over: &dyn Fn() -> bool,
-) -> CommandOutput {
+pub fn run_until(program: &Program, is_over: &dyn Fn() -> bool) -> CommandOutput {
     capture(program, None, &|_| is_over())
 }
 
 /// Like [`run_until`], and passes all output to `log` as it arrives: in whole lines, unless a line is very long.
-pub(in crate::systems) fn run_logged(
+pub fn run_logged(
     program: &Program,
     is_over: &dyn Fn() -> bool,
     log: &dyn Fn(&[u8]),
@@ -107,7 +104,7 @@ impl Drop for Background {
 
 /// Like [`run_until`], for a command that may leave processes behind if it succeeds. A thread of its own keeps the
 /// subreaper alive, and discards what they print. Returns `None` if the command was ended.
-pub(in crate::systems) fn run_lasting(
+pub fn run_lasting(
     program: Program,
     is_over: &dyn Fn() -> bool,
 ) -> std::io::Result<Option<(CommandOutput, Background)>> {
@@ -198,7 +195,7 @@ fn watch(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::systems::NodeCommand;
+    use crate::NodeCommand;
     use std::path::{Path, PathBuf};
     use std::process::Command;
 
@@ -303,11 +300,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("pid");
         let mut stand_in = Command::new(std::env::current_exe().unwrap())
-            .args([
-                "--exact",
-                "systems::process::commands::tests::stand_in_for_a_harness",
-                "--ignored",
-            ])
+            .args(["--exact", "process::commands::tests::stand_in_for_a_harness", "--ignored"])
             .env(STAND_IN, &file)
             .stdout(Stdio::null())
             .spawn()

@@ -19,10 +19,9 @@ mod output;
 mod program;
 mod subreaper;
 
-pub(super) use child::ChildProcess;
+pub use child::ChildProcess;
 pub use commands::Background;
-pub(super) use commands::{run, run_lasting, run_logged, run_until};
+pub use commands::{run, run_lasting, run_logged, run_until};
 pub use output::CommandOutput;
 pub(super) use output::Tail;
-pub(crate) use program::command_bound_to_thread;
-pub(super) use program::{Program, end_with_thread};
+pub use program::{Program, command_bound_to_thread, end_with_thread};

@@ -49,7 +49,7 @@ impl CommandOutput {
     }
 
     /// Returns the start of the last line of the standard output that is not empty, without control characters.
-    pub(crate) fn last_line(&self) -> String {
+    pub fn last_line(&self) -> String {
         let text = masked(&self.stdout.text());
         let line = text.lines().map(str::trim).rfind(|line| !line.is_empty()).unwrap_or_default();
         line.chars().map(|c| if c.is_control() { ' ' } else { c }).take(QUOTED_LENGTH).collect()
@@ -81,7 +81,7 @@ pub(super) enum Ending {
 
 /// The last bytes of a stream.
 #[derive(Clone, Debug)]
-pub(in crate::systems) struct Tail {
+pub(crate) struct Tail {
     bytes: Vec<u8>,
     limit_bytes: usize,
     /// How many earlier bytes were dropped.
@@ -89,18 +89,18 @@ pub(in crate::systems) struct Tail {
 }
 
 impl Tail {
-    pub(in crate::systems) fn new(limit_bytes: usize) -> Self {
+    pub(crate) fn new(limit_bytes: usize) -> Self {
         Self { bytes: Vec::new(), limit_bytes, dropped: 0 }
     }
 
-    pub(in crate::systems) fn push(&mut self, bytes: &[u8]) {
+    pub(crate) fn push(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
         let excess = self.bytes.len().saturating_sub(self.limit_bytes);
         self.bytes.drain(..excess);
         self.dropped += excess;
     }
 
-    pub(in crate::systems) fn bytes(&self) -> &[u8] {
+    pub(crate) fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 

@@ -4,7 +4,7 @@
 //! subreaper, which ends the program together with all its descendants, even those in other groups and sessions.
 
 use super::subreaper;
-use crate::systems::NodeCommand;
+use crate::NodeCommand;
 use faults::netns::NamespaceHandle;
 use nix::sys::signal::Signal;
 use std::os::fd::RawFd;
@@ -14,12 +14,12 @@ use std::process::Command;
 
 /// A command, and where it runs.
 #[derive(Clone, Debug)]
-pub(in crate::systems) struct Program {
-    pub(in crate::systems) command: NodeCommand,
+pub struct Program {
+    pub(crate) command: NodeCommand,
     /// The host of the test's network on which the command runs. `None` means this machine's network.
-    pub(in crate::systems) host: Option<NamespaceHandle>,
+    pub(crate) host: Option<NamespaceHandle>,
     /// The working directory. `None` means that of the harness.
-    pub(in crate::systems) folder: Option<PathBuf>,
+    pub(crate) folder: Option<PathBuf>,
 }
 
 impl From<NodeCommand> for Program {
@@ -56,14 +56,14 @@ impl Program {
 }
 
 /// Prepares a program without arguments. It ends with all its descendants when the thread that spawns it ends.
-pub(crate) fn command_bound_to_thread(program: PathBuf) -> Command {
+pub fn command_bound_to_thread(program: PathBuf) -> Command {
     let command = NodeCommand { program, args: Vec::new(), env: Vec::new() };
     Program::from(command).under_subreaper(None)
 }
 
 /// Lets the kernel kill a command when the thread that spawns it ends. The command stays in the caller's process group,
 /// and its descendants are not killed.
-pub(in crate::systems) fn end_with_thread(command: &mut Command) -> &mut Command {
+pub fn end_with_thread(command: &mut Command) -> &mut Command {
     let parent = nix::unistd::getpid();
     let prepare = move || {
         nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?;

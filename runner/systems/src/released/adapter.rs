@@ -1,11 +1,11 @@
-//! Converts between the released traits of a system and [`systems::System`], in both directions.
+//! Converts between the released traits of a system and [`crate::System`], in both directions.
 
 use super::{
     Addressing, Administrator, ClientFactory, ClientObservers, ClientSettings, Companion, Failure,
     FaultTolerance, Isolation, MarkCount, NodeAddresses, NodeCommand, NodeProgram, NodeSettings,
     NodeSpec, Probe, ProtocolMarks, SeededBug, System, Timing,
 };
-use crate::systems::{self, Installation, NodeProfile, Profile, Setting};
+use crate::{Installation, NodeProfile, Profile, Setting};
 use faults::disk::Promises;
 use faults::{Budget, Capability};
 use parking_lot::Mutex;
@@ -21,7 +21,7 @@ use workloads::{KvClient, Workload};
 struct Adapted(&'static dyn System, Profile);
 
 /// Wraps a system with the released traits. Its profile has only what a deployment reads.
-pub(in super::super) fn adapt(old: &'static dyn System) -> &'static dyn systems::System {
+pub fn adapt(old: &'static dyn System) -> &'static dyn crate::System {
     let mut profile = Profile::new(old.name(), old.about());
     profile.nodes = NodeProfile {
         addressing: old.wiring(),
@@ -39,12 +39,12 @@ pub(in super::super) fn adapt(old: &'static dyn System) -> &'static dyn systems:
     Box::leak(Box::new(Adapted(old, profile)))
 }
 
-impl systems::System for Adapted {
+impl crate::System for Adapted {
     fn profile(&self) -> &Profile {
         &self.1
     }
 
-    fn command(&self, spec: &systems::NodeSpec) -> NodeCommand {
+    fn command(&self, spec: &crate::NodeSpec) -> NodeCommand {
         self.0.command(&spec.into())
     }
 
@@ -52,7 +52,7 @@ impl systems::System for Adapted {
         self.0.client(settings, observers)
     }
 
-    fn probe(&self, spec: Option<&systems::NodeSpec>, address: SocketAddr) -> Box<dyn Probe> {
+    fn probe(&self, spec: Option<&crate::NodeSpec>, address: SocketAddr) -> Box<dyn Probe> {
         self.0.probe(spec.map(NodeSpec::from).as_ref(), address)
     }
 
@@ -60,7 +60,7 @@ impl systems::System for Adapted {
         self.0.ready(line)
     }
 
-    fn stop(&self, spec: &systems::NodeSpec, address: SocketAddr, pid: i32, limit: Duration) {
+    fn stop(&self, spec: &crate::NodeSpec, address: SocketAddr, pid: i32, limit: Duration) {
         self.0.stop(&spec.into(), address, pid, limit);
     }
 
@@ -70,7 +70,7 @@ impl systems::System for Adapted {
 }
 
 /// Returns a system with the released traits. The same system always gives the same value.
-pub(in super::super) fn released(new: &'static dyn systems::System) -> &'static dyn System {
+pub fn released(new: &'static dyn crate::System) -> &'static dyn System {
     static KNOWN: Mutex<Vec<&Current>> = Mutex::new(Vec::new());
     if let Some(Adapted(old, _)) = (new as &dyn Any).downcast_ref() {
         return *old;
@@ -87,21 +87,21 @@ pub(in super::super) fn released(new: &'static dyn systems::System) -> &'static 
 }
 
 /// A system that implements the current trait.
-struct Current(&'static dyn systems::System);
+struct Current(&'static dyn crate::System);
 
 /// The types that get the released traits: the built-in systems, and any system as [`Current`].
 pub trait AsSystem: Sync {
-    fn system(&self) -> &dyn systems::System;
+    fn system(&self) -> &dyn crate::System;
 }
 
 impl AsSystem for Current {
-    fn system(&self) -> &dyn systems::System {
+    fn system(&self) -> &dyn crate::System {
         self.0
     }
 }
 
-impl<T: systems::System> AsSystem for T {
-    fn system(&self) -> &dyn systems::System {
+impl<T: crate::System> AsSystem for T {
+    fn system(&self) -> &dyn crate::System {
         self
     }
 }
@@ -135,7 +135,7 @@ impl<T: AsSystem> System for T {
 }
 
 /// Returns the descriptions of the known bugs with stale reads and with leases.
-fn known_bugs(system: &dyn systems::System, version: &str) -> (Option<String>, Option<String>) {
+fn known_bugs(system: &dyn crate::System, version: &str) -> (Option<String>, Option<String>) {
     let mut found = (None, None);
     for bug in built_in::find(system.name())
         .into_iter()

@@ -1,32 +1,57 @@
 //! The released form of a system: four traits with a method for each property.
 
+#![allow(deprecated, reason = "released items name each other")]
+
 mod adapter;
 mod traits;
 
-#[cfg(feature = "reference")]
-pub use crate::systems::reference;
-pub use crate::systems::{
-    Addressing, Administrator, AdministratorView, BugCount as MarkCount, Change, ClientNotes,
-    ClientObservers, ClientSettings, Companion, Finding, FixedAddresses as Home,
-    INCARNATIONS as LIVES, Isolation, NoNotes, NodeAddresses, NodeCommand, NodeStatus, Probe,
-    ProtocolMarks, RaftState, ReplicaState, Role, Route, SeededBug, Selection, Timing,
-};
-pub(super) use adapter::{adapt, released};
-pub use records::Counters;
+pub use adapter::{adapt, released};
 pub use traits::{ClientFactory, FaultTolerance, NodeProgram, System};
 
-use crate::systems;
+use crate::{
+    Addressing, Administrator, BugCount as MarkCount, ClientObservers, ClientSettings, Companion,
+    FixedAddresses as Home, Isolation, NodeAddresses, NodeCommand, Probe, ProtocolMarks, SeededBug,
+    Timing,
+};
 use history::NodeId;
 use records::values::exit::Failure;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::LazyLock;
 use std::time::Duration;
+
+/// Declares a released struct whose fields all exist in its successor, and the conversions between the two. The fields
+/// after `new` are those that only the successor has, with their values.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! predecessor {
+    (
+        $(#[$attribute:meta])* $old:ident of $new:path {
+            $($field:ident: $type:ty,)*
+        } $(new { $($added:ident: $default:expr,)* })?
+    ) => {
+        $(#[$attribute])*
+        pub struct $old {
+            $(pub $field: $type,)*
+        }
+
+        impl From<$old> for $new {
+            fn from(old: $old) -> Self {
+                Self { $($field: old.$field,)* $($($added: $default,)*)? }
+            }
+        }
+
+        impl From<$new> for $old {
+            fn from(new: $new) -> Self {
+                Self { $($field: new.$field,)* }
+            }
+        }
+    };
+}
 
 predecessor! {
     #[derive(Clone, Debug, PartialEq, Eq)]
-    NodeSettings of systems::NodeSettings {
+    NodeSettings of crate::NodeSettings {
         heartbeat: Duration,
         election: Duration,
         segment_bytes: u64,
@@ -39,14 +64,14 @@ predecessor! {
         companion: Option<SocketAddr>,
         token: String,
     } new {
-        layers: systems::Layers::default(),
+        layers: crate::Layers::default(),
         variant: None,
     }
 }
 
 impl Default for NodeSettings {
     fn default() -> Self {
-        systems::NodeSettings::default().into()
+        crate::NodeSettings::default().into()
     }
 }
 
@@ -61,7 +86,7 @@ pub struct NodeSpec {
     pub settings: NodeSettings,
 }
 
-impl From<&NodeSpec> for systems::NodeSpec {
+impl From<&NodeSpec> for crate::NodeSpec {
     fn from(old: &NodeSpec) -> Self {
         let NodeSpec {
             node,
@@ -77,9 +102,9 @@ impl From<&NodeSpec> for systems::NodeSpec {
     }
 }
 
-impl From<&systems::NodeSpec> for NodeSpec {
-    fn from(new: &systems::NodeSpec) -> Self {
-        let systems::NodeSpec {
+impl From<&crate::NodeSpec> for NodeSpec {
+    fn from(new: &crate::NodeSpec) -> Self {
+        let crate::NodeSpec {
             node,
             incarnation: life,
             addresses: home,
@@ -91,53 +116,4 @@ impl From<&systems::NodeSpec> for NodeSpec {
         } = new.clone();
         Self { node, life, home, peers, data, marks, settings: settings.into() }
     }
-}
-
-#[must_use]
-pub fn all() -> &'static [&'static dyn System] {
-    static ALL: LazyLock<Vec<&dyn System>> =
-        LazyLock::new(|| systems::all().iter().copied().map(released).collect());
-    &ALL
-}
-
-pub fn select(selection: &Selection) -> Result<&'static dyn System, Failure> {
-    systems::select(selection).map(released)
-}
-
-/// Selects the built-in system `name` with the program and the arguments of `selection`.
-fn select_as(name: &str, selection: &Selection) -> Result<&'static dyn systems::System, Failure> {
-    systems::select(&Selection { name: name.to_owned(), isolation: None, ..selection.clone() })
-}
-
-pub mod etcd {
-    use super::{Failure, Selection};
-    pub use crate::systems::etcd::{Etcd, answer, api, client, probe};
-
-    pub static ON_PATH: Etcd = Etcd::new(None, Vec::new());
-
-    pub fn select(selection: &Selection) -> Result<&'static Etcd, Failure> {
-        if selection.program.is_none() && selection.arguments.is_empty() {
-            return Ok(&ON_PATH);
-        }
-        let system: &dyn std::any::Any = super::select_as("etcd", selection)?;
-        Ok(system.downcast_ref().expect("the system of this name is etcd"))
-    }
-}
-
-pub mod maelstrom {
-    pub use crate::systems::maelstrom::{Maelstrom, NAME, answer, bridge, client, probe};
-    pub use records::lost_output;
-
-    pub fn select(selection: &super::Selection) -> &'static dyn super::System {
-        super::released(super::select_as(NAME, selection).expect("every program is accepted"))
-    }
-}
-
-#[cfg(feature = "postgres")]
-pub mod postgres {
-    pub use crate::systems::postgres::node;
-}
-
-pub mod written {
-    pub use crate::systems::described::is_file;
 }

@@ -7,8 +7,8 @@
 //!
 //! An agent removes the copies that no run has used for a week, and the runs that a crash of this host has left.
 
-use crate::deployment::hosts::archive::Spool;
-use crate::deployment::hosts::protocol::Place;
+use crate::hosts::archive::Spool;
+use crate::hosts::protocol::Place;
 use faults::disk::Confined;
 use std::fs::{self, File};
 use std::io;

@@ -16,14 +16,13 @@ use super::connection::wall_time;
 use super::protocol::{
     self, FromAgent, HARNESS_SILENCE_LIMIT, MARK, Pipe, Refusal, Request, ToAgent,
 };
-use crate::deployment::launcher::LaunchError;
-use crate::recording::ring::machine_time;
-use crate::recording::stall::{StallMonitor, WaitMeter};
-use crate::systems::SharedSystem;
+use crate::launcher::LaunchError;
 use cache::Cache;
 use nodes::Nodes;
 use output::Outbox;
 use parking_lot::Mutex;
+use recording::ring::machine_time;
+use recording::stall::{StallMonitor, WaitMeter};
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
 use serde::Serialize;
@@ -37,6 +36,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use systems::described::ClientKind;
+use systems::{Selection, SharedSystem};
 
 /// The UDP ports of agents. Each takes the first free one.
 pub(super) const PORTS: RangeInclusive<u16> = 7700..=7799;
@@ -46,7 +47,11 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 type Reply = Result<Value, Refusal>;
 
+/// Creates the system that a selection names.
+pub type LoadSystem = fn(&Selection, ClientKind) -> Result<SharedSystem, Failure>;
+
 struct Agent {
+    load: LoadSystem,
     folder: RunFolder,
     cache: Cache,
     outbox: Arc<Outbox>,
@@ -63,14 +68,14 @@ struct Agent {
 ///
 /// # Errors
 /// The harness is gone while nodes may still run.
-pub fn execute(folder: &Path, has_ended: bool) -> Result<Exit, Failure> {
-    let done = if has_ended { cache::remove_run(folder) } else { serve(folder) };
+pub fn execute(folder: &Path, has_ended: bool, load: LoadSystem) -> Result<Exit, Failure> {
+    let done = if has_ended { cache::remove_run(folder) } else { serve(folder, load) };
     done.map(|()| Exit::Valid)
         .map_err(|error| Failure::environment(format!("the agent has ended: {error}")))
 }
 
 /// Starts the heartbeat and handles messages until the input ends. That is an error only while nodes may run.
-fn serve(folder: &Path) -> io::Result<()> {
+fn serve(folder: &Path, load: LoadSystem) -> io::Result<()> {
     let pipe = |end| Pipe { end, limit: HARNESS_SILENCE_LIMIT };
     let mut input = BufReader::new(pipe(io::stdin().as_fd().try_clone_to_owned()?));
     let mut output = pipe(io::stdout().as_fd().try_clone_to_owned()?);
@@ -84,6 +89,7 @@ fn serve(folder: &Path) -> io::Result<()> {
     let outbox = Arc::new(Outbox::new(output));
     start_heartbeat(Arc::clone(&outbox))?;
     let agent = Agent {
+        load,
         folder,
         cache,
         outbox,
@@ -155,7 +161,7 @@ impl Agent {
             Request::Has(name) => value(self.cache.has(&name)),
             Request::Store(name) => reply(self.cache.store(&name)),
             Request::Survey(copy) => {
-                let answer = match survey::survey(&copy, &self.cache) {
+                let answer = match survey::survey(&copy, &self.cache, self.load) {
                     Ok((system, facts)) => {
                         self.system.get_or_init(|| system);
                         Ok(facts)

@@ -2,20 +2,19 @@
 
 use super::output::{Outbox, Tails};
 use super::{Reply, launched, reply, value};
-use crate::deployment::assertions;
-use crate::deployment::hosts::archive;
-use crate::deployment::hosts::protocol::{
+use crate::assertions;
+use crate::hosts::archive;
+use crate::hosts::protocol::{
     self, Audited, FromAgent, NodeRequest, Orders, PortableSpec, Refusal,
 };
-use crate::deployment::launcher::{
+use crate::launcher::{
     FileKind, LaunchError, Launcher, LocalLauncher, NodeDisks, ProcessExit, assertion_file,
     create_machines,
 };
-use crate::deployment::supervisor::{Mounts, Supervisor};
-use crate::deployment::traffic::hosts::open_node_ports;
-use crate::deployment::traffic::{Forwarders, is_listening_in};
-use crate::deployment::{DeployError, NodePaths, NodeProcess};
-use crate::systems::{NodeSpec, System};
+use crate::supervisor::{Mounts, Supervisor};
+use crate::traffic::hosts::open_node_ports;
+use crate::traffic::{Forwarders, is_listening_in};
+use crate::{DeployError, NodePaths, NodeProcess};
 use faults::packets::PacketNetwork;
 use history::NodeId;
 use parking_lot::Mutex;
@@ -28,6 +27,7 @@ use std::net::UdpSocket;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::{NodeSpec, System};
 
 pub(super) struct Nodes {
     system: &'static dyn System,

@@ -1,11 +1,11 @@
 //! Sends messages to the harness, and the files of the nodes as they grow.
 
-use crate::deployment::assertions::{self, LibraryWatch, Tail};
-use crate::deployment::hosts::protocol::{self, CHUNK_BYTES, FromAgent, OutputFile, Pipe};
-use crate::recording::logs::FileWatch;
-use crate::recording::ring::machine_time;
+use crate::assertions::{self, LibraryWatch, Tail};
+use crate::hosts::protocol::{self, CHUNK_BYTES, FromAgent, OutputFile, Pipe};
 use history::NodeId;
 use parking_lot::Mutex;
+use recording::logs::FileWatch;
+use recording::ring::machine_time;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;

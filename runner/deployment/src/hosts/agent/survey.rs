@@ -1,12 +1,13 @@
 //! Reads the system on this host, and checks what the host has and allows.
 
+use super::LoadSystem;
 use super::cache::Cache;
-use crate::deployment::hosts::protocol::{HostFacts, SystemCopy};
-use crate::systems::described::ClientKind;
-use crate::systems::{Installation, Selection, SharedSystem, Side};
+use crate::hosts::protocol::{HostFacts, SystemCopy};
 use faults::Fault;
 use records::values::exit::Failure;
 use std::time::Duration;
+use systems::described::ClientKind;
+use systems::{Installation, Selection, SharedSystem, Side};
 
 /// Returns the system and the facts of this host.
 ///
@@ -15,8 +16,9 @@ use std::time::Duration;
 pub(super) fn survey(
     copy: &SystemCopy,
     cache: &Cache,
+    load: LoadSystem,
 ) -> Result<(SharedSystem, HostFacts), Failure> {
-    let mut system = SharedSystem::load(
+    let mut system = load(
         &Selection {
             name: cache.path(&copy.system).display().to_string(),
             program: copy.program.as_ref().map(|program| cache.path(program)),
@@ -30,7 +32,7 @@ pub(super) fn survey(
     {
         system = SharedSystem::Static(scaling.sharded);
     }
-    let Installation { version, warning } = system.check_side(Side::Nodes)?;
+    let Installation { version, warning, .. } = system.check_side(Side::Nodes)?;
     faults::packets::probe().map_err(|error| {
         Failure::usage(format!("nodes need network namespaces, but {}", error.reason()))
             .hint("log in as root, or allow user namespaces there (user.max_user_namespaces, kernel.apparmor_restrict_unprivileged_userns)")

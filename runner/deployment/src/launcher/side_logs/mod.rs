@@ -9,7 +9,7 @@ mod tests;
 
 pub(super) use search::FileSearch;
 
-use crate::deployment::logs::{self, is_panic, plain};
+use crate::logs::{self, is_panic, plain};
 use history::NodeId;
 use parking_lot::Mutex;
 use records::fatal_error::{is_abort, uncaught};

@@ -7,7 +7,6 @@
 //! simulated disk does not count them as open.
 
 use super::{NodeLog, Offsets};
-use crate::systems::OWN_PROGRAM;
 use records::logs::sanitizer_log_path;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Metadata};
@@ -16,6 +15,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
+use systems::OWN_PROGRAM;
 
 /// The most files, and the most folders, that are held for one node.
 const HELD_LIMIT: usize = 32;

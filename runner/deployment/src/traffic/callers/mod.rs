@@ -22,7 +22,7 @@
 
 mod sock_diag;
 
-use crate::deployment::audit::snapshot;
+use crate::audit::snapshot;
 use faults::BoxFuture;
 use faults::proxy::{AcceptedConnection, AddressBlock, Callers};
 use history::NodeId;
@@ -47,7 +47,7 @@ const MAX_PENDING: usize = 4096;
 const MAX_TIMES: usize = 65_536;
 
 /// Returns the running nodes, each with the ID of its process group leader.
-pub(in crate::deployment) type Running = Box<dyn Fn() -> BTreeMap<NodeId, i32> + Send>;
+pub(crate) type Running = Box<dyn Fn() -> BTreeMap<NodeId, i32> + Send>;
 
 /// Finds the nodes that open connections. See the [module](self).
 pub(super) struct CallerFinder {

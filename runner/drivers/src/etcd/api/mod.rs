@@ -18,14 +18,14 @@ pub use lease::*;
 pub(super) use login::Login;
 pub use watch::*;
 
-use crate::recording::exchanges;
-use crate::systems::Connector;
 use prost::Message;
+use recording::exchanges;
 use std::fmt::Debug;
 use std::marker::PhantomData;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::Connector;
 use tokio::sync::mpsc;
 use tonic::client::Grpc;
 use tonic::codec::{DecodeBuf, Decoder, EncodeBuf, Encoder};

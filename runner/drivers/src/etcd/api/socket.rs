@@ -4,13 +4,13 @@
 //! and the body separately. etcd's server sends a ping to estimate the bandwidth, whenever its last one has been
 //! answered. So headers wait for their body here, and that ping is answered late. Other pings are answered at once.
 
-use crate::systems::connector::{Connector, Stream};
 use hyper_util::rt::TokioIo;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
+use systems::connector::{Connector, Stream};
 use tokio::io::{AsyncWrite, Join, ReadHalf, WriteHalf};
 use tokio::time::Instant;
 use tonic::codegen::http::Uri;

@@ -27,9 +27,9 @@ use super::api::{
     self, Compare, DeleteRangeRequest, Login, PutRequest, RangeRequest, RequestOp, Stub,
 };
 use super::probe::{Hosts, Members};
-use crate::recording::recorder::RevisionLog;
-use crate::systems::{ClientSettings, Connector, Route, ballast};
+use crate::ballast;
 use history::NodeId;
+use recording::recorder::RevisionLog;
 use records::Revision;
 use serde_json::Value;
 use spellings::Spelling;
@@ -37,6 +37,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::{ClientSettings, Connector, Route};
 use tokio::time::{Instant, sleep_until, timeout};
 use tonic::transport::Channel;
 use workloads::api::{OFFER, READ, REQUEST};

@@ -9,7 +9,7 @@ use super::super::api::{
 };
 use super::messages::{Entries, Grant, Lease, LeaseQuery, Put, Txn, TxnOperation};
 use super::{AttemptResult, SeenRevision};
-use crate::systems::offer::{Pool, Row, request, requests};
+use crate::offer::{Pool, Row, request, requests};
 use prost::Message;
 use serde_json::{Value, json};
 use tonic::Status;

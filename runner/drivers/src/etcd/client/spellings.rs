@@ -1,4 +1,4 @@
-//! Other [spellings](crate::systems::spelling) of reads, writes, deletes and compare-and-sets.
+//! Other [spellings](crate::spelling) of reads, writes, deletes and compare-and-sets.
 //!
 //! An operation becomes the only step of a transaction. It may name its key as a range, and ask for the previous value.
 
@@ -8,9 +8,9 @@ use super::super::api::{
     TxnResponse, noted,
 };
 use super::{swap, text};
-use crate::recording::exchanges;
-use crate::systems::spelling;
+use crate::spelling;
 use prost::Message;
+use recording::exchanges;
 use tonic::codegen::http::uri::PathAndQuery;
 use workloads::KvOperation;
 

@@ -5,9 +5,9 @@ use super::super::api::{
     TxnResponse,
 };
 use super::*;
-use crate::recording::recorder::Recorder;
 use history::Header as HistoryHeader;
 use parking_lot::Mutex;
+use recording::recorder::Recorder;
 use records::RevisionHeader;
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -197,7 +197,7 @@ struct Members3 {
 
 /// Starts three members that share a script, and creates the settings for a client.
 fn members(route: Route, leader: u64, lines: &[Line]) -> Members3 {
-    crate::systems::step_paused_time();
+    crate::step_paused_time();
     let script =
         Arc::new(Mutex::new(Script { lines: lines.to_vec().into(), leader, ..Script::default() }));
     let mut addresses = BTreeMap::new();

@@ -13,8 +13,7 @@
 //! tell a bridge that was killed from one that saw no error. The final marker is followed by the
 //! totals ([`OutputTotals`]), which are unknown if the bridge was killed.
 
-use crate::systems::ProtocolMarks;
-use crate::systems::maelstrom::line::LIMIT_BYTES;
+use crate::maelstrom::line::LIMIT_BYTES;
 use parking_lot::Mutex;
 use records::lost_output::OutputTotals;
 use records::values::secrets::masked;
@@ -22,6 +21,7 @@ use std::fmt;
 use std::io::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use systems::ProtocolMarks;
 
 /// Returns the markers in the logs of a run with this token.
 pub(in super::super) fn marks(token: &str) -> ProtocolMarks {

@@ -5,7 +5,7 @@
 //! because they affect the verdict. A message is forwarded as the node wrote it; at most, a missing
 //! `id` is inserted.
 
-use crate::systems::maelstrom::service;
+use crate::maelstrom::service;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;

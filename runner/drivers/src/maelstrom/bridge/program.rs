@@ -5,13 +5,13 @@
 //! nothing has to read it. Its standard output is read continuously.
 
 use super::router::Router;
-use crate::systems::maelstrom::line::LineSplitter;
-use crate::systems::process::{ChildProcess, end_with_thread};
+use crate::maelstrom::line::LineSplitter;
 use records::values::exit::Failure;
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
+use systems::process::{ChildProcess, end_with_thread};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::process::{ChildStdin, ChildStdout};
 use tokio::time::timeout;

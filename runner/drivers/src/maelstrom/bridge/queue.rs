@@ -7,9 +7,9 @@
 //! speed even if a receiver is slow.
 
 use super::log::Log;
-use crate::recording::ring::{self, MessageId, Step};
-use crate::systems::maelstrom::line::LIMIT_BYTES;
+use crate::maelstrom::line::LIMIT_BYTES;
 use parking_lot::Mutex;
+use recording::ring::{self, MessageId, Step};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::sync::Notify;

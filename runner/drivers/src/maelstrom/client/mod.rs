@@ -8,12 +8,12 @@
 use super::answer::{self, CONNECTION, NOT_EXPRESSIBLE, PROTOCOL, TIMEOUT, UNREACHED};
 use super::connection::Connection;
 use super::requests::{self, RequestFormat, WITH_TOPOLOGY};
-use crate::systems::{ClientSettings, Route};
 use history::NodeId;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
+use systems::{ClientSettings, Route};
 use tokio::time::{Instant, timeout_at};
 use workloads::{BoxFuture, ClientError, Invocation, KvAnswer, KvClient, KvOperation};
 

@@ -5,13 +5,13 @@
 //! host and its connections end with the run.
 
 use super::Services;
-use crate::systems::Companion;
-use crate::systems::maelstrom::line::{Line, LineSplitter};
+use crate::maelstrom::line::{Line, LineSplitter};
 use parking_lot::Mutex;
 use std::io;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::Companion;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};

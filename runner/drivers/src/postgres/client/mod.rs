@@ -15,11 +15,12 @@
 use super::connection::{Connection, Login, SqlError, within};
 use super::objects;
 use super::statements::{Transaction, store_ballast};
-use crate::systems::{ClientSettings, Isolation, Role, Route, ballast, spelling};
+use crate::{ballast, spelling};
 use history::NodeId;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use systems::{ClientSettings, Isolation, Role, Route};
 use tokio::time::Instant;
 use workloads::{
     BoxFuture, CONFLICT, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation, api,

@@ -2,10 +2,10 @@
 //!
 //! This is minimal failover without fencing: a partitioned primary accepts writes until it sees its successor.
 
-use crate::systems::{NodeStatus, Role};
 use history::NodeId;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use systems::{NodeStatus, Role};
 
 /// A change of a node's role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -62,7 +62,7 @@ impl Kv for ScriptedNode {
 
 /// Starts a node with a script, and creates a client that is pinned to it.
 fn client(script: &[Outcome]) -> (ReferenceClient, ScriptedNode) {
-    crate::systems::step_paused_time();
+    crate::step_paused_time();
     let node = ScriptedNode(Arc::new(Mutex::new(script.to_vec().into())));
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();

@@ -1,9 +1,8 @@
 //! The calls that list the shards of a node and start a handover, for runs and for `harness client shards`.
 
-use crate::systems::reference::administrator::encode_id;
-use crate::systems::reference::channel;
-use crate::systems::reference::probe::node_id;
-use crate::systems::{HandoverError, HandoverRequest, NodeShards, ShardReader};
+use crate::reference::administrator::encode_id;
+use crate::reference::channel;
+use crate::reference::probe::node_id;
 use cluster::proto::shards_client::ShardsClient;
 use cluster::proto::{
     ErrorCode, HandoverResponse, ListShardsRequest, MoveRequest, Reason, SplitRequest,
@@ -13,6 +12,7 @@ use faults::{Shard, ShardMap};
 use records::shards::ReplicaReport;
 use std::net::SocketAddr;
 use std::time::Duration;
+use systems::{HandoverError, HandoverRequest, NodeShards, ShardReader};
 use tokio::time::timeout;
 use tonic::Code;
 use tonic::transport::Channel;
@@ -30,7 +30,7 @@ pub async fn list(
 }
 
 /// Like [`list`], over an existing connection.
-pub(in crate::systems::reference) async fn list_over(
+pub(in crate::reference) async fn list_over(
     channel: Channel,
     digests: bool,
     limit: Duration,

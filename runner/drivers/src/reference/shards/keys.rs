@@ -15,7 +15,7 @@ fn spread(key: &mut Bytes) {
 
 /// Adds the prefixes to the keys of a request. A range, which must be that of a prefix, becomes a wider one; see
 /// [`gather`]. Operations that no workload sends to shards stay as they are.
-pub(in crate::systems::reference) fn spread_request(request: &mut Operation) {
+pub(in crate::reference) fn spread_request(request: &mut Operation) {
     match request {
         Operation::Read(proto::Read { key, .. })
         | Operation::Write(proto::Write { key, .. })
@@ -47,7 +47,7 @@ pub(in crate::systems::reference) fn spread_request(request: &mut Operation) {
 }
 
 /// Turns the answer to a widened range into the entries that start with `prefix`, in the order of their own keys.
-pub(in crate::systems::reference) fn gather(result: &mut proto::RangeResult, prefix: &str) {
+pub(in crate::reference) fn gather(result: &mut proto::RangeResult, prefix: &str) {
     for entry in &mut result.entries {
         entry.key = entry.key.slice(PREFIX_BYTES.min(entry.key.len())..);
     }

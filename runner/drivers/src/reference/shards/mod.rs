@@ -7,15 +7,15 @@ pub(super) mod keys;
 
 use super::Reference;
 use super::client::ReferenceClient;
-use crate::systems::{
-    ClientObservers, ClientSettings, NodeCommand, NodeSpec, Probe, Profile, ShardCalls, System,
-    Timing,
-};
 use cluster::bug::LayerBug;
 use faults::Budget;
 use std::net::SocketAddr;
 use std::sync::LazyLock;
 use std::time::Duration;
+use systems::{
+    ClientObservers, ClientSettings, NodeCommand, NodeSpec, Probe, Profile, ShardCalls, System,
+    Timing,
+};
 use workloads::KvClient;
 
 /// The upper limit of `--shards`. It leaves room for splits among the 676 prefixes of [`keys`].

@@ -1,16 +1,16 @@
 //! What the answer to an operation means. An answer that the file does not list leaves the outcome unknown.
 
-use super::super::super::file::client::ClientKey;
 use super::super::routing::{Reply, client_limit, unknown};
 use super::condition::{self, Condition, is_within};
 use super::error_fields::{self, ErrorField};
 use super::response::Answer;
 use super::rules::{CREATING, Meaning, Purpose, Rule, check_outcomes, parse_rules};
-use crate::recording::exchanges;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use prost_reflect::MessageDescriptor;
+use recording::exchanges;
 use serde_json::Value;
 use std::sync::atomic::Ordering;
+use systems::described::ClientKey;
 use workloads::ClientError;
 
 /// The keys of an operation that describe its answers.

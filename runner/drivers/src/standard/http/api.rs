@@ -1,7 +1,5 @@
 //! The table `client.api`: for each kind of object, the requests of the workload `api` and the reads of its state.
 
-use super::super::super::file::client::ClientKey;
-use super::super::ProtocolSettings;
 use super::super::routing::{Call, Reply, client_limit, unknown};
 use super::answer::AnswerRules;
 use super::condition;
@@ -10,14 +8,16 @@ use super::grpc::Protos;
 use super::request::{self, RequestTemplate};
 use super::response::{Answer, TOO_LONG};
 use super::rules::Purpose;
-use crate::systems::connector::Connector;
-use crate::systems::described::repeats::{CLIENT, NUMBER};
-use crate::systems::{ClientNotes, ClientObservers};
 use history::value_text;
 use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
+use systems::connector::Connector;
+use systems::described::ClientKey;
+use systems::described::protocol::ProtocolSettings;
+use systems::described::repeats::{CLIENT, NUMBER};
+use systems::{ClientNotes, ClientObservers};
 use workloads::{ClientError, WRONG_ANSWER, api};
 
 /// The keys of a request and of a read, beside those that say what is sent.

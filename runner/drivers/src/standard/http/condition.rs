@@ -2,12 +2,12 @@
 //!
 //! For gRPC, the parsers get the `message` that the method returns, and check all pointers and values against it.
 
-use super::super::super::file::client::ClientKey;
 use super::grpc::fields::Target;
 use super::response::{Answer, GRPC_STATUSES};
 use hyper::header::HeaderName;
 use prost_reflect::MessageDescriptor;
 use serde_json::{Value, json};
+use systems::described::ClientKey;
 
 const KEYS: &[&str] = &["status", "contains", "at", "equals", "equals_at", "has", "lacks"];
 /// The key of a `redirect` that says where the answer names the leader.

@@ -3,16 +3,16 @@
 use super::super::routing::ANSWER_LIMIT_BYTES;
 use super::grpc;
 use super::response::{Answer, TOO_LONG};
-use crate::recording::exchanges;
-use crate::systems::connector::{Connector, Preamble};
 use bytes::Bytes;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::client::conn::http1;
 use hyper::header::{HOST, HeaderName};
 use hyper::{HeaderMap, Method, Request};
 use hyper_util::rt::TokioIo;
+use recording::exchanges;
 use std::future::poll_fn;
 use std::net::SocketAddr;
+use systems::connector::{Connector, Preamble};
 use tokio::task::AbortHandle;
 
 /// A connection to a server. Dropping it closes the socket.

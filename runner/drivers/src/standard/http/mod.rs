@@ -19,16 +19,10 @@ mod response;
 mod rules;
 mod versions;
 
-pub(in crate::systems) use grpc::raft_layout;
+pub(crate) use grpc::raft_layout;
 
-use super::super::file::client::ClientKey;
-use super::super::file::workloads::{DEFAULT_WORKLOADS, missing_operation};
-use super::super::repeats::{NUMBER, RequestId};
 use super::open_writes::OpenWrites;
 use super::routing::{CLIENT_ID, Call, Reply, RoutingClient, Transport, client_limit};
-use super::{HostNames, Protocol, ProtocolSettings};
-use crate::systems::connector::{Connector, Preamble};
-use crate::systems::{ClientObservers, ClientProfile, ClientSettings, NoProbe, Probe};
 use answer::AnswerRules;
 use api::Api;
 use connection::Connection;
@@ -43,6 +37,12 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::connector::{Connector, Preamble};
+use systems::described::ClientKey;
+use systems::described::protocol::{HostNames, Protocol, ProtocolSettings};
+use systems::described::repeats::{NUMBER, RequestId};
+use systems::described::{DEFAULT_WORKLOADS, missing_operation};
+use systems::{ClientObservers, ClientProfile, ClientSettings, NoProbe, Probe};
 use versions::{Version, Versions};
 use workloads::{ClientError, ExternalModel, KvClient};
 
@@ -55,16 +55,12 @@ const KV_OPERATIONS: [&str; 4] = ["read", "write", "cas", "delete"];
 const CLOSE_DELAY: Duration = Duration::from_millis(20);
 
 /// Sets up `protocol = "http"`.
-pub(in crate::systems) fn create(
-    settings: &ProtocolSettings<'_>,
-) -> Result<Box<dyn Protocol>, String> {
+pub(crate) fn create(settings: &ProtocolSettings<'_>) -> Result<Box<dyn Protocol>, String> {
     create_with(settings, None)
 }
 
 /// Sets up `protocol = "grpc"`.
-pub(in crate::systems) fn create_grpc(
-    settings: &ProtocolSettings<'_>,
-) -> Result<Box<dyn Protocol>, String> {
+pub(crate) fn create_grpc(settings: &ProtocolSettings<'_>) -> Result<Box<dyn Protocol>, String> {
     let protos = Protos::compile(settings)?;
     settings.lifecycle.proto_files.lock().clone_from(&protos.files);
     create_with(settings, Some(&protos))
@@ -195,7 +191,7 @@ impl Protocol for Http {
         }
         ClientProfile {
             workloads: self.workloads.clone(),
-            default_workload: super::super::default_workload(&self.workloads),
+            default_workload: systems::described::default_workload(&self.workloads),
             operations: Some(operations),
             described: Some(described),
             connector: Some(self.operations.connector.clone()),

@@ -1,18 +1,18 @@
 //! The table `client.probe`: a request that asks a node for its role.
 
-use super::super::super::file::client::ClientKey;
-use super::super::ProtocolSettings;
 use super::condition::{self, Condition};
 use super::connection::Connection;
 use super::grpc::Protos;
 use super::request::{self, RequestTemplate};
 use super::response::Answer;
-use crate::systems::connector::Connector;
-use crate::systems::described::repeats::RequestId;
-use crate::systems::{NodeStatus, Probe, Role};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::connector::Connector;
+use systems::described::ClientKey;
+use systems::described::protocol::ProtocolSettings;
+use systems::described::repeats::RequestId;
+use systems::{NodeStatus, Probe, Role};
 use workloads::BoxFuture;
 
 const KEYS: &[&str] = &["leader", "candidate", "term"];

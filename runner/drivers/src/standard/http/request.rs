@@ -1,9 +1,5 @@
 //! The request of an operation: texts with placeholders, each escaped for the place where it stands.
 
-use super::super::super::file::client::ClientKey;
-use super::super::super::repeats::{CLIENT, DENSE_NUMBER, NUMBER};
-use super::super::super::template::{self, Piece};
-use super::super::ProtocolSettings;
 use super::super::routing::Call;
 use super::grpc::{EncodedCall, Protos, fields};
 use super::versions::{self, Version};
@@ -20,6 +16,10 @@ use prost_reflect::{MessageDescriptor, MethodDescriptor};
 use serde_json::Value;
 use std::collections::HashMap;
 use std::time::Duration;
+use systems::described::ClientKey;
+use systems::described::protocol::ProtocolSettings;
+use systems::described::repeats::{CLIENT, DENSE_NUMBER, NUMBER};
+use systems::described::template::{self, Piece};
 use workloads::ExternalModel;
 
 /// The keys that give a body, each with its escaping and its content type.

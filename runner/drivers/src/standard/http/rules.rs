@@ -1,11 +1,11 @@
 //! The entries of a file that give answers a meaning, and which of the general ones hold for a request.
 
-use super::super::super::file::client::ClientKey;
 use super::super::routing::CLIENT_ID;
 use super::condition::{self, Condition, HINT_KEY};
 use super::response::Answer;
 use prost_reflect::MessageDescriptor;
 use std::sync::atomic::{AtomicBool, Ordering};
+use systems::described::ClientKey;
 
 /// The keys of the table `client` that describe the answers to all operations.
 const GENERAL_KEYS: [&str; 6] = ["redirect", "refused", "missing", "mismatch", "rejected", "ok"];

@@ -6,7 +6,6 @@
 //! A refused write is a `mismatch` only if the read found another value, and otherwise a
 //! `conflict`. A version may have several parts.
 
-use super::super::super::file::client::ClientKey;
 use super::super::results;
 use super::super::routing::{Call, Reply};
 use super::condition;
@@ -16,6 +15,7 @@ use parking_lot::Mutex;
 use prost_reflect::MessageDescriptor;
 use serde_json::{Map, Value};
 use std::collections::VecDeque;
+use systems::described::ClientKey;
 use workloads::ClientError;
 
 /// The key of a `cas` that says where the answer to a read has the version.

@@ -14,11 +14,7 @@ mod state;
 mod wire;
 
 use super::routing::{Call, Reply, RoutingClient, Transport, not_understood, unknown};
-use super::{HostNames, Protocol, ProtocolSettings};
-use crate::systems::connector::{Connector, Preamble};
-use crate::systems::{
-    ClientObservers, ClientProfile, ClientSettings, NodeStatus, Probe, SetUpError, spelling,
-};
+use crate::spelling;
 use history::NodeId;
 use parking_lot::Mutex;
 use redis_protocol::resp2::types::OwnedFrame as Frame;
@@ -29,6 +25,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::connector::{Connector, Preamble};
+use systems::described::protocol::{HostNames, Protocol, ProtocolSettings};
+use systems::{ClientObservers, ClientProfile, ClientSettings, NodeStatus, Probe, SetUpError};
 use tokio::time::timeout;
 use wire::{Command, Connection, command, error_of, value_of};
 use workloads::{BoxFuture, ClientError, KvClient, api};
@@ -57,9 +56,7 @@ const PREAMBLE: Preamble =
     Preamble { alpn: None, tls_request: None, greeting: Some(b"*1\r\n$4\r\nPING\r\n") };
 
 /// Sets up `protocol = "redis"`.
-pub(in crate::systems) fn create(
-    settings: &ProtocolSettings<'_>,
-) -> Result<Box<dyn Protocol>, String> {
+pub(crate) fn create(settings: &ProtocolSettings<'_>) -> Result<Box<dyn Protocol>, String> {
     settings.table.allow(&["protocol", "user", "password", "database", "wait", "tls"])?;
     let login = [&settings.user, &settings.password].map(Option::as_deref);
     let auth = match login {

@@ -4,8 +4,8 @@
 //! master unless it answered its last write with `READONLY`.
 
 use super::wire::{Command, command};
-use crate::systems::{NodeStatus, Role};
 use redis_protocol::resp2::types::{OwnedFrame as Frame, Resp2Frame};
+use systems::{NodeStatus, Role};
 
 /// Positions in the answer to `ROLE`: `[role, offset, replicas]` from a master, and `[role, host, port, link, offset]`
 /// from a replica.

@@ -1,9 +1,9 @@
-//! Other [spellings](crate::systems::spelling) of the usual commands. Each has an answer of the same form.
+//! Other [spellings](crate::spelling) of the usual commands. Each has an answer of the same form.
 //!
 //! Many servers speak only a part of the protocol, so a spelling is sent only if the server lists its command.
 
 use super::wire::{Command, Connection, command, items, value_of};
-use crate::systems::spelling;
+use crate::spelling;
 
 /// The commands that the spellings use.
 const NAMES: [&str; 8] =

@@ -1,14 +1,14 @@
 //! Sends commands and reads answers in RESP2.
 
 use super::super::routing::{ANSWER_LIMIT_BYTES, TOO_LONG};
-use crate::recording::exchanges;
-use crate::systems::connector::{Connector, Stream};
+use recording::exchanges;
 use redis_protocol::resp2::types::{OwnedFrame as Frame, Resp2Frame};
 use redis_protocol::resp2::{decode::decode, encode::encode};
 use serde_json::{Map, Value};
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::task::{Context, Waker};
+use systems::connector::{Connector, Stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// The decoder calls itself for each nested list, so a deeper answer could overflow the stack.

@@ -13,11 +13,8 @@ mod numbered;
 
 pub(super) use numbered::CLIENT_ID;
 
-use super::super::repeats::{Repeater, RequestId};
-use super::super::request::{ModelRequest, Request};
 use super::open_writes::{OpenWrite, OpenWrites};
-use super::{HostNames, results};
-use crate::systems::{ClientNotes, ClientObservers, ClientSettings, Route};
+use super::results;
 use history::NodeId;
 use records::values::secrets::excerpt;
 use serde_json::Value;
@@ -25,6 +22,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::described::protocol::HostNames;
+use systems::described::repeats::{Repeater, RequestId};
+use systems::described::request::{ModelRequest, Request};
+use systems::{ClientNotes, ClientObservers, ClientSettings, Route};
 use tokio::time::{Instant, timeout_at};
 use workloads::{
     BoxFuture, CONFLICT, ClientError, ErrorClass, ExternalModel, Invocation, KvAnswer, KvClient,

@@ -1,9 +1,9 @@
 //! Sends the requests that carry an id, as often as the client's repeater says.
 
 use super::{Call, Reply, RoutingClient, Transport, redirected};
-use crate::systems::described::repeats::{CLIENT, NUMBER, RequestId};
 use history::NodeId;
 use serde_json::{Value, json};
+use systems::described::repeats::{CLIENT, NUMBER, RequestId};
 use tokio::time::Instant;
 use workloads::{ClientError, WRONG_ANSWER};
 

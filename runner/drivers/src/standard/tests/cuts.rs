@@ -5,10 +5,10 @@
 use super::servers::Server;
 use super::tls::Identity;
 use super::{PATIENCE, TestClient, grpc, load, versions};
-use crate::systems::SharedSystem;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use systems::SharedSystem;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 

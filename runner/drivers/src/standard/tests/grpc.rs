@@ -2,19 +2,19 @@
 
 use super::servers::Server;
 use super::{PATIENCE, TestClient, client_settings, load};
-use crate::systems::described::values::tests::spec;
-use crate::systems::{ClientNotes, ClientObservers, Finding, Role};
 use flate2::Compression;
 use flate2::read::{GzEncoder, ZlibEncoder};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::io::Read;
 use std::sync::Arc;
+use systems::samples::spec;
+use systems::{ClientNotes, ClientObservers, Finding, Role};
 
 pub(super) const STORE: &str = concat!(
     "[client]\nprotocol = 'grpc'\nproto = '",
     env!("CARGO_MANIFEST_DIR"),
-    r#"/src/systems/described/standard/tests/store.proto'
+    r#"/src/standard/tests/store.proto'
     write = { method = 'Call', json = '{"value": {value}}', refused = ['UNAVAILABLE', 'UNKNOWN', 'INTERNAL', 'CANCELLED'] }
     "#
 );

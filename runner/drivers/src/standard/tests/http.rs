@@ -2,9 +2,9 @@
 
 use super::servers::Server;
 use super::{PATIENCE, TestClient, load};
-use crate::recording::exchanges::ExchangeLog;
 use flate2::read::GzEncoder;
 use history::Nanos;
+use recording::exchanges::ExchangeLog;
 use serde_json::{Value, json};
 use std::io::Read;
 use workloads::Invocation;

@@ -11,13 +11,13 @@ mod servers;
 mod tls;
 mod versions;
 
-use crate::systems::described::ClientKind;
-use crate::systems::{ClientObservers, ClientSettings, Route, Selection, SharedSystem};
 use history::NodeId;
 use records::values::exit::Failure;
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::time::Duration;
+use systems::described::ClientKind;
+use systems::{ClientObservers, ClientSettings, Route, Selection, SharedSystem};
 use workloads::{Completion, Invocation, KvClient};
 
 /// A time limit that a busy machine does not reach.
@@ -30,7 +30,7 @@ fn load(keys: &str, words: &[&str]) -> Result<SharedSystem, Failure> {
     std::fs::write(&file, text).unwrap();
     let arguments = words.iter().map(|word| (*word).to_owned()).collect();
     let selection = Selection { arguments, ..Selection::named(file.path().to_str().unwrap()) };
-    SharedSystem::load(&selection, ClientKind::Program)
+    crate::load(&selection, ClientKind::Program)
 }
 
 fn client_settings(workload: &'static str, nodes: &[SocketAddr]) -> ClientSettings {

@@ -2,9 +2,9 @@
 
 use super::servers::Server;
 use super::{PATIENCE, TestClient, load};
-use crate::systems::Role;
 use history::NodeId;
 use serde_json::{Value, json};
+use systems::Role;
 
 const PLAIN: &str = "client.protocol = 'redis'";
 const REPLICA_OF_N3: (&str, &str) = ("ROLE", "*3\r\n$5\r\nslave\r\n$9\r\n10.77.0.3\r\n:6379");
@@ -120,7 +120,7 @@ async fn nothing_is_sent_after_a_refused_login() {
 #[tokio::test]
 async fn the_probe_takes_a_master_for_a_leader() {
     let system = load(PLAIN, &[]).unwrap();
-    let spec = super::super::super::values::tests::spec(1);
+    let spec = systems::samples::spec(1);
     for (rows, role) in [(&[REPLICA_OF_N3][..], Role::Follower), (&[], Role::Leader)] {
         let server = Server::redis(rows);
         let mut probe = system.probe(Some(&spec), server.address);

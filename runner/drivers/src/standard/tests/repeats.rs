@@ -3,10 +3,10 @@
 use super::servers::Server;
 use super::versions::{STORE, answer};
 use super::{TestClient, client_settings, load};
-use crate::systems::described::repeats::tests::Claimed;
-use crate::systems::{ClientNotes, ClientObservers, ClientSettings, NoNotes, Route};
 use serde_json::json;
 use std::sync::Arc;
+use systems::samples::Claimed;
+use systems::{ClientNotes, ClientObservers, ClientSettings, NoNotes, Route};
 
 /// Creates a client that is not pinned, and has its ids in a header.
 fn client(keys: &str, notes: Arc<dyn ClientNotes>, nodes: &[Server]) -> TestClient {

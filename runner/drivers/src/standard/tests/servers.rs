@@ -1,6 +1,6 @@
 //! Servers that speak just enough of each protocol, and record the whole requests that they get.
 
-use crate::systems::etcd::api::{Codec, PutRequest, PutResponse};
+use crate::etcd::api::{Codec, PutRequest, PutResponse};
 use parking_lot::Mutex;
 use std::convert::Infallible;
 use std::io;

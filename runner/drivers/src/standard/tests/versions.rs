@@ -2,8 +2,8 @@
 
 use super::servers::Server;
 use super::{TestClient, client_settings, load};
-use crate::recording::exchanges::ExchangeLog;
 use history::Nanos;
+use recording::exchanges::ExchangeLog;
 use serde_json::json;
 
 pub(super) const STORE: &str = "[client]\nprotocol = 'http'\nwrite = { method = 'PUT', path = '/' }\n\

@@ -6,7 +6,7 @@ use crate::plans::classes::check_profile;
 use crate::plans::machines::local;
 use crate::plans::schedule::{kinds, upgrade};
 use crate::systems::described::ClientKind;
-use crate::systems::{self, Selection, SharedSystem, System, compose};
+use crate::systems::{self, Selection, System};
 use faults::{Capability, Fault, OwnClass, Upgrade, registry};
 use std::fs;
 
@@ -68,13 +68,13 @@ fn system_files() -> Column {
     Vec::from(KEYS.map(|(cell, keys)| {
         fs::write(&path, format!("name = 'x'\nstart = ['x', '{{data}}']\n{REQUIRED}\n{keys}"))
             .unwrap();
-        (cell, SharedSystem::load(&selection, ClientKind::Program).unwrap().leak())
+        (cell, drivers::load(&selection, ClientKind::Program).unwrap().leak())
     }))
 }
 
 fn compose_files() -> Column {
     let load =
-        |(cell, keys)| match compose::tests::with_volumes(NODES, &format!("{REQUIRED}\n{keys}")) {
+        |(cell, keys)| match systems::tests::with_volumes(NODES, &format!("{REQUIRED}\n{keys}")) {
             Err(failure) if failure.message.contains(" a container") => None,
             system => Some((cell, system.unwrap())),
         };

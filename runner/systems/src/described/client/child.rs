@@ -1,8 +1,8 @@
 //! The process of a client or a probe: its pipes, its output, and how it ends.
 
 use super::protocol::{LINE_LIMIT_BYTES, quoted};
-use crate::systems::ClientNotes;
-use crate::systems::process::{ChildProcess, Program, Tail};
+use crate::ClientNotes;
+use crate::process::{ChildProcess, Program, Tail};
 use nix::errno::Errno;
 use parking_lot::Mutex;
 use records::values::exit_status::ExitStatus;
@@ -24,7 +24,7 @@ const STDERR_LIMIT_BYTES: usize = 2048;
 const STDERR_LINES: usize = 5;
 
 /// What the process wrote in answer to a request.
-pub(in crate::systems::described) enum Reply {
+pub(in crate::described) enum Reply {
     /// A line, without its newline.
     Line(String),
     /// The beginning of a line that is too long.
@@ -40,7 +40,7 @@ pub(super) enum UnsolicitedOutput {
 }
 
 /// A running client process. Dropping it ends the process and all its descendants.
-pub(in crate::systems::described) struct Process {
+pub(in crate::described) struct Process {
     child: ChildProcess,
     /// `None` if the process gets no input.
     stdin: Option<ChildStdin>,
@@ -58,7 +58,7 @@ pub(in crate::systems::described) struct Process {
 
 impl Process {
     /// Starts a process with `init` as its first line. Without `init`, its input is empty.
-    pub(in crate::systems::described) fn start(
+    pub(in crate::described) fn start(
         program: &Program,
         init: Option<&str>,
         notes: &Arc<dyn ClientNotes>,
@@ -109,7 +109,7 @@ impl Process {
     }
 
     /// Waits for a line. No output is lost if the wait is cancelled.
-    pub(in crate::systems::described) async fn next_line(&mut self) -> Reply {
+    pub(in crate::described) async fn next_line(&mut self) -> Reply {
         loop {
             if let Some(line) = self.take_line() {
                 return Reply::Line(line);
@@ -187,7 +187,7 @@ impl Process {
     }
 
     /// Waits for the process to end, and returns whether it succeeded and how it ended.
-    pub(in crate::systems::described) async fn end(&mut self, deadline: Instant) -> (bool, String) {
+    pub(in crate::described) async fn end(&mut self, deadline: Instant) -> (bool, String) {
         let Ok(Ok(status)) = timeout_at(deadline, self.child.exited()).await else {
             // This is called after the end of the output, which is then all that is known.
             return (false, "closed its standard output".to_owned());
@@ -202,10 +202,7 @@ impl Process {
     /// Returns the last lines that the process wrote to standard error, oldest first. Waits up to
     /// `wait` for the rest of the output: until the pipe is closed if the process has ended, and
     /// for the full time otherwise.
-    pub(in crate::systems::described) async fn last_stderr_lines(
-        &mut self,
-        wait: Duration,
-    ) -> Vec<String> {
+    pub(in crate::described) async fn last_stderr_lines(&mut self, wait: Duration) -> Vec<String> {
         let _ = timeout(wait, &mut self.stderr_task).await;
         self.stderr_lines()
     }

@@ -30,8 +30,8 @@ mod readiness;
 
 use super::repeats::{Repeater, RequestId};
 use super::request::{EndedRequest, ModelRequest, Request};
-use crate::systems::process::Program;
-use crate::systems::{ClientNotes, ClientSettings, Finding, Route};
+use crate::process::Program;
+use crate::{ClientNotes, ClientSettings, Finding, Route};
 use child::{Process, Reply, UnsolicitedOutput};
 use history::NodeId;
 use protocol::{LINE_LIMIT_BYTES, quoted};

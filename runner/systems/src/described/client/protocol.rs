@@ -29,7 +29,7 @@
 //!
 //! An answer in any other form proves nothing, even if parts of it can be understood.
 
-use crate::systems::described::request::Request;
+use crate::described::request::Request;
 use history::{NodeId, parse_value, value_text};
 use parking_lot::Mutex;
 use records::values::secrets::{Secrets, masked};
@@ -231,7 +231,7 @@ fn shortened(error: &str) -> String {
 }
 
 /// Quotes a line for an error message. Control characters are escaped, and a long line is cut off.
-pub(in crate::systems::described) fn quoted(line: &str) -> String {
+pub(in crate::described) fn quoted(line: &str) -> String {
     let line = masked(line);
     let mut text = String::new();
     for c in line.chars().take(QUOTE_LIMIT) {

@@ -1,7 +1,7 @@
 //! Tests with shell scripts as clients: correct ones, and one for each way to break the protocol.
 
 use super::ChildClient;
-use crate::systems::{ClientNotes, ClientSettings, Finding, NodeCommand, Route};
+use crate::{ClientNotes, ClientSettings, Finding, NodeCommand, Route};
 use history::NodeId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

@@ -4,7 +4,7 @@ use super::Description;
 use super::client::ClientKey;
 use super::clocks::ClockClaim;
 use super::entry::{Entry, Parsed};
-use crate::systems::Profile;
+use crate::Profile;
 use faults::disk::Promises;
 use faults::{Budget, Capability};
 

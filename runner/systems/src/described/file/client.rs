@@ -28,14 +28,14 @@ pub(super) fn read(entry: &Entry<'_>, file: &mut Description) -> Parsed {
 
 /// The table `client` or `raft`, or a key within it. It may hold a password, so neither `Debug` nor an error shows its value.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct ClientKey {
+pub struct ClientKey {
     /// The name with those of the tables around it, as in `client.read.path`.
     path: String,
     line: usize,
-    pub(crate) name: String,
-    pub(crate) value: Value,
+    pub name: String,
+    pub value: Value,
     /// The keys of a table, or the items of a list.
-    pub(crate) children: Vec<ClientKey>,
+    pub children: Vec<ClientKey>,
 }
 
 impl fmt::Debug for ClientKey {
@@ -85,33 +85,33 @@ impl ClientKey {
     }
 
     /// Returns the error for a mistake in this key.
-    pub(crate) fn wrong(&self, why: &str) -> String {
+    pub fn wrong(&self, why: &str) -> String {
         format!("line {}: `{}`: {why}", self.line, self.path)
     }
 
     /// Returns a key of this table.
-    pub(crate) fn get(&self, name: &str) -> Option<&Self> {
+    pub fn get(&self, name: &str) -> Option<&Self> {
         self.children.iter().find(|key| self.value.is_object() && key.name == name)
     }
 
     /// Returns the items of a list, or else this key alone.
-    pub(crate) fn items(&self) -> &[Self] {
+    pub fn items(&self) -> &[Self] {
         if self.value.is_array() { &self.children } else { std::slice::from_ref(self) }
     }
 
     /// Returns a key that this table must have. `example` is a value for it.
-    pub(crate) fn require(&self, name: &str, example: &str) -> Result<&Self, String> {
+    pub fn require(&self, name: &str, example: &str) -> Result<&Self, String> {
         let missing = || format!("there is no `{name}`; write it like {name} = {example}");
         self.get(name).ok_or_else(|| self.wrong(&missing()))
     }
 
     /// Returns the text of this key, with its placeholders.
-    pub(crate) fn text(&self) -> Result<&str, String> {
+    pub fn text(&self) -> Result<&str, String> {
         self.value.as_str().ok_or_else(|| self.wrong("expected a text in quotes"))
     }
 
     /// Checks that this is a table, and that it has no other keys than `known`.
-    pub(crate) fn allow(&self, known: &[&str]) -> Result<(), String> {
+    pub fn allow(&self, known: &[&str]) -> Result<(), String> {
         if !self.value.is_object() {
             return Err(self.wrong(&format!("expected a table with some of {}", known.join(", "))));
         }
@@ -120,7 +120,7 @@ impl ClientKey {
     }
 
     /// Returns the error for a key that is none of `known`.
-    pub(crate) fn unknown(&self, known: &[&str]) -> String {
+    pub fn unknown(&self, known: &[&str]) -> String {
         self.wrong(&match (nearest(&self.name, known), keys::find(&self.name)) {
             (Some(near), _) => format!("unknown word; did you mean `{near}`?"),
             (None, Some(_)) if self.name != "user" => {

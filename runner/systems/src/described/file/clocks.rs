@@ -1,6 +1,6 @@
 //! The keys that say how wrong the clocks of the nodes may be. Without them, a system gets no clock faults.
 
-use crate::systems::FaultProfile;
+use crate::FaultProfile;
 use faults::{Budget, Capability};
 use records::values::duration;
 use serde::Deserialize;

@@ -3,7 +3,7 @@
 use super::super::command::{Command, OWN_CONTAINER};
 use super::kinds::KindKeys;
 use super::{claims, client, folders, lifecycle, own_faults, programs, workloads};
-use crate::systems::{KindProfile, Profile};
+use crate::{KindProfile, Profile};
 use faults::disk::Promises;
 use faults::{Budget, Capability, NodeKind};
 use history::NodeId;
@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// The contents of a system's file, after all checks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::systems) struct Description {
+pub(crate) struct Description {
     pub(in super::super) name: String,
     pub(in super::super) about: String,
     pub(in super::super) version: Version,
@@ -198,7 +198,7 @@ impl Description {
     }
 
     /// Returns the services that commands run in. A node's own container is not listed.
-    pub(in crate::systems) fn services(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn services(&self) -> impl Iterator<Item = &str> {
         self.commands().filter_map(Command::service).filter(|name| *name != OWN_CONTAINER)
     }
 

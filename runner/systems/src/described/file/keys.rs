@@ -14,7 +14,7 @@ use super::{
 use Rule::{BesideClients, MayNameVariable, NeedsOwnClient, NotForContainers, ReadFirst, Required};
 
 const SET_BY_COMPOSE: Rule = NotForContainers("the compose file says how its containers run");
-pub(in crate::systems) const NO_RELAYS: &str =
+pub(crate) const NO_RELAYS: &str =
     "the relay for gRPC messages cannot run inside a container; start the nodes from a system file";
 const SET_BY_IMAGE: Rule = NotForContainers("the image and the compose file say this");
 
@@ -214,7 +214,7 @@ pub(super) static KEYS: &[Key] = &[
 ];
 
 /// The declaration of a key.
-pub(in crate::systems) struct Key {
+pub(crate) struct Key {
     pub(super) name: &'static str,
     pub(super) parser: Parser,
     /// Follows "write it like" in an error.
@@ -238,7 +238,7 @@ pub(super) enum Parser {
 
 /// What is special about a key.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::systems) enum Rule {
+pub(crate) enum Rule {
     /// The top of the file must have the key.
     Required,
     /// The key defines names that commands use, so it is read before any command.
@@ -281,7 +281,7 @@ impl Key {
         Self { meaning, ..self }
     }
 
-    pub(in crate::systems) fn has(&self, rule: Rule) -> bool {
+    pub(crate) fn has(&self, rule: Rule) -> bool {
         self.rules.contains(&rule)
     }
 
@@ -289,7 +289,7 @@ impl Key {
         matches!(self.parser, Parser::Kind(_))
     }
 
-    pub(in crate::systems) fn why_not_for_containers(&self) -> Option<&'static str> {
+    pub(crate) fn why_not_for_containers(&self) -> Option<&'static str> {
         self.rules.iter().find_map(|rule| match rule {
             NotForContainers(why) => Some(*why),
             _ => None,
@@ -302,7 +302,7 @@ pub(super) fn known() -> impl Iterator<Item = &'static Key> {
     KEYS.iter().filter(|key| !matches!(key.parser, Parser::Compose))
 }
 
-pub(in crate::systems) fn find(name: &str) -> Option<&'static Key> {
+pub(crate) fn find(name: &str) -> Option<&'static Key> {
     known().find(|key| key.name == name)
 }
 

@@ -6,7 +6,7 @@ use super::description::{Description, ToleratedFailures};
 use super::entry::{self, Context, Entry, Parsed};
 use super::keys::{self, Parser};
 use super::lifecycle::{FileTemplate, Ready};
-use crate::systems::Ports;
+use crate::Ports;
 use records::values::settings_file::line_of;
 use serde::Deserialize;
 use serde::de::IgnoredAny;

@@ -2,9 +2,9 @@
 
 use super::claims::Claims;
 use super::entry::{CommandText, Context, Entry, Parsed};
-use crate::systems::Choice;
-use crate::systems::described::command::{Command, check_word};
-use crate::systems::described::template::{self, SHARED, Scope};
+use crate::Choice;
+use crate::described::command::{Command, check_word};
+use crate::described::template::{self, SHARED, Scope};
 use history::NodeId;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -120,7 +120,7 @@ struct NodeTable {
 }
 
 /// Returns whether a text has the form of a variable's name.
-pub(crate) fn is_variable_name(name: &str) -> bool {
+pub fn is_variable_name(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_lowercase())
         && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
 }

@@ -30,7 +30,7 @@ mod description;
 mod entry;
 mod folders;
 mod general;
-pub(in crate::systems) mod keys;
+pub(crate) mod keys;
 pub(super) mod kinds;
 pub(super) mod lifecycle;
 pub(super) mod own_faults;
@@ -55,11 +55,7 @@ use toml::de::DeTable;
 ///
 /// # Errors
 /// Says what is wrong, with its line.
-pub(in crate::systems) fn parse(
-    text: &str,
-    here: &Path,
-    client: ClientKind,
-) -> Result<Description, String> {
+pub(crate) fn parse(text: &str, here: &Path, client: ClientKind) -> Result<Description, String> {
     describe(text, here, client)
         .map_err(|(offset, why)| format!("line {}: {why}", line_of(text, offset)))
 }

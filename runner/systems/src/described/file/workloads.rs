@@ -5,7 +5,7 @@ use super::entry::{Entry, Parsed};
 use serde::Deserialize;
 
 /// The default of the key `workloads`.
-pub(in super::super) const DEFAULT_WORKLOADS: [&str; 2] = ["kv", "register"];
+pub const DEFAULT_WORKLOADS: [&str; 2] = ["kv", "register"];
 /// The operations that a client need not implement.
 const OPTIONAL_OPERATIONS: [&str; 7] =
     ["cas", "delete", "remove", "contains", "renew", "revoke", "abandon"];
@@ -43,10 +43,7 @@ pub(super) fn operations(entry: &Entry<'_>, file: &mut Description) -> Parsed {
 }
 
 /// Returns an operation that these workloads need, and that is not among `known`.
-pub(in super::super) fn missing_operation(
-    workloads: &[&str],
-    known: &[&str],
-) -> Option<&'static str> {
+pub fn missing_operation(workloads: &[&str], known: &[&str]) -> Option<&'static str> {
     let is_missing = |f: &&str| !known.contains(f) && !OPTIONAL_OPERATIONS.contains(f);
     functions(workloads).into_iter().find(is_missing)
 }

@@ -11,13 +11,13 @@ use super::file::Description;
 use super::file::kinds::KindKeys;
 use super::file::lifecycle::{NodeKeys, Ready};
 use super::file::own_faults::{INJECTED, OwnFault, PEER};
-use super::standard::HostNames;
 use super::template::{self, CERTIFICATES, SHARED};
 use super::values::Values;
 use super::variant::Variant;
-use crate::systems::compose::{Container, Project};
-use crate::systems::process::{self, CommandOutput, Program};
-use crate::systems::{Account, NodeCommand, NodeSpec, OwnCommand, OwnPrograms, Workplace};
+use crate::compose::{Container, Project};
+use crate::described::protocol::HostNames;
+use crate::process::{self, CommandOutput, Program};
+use crate::{Account, NodeCommand, NodeSpec, OwnCommand, OwnPrograms, Workplace};
 use faults::netns::NamespaceHandle;
 use faults::{CommandCall, Fault, OwnClass, OwnClasses};
 use history::NodeId;
@@ -51,18 +51,18 @@ pub struct Lifecycle {
     /// The names by which servers may refer a built-in client to other nodes.
     pub hosts: Arc<HostNames>,
     /// The warning about the first `stop` command that failed. The end of a run takes it.
-    pub(crate) failed_stop: Mutex<Option<String>>,
+    pub failed_stop: Mutex<Option<String>>,
     /// The files that the gRPC client and the key `raft` have read.
-    pub(crate) proto_files: Mutex<Vec<PathBuf>>,
+    pub proto_files: Mutex<Vec<PathBuf>>,
 }
 
 /// A configuration file of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeFile {
     /// Whether `path` is relative to the data folder instead of the node's own folder.
-    pub(crate) is_data: bool,
-    pub(crate) path: PathBuf,
-    pub(crate) text: String,
+    pub is_data: bool,
+    pub path: PathBuf,
+    pub text: String,
 }
 
 /// A command that is run until it succeeds.
@@ -71,17 +71,17 @@ pub struct RetriedCommand(Program);
 
 impl RetriedCommand {
     /// Returns a command that runs on a `host` of the test's network, or else in this machine's network.
-    pub(crate) fn on(host: Option<NamespaceHandle>, command: NodeCommand) -> Self {
+    pub fn on(host: Option<NamespaceHandle>, command: NodeCommand) -> Self {
         Self(Program { host, ..command.into() })
     }
 
     /// Runs the command once. It is ended when `is_over` returns true.
-    pub(crate) fn attempt(&self, is_over: &dyn Fn() -> bool) -> CommandOutput {
+    pub fn attempt(&self, is_over: &dyn Fn() -> bool) -> CommandOutput {
         process::run_until(&self.0, is_over)
     }
 
     /// Like [`Self::attempt`], for a command that may leave processes behind. Returns `None` if it was ended.
-    pub(crate) fn attempt_lasting(
+    pub fn attempt_lasting(
         self,
         is_over: &dyn Fn() -> bool,
     ) -> std::io::Result<Option<(CommandOutput, process::Background)>> {
@@ -154,7 +154,7 @@ impl Lifecycle {
     }
 
     /// Returns the words of a node's `ready` and `probe` that may be names of files, without their folders.
-    pub(crate) fn polled_names(&self, spec: &NodeSpec) -> Vec<String> {
+    pub fn polled_names(&self, spec: &NodeSpec) -> Vec<String> {
         let kind = self.kind(spec);
         let mut commands = Vec::from_iter(&kind.probe);
         if let Some(Ready::Command(ready)) = &kind.ready {
@@ -168,7 +168,7 @@ impl Lifecycle {
     }
 
     /// Returns the programs that the commands start, and the existing files among their arguments.
-    pub(crate) fn named_files(&self) -> Vec<PathBuf> {
+    pub fn named_files(&self) -> Vec<PathBuf> {
         let values = self.file_values();
         let programs = self.description.commands().filter_map(|command| command.program(&values));
         let words = self.description.commands().flat_map(Command::words);
@@ -182,24 +182,24 @@ impl Lifecycle {
     }
 
     /// Returns how long a restart may take, if the file claims a limit.
-    pub(crate) fn claimed_restart_limit(&self) -> Option<Duration> {
+    pub fn claimed_restart_limit(&self) -> Option<Duration> {
         // An older file states its limit for serving, and relies on a fixed time for the restart itself.
         let least = if self.has_folders { Duration::ZERO } else { Duration::from_secs(10) };
         self.description.claims_recovery.then_some(self.description.recovery_limit.max(least))
     }
 
     /// Returns whether the file uses the folder that all nodes share.
-    pub(crate) fn shares_folder(&self) -> bool {
+    pub fn shares_folder(&self) -> bool {
         self.uses_built_in(SHARED)
     }
 
     /// Returns whether each node has a working directory of its own.
-    pub(crate) fn has_folders(&self) -> bool {
+    pub fn has_folders(&self) -> bool {
         self.has_folders
     }
 
     /// Returns where the node with this data folder runs. `None` means where the harness runs, as its user.
-    pub(crate) fn workplace(&self, node: NodeId, data: &Path) -> Option<Workplace> {
+    pub fn workplace(&self, node: NodeId, data: &Path) -> Option<Workplace> {
         let folder = node_work_folder(data);
         let mut needed = vec![folder.clone(), data.to_owned(), self.description.here.clone()];
         let bin = self.variant.bin.as_deref().filter(|bin| bin.is_absolute());
@@ -211,7 +211,7 @@ impl Lifecycle {
     }
 
     /// Returns which of `/run`, `/tmp` and `/dev/shm` each node has for itself, and what must stay visible in them.
-    pub(crate) fn own_folders(&self) -> (Vec<&'static str>, Vec<PathBuf>) {
+    pub fn own_folders(&self) -> (Vec<&'static str>, Vec<PathBuf>) {
         let Variant { bin, variables, args } = &self.variant;
         let words = variables.values().chain(args).cloned();
         let more = words.chain(bin.iter().map(|bin| bin.display().to_string()));
@@ -221,7 +221,7 @@ impl Lifecycle {
     }
 
     /// Returns the configuration files of a node.
-    pub(crate) fn files(&self, spec: &NodeSpec) -> Vec<NodeFile> {
+    pub fn files(&self, spec: &NodeSpec) -> Vec<NodeFile> {
         let values = self.node_values(spec);
         let templates = self.kind(spec).files.iter();
         templates
@@ -234,7 +234,7 @@ impl Lifecycle {
     }
 
     /// Returns the command that runs in place of a node before its first start.
-    pub(crate) fn prepare(&self, spec: &NodeSpec) -> Option<NodeCommand> {
+    pub fn prepare(&self, spec: &NodeSpec) -> Option<NodeCommand> {
         let own = self.keys_of(spec).and_then(|keys| keys.prepare.as_ref());
         let command = own.or(self.kind(spec).prepare.as_ref())?;
         Some(self.as_node(command, &self.node_values(spec), &[]))
@@ -251,7 +251,7 @@ impl Lifecycle {
     }
 
     /// Returns the command of a node's later starts.
-    pub(crate) fn restart(&self, spec: &NodeSpec) -> NodeCommand {
+    pub fn restart(&self, spec: &NodeSpec) -> NodeCommand {
         let own = self.keys_of(spec).and_then(|keys| keys.restart.as_ref());
         let command = own.or(self.kind(spec).restart.as_ref());
         let command = command.unwrap_or_else(|| self.start_command(spec));
@@ -259,45 +259,45 @@ impl Lifecycle {
     }
 
     /// Returns the exit codes after which a node is started again.
-    pub(crate) fn restart_codes(&self, node: NodeId) -> &[i32] {
+    pub fn restart_codes(&self, node: NodeId) -> &[i32] {
         &self.description.kind_of(node).restart_on
     }
 
-    pub(crate) fn is_same_kind(&self, node: NodeId, other: NodeId) -> bool {
+    pub fn is_same_kind(&self, node: NodeId, other: NodeId) -> bool {
         self.description.kind_of(node).name == self.description.kind_of(other).name
     }
 
     /// Returns whether `node` starts only when `other` is ready.
-    pub(crate) fn starts_after(&self, node: NodeId, other: NodeId) -> bool {
+    pub fn starts_after(&self, node: NodeId, other: NodeId) -> bool {
         let mut awaited = self.description.kind_of(node).start_after.iter();
         awaited.any(|name| *name.get_ref() == self.description.kind_of(other).name)
     }
 
     /// Returns the port on which a ready node listens, if the file names one.
-    pub(crate) fn ready_port(&self, spec: &NodeSpec) -> Option<u16> {
+    pub fn ready_port(&self, spec: &NodeSpec) -> Option<u16> {
         let Some(Ready::Port(port)) = self.kind(spec).ready else { return None };
         Some(port)
     }
 
     /// Returns the command that succeeds once a node is ready, if the file has one.
-    pub(crate) fn ready_command(&self, spec: &NodeSpec) -> Option<RetriedCommand> {
+    pub fn ready_command(&self, spec: &NodeSpec) -> Option<RetriedCommand> {
         let Some(Ready::Command(command)) = &self.kind(spec).ready else { return None };
         Some(RetriedCommand(self.beside(spec, command, &self.node_values(spec))))
     }
 
     /// Returns the command that asks a running node for its version, if its kind has one.
-    pub(crate) fn version_command(&self, spec: &NodeSpec) -> Option<RetriedCommand> {
+    pub fn version_command(&self, spec: &NodeSpec) -> Option<RetriedCommand> {
         let command = self.description.kind_of(spec.node).running_version.as_ref()?;
         Some(RetriedCommand(self.beside(spec, command, &self.node_values(spec))))
     }
 
     /// Returns the variables whose values the seed chooses.
-    pub(crate) fn choices(&self) -> &[crate::systems::Choice] {
+    pub fn choices(&self) -> &[crate::Choice] {
         &self.description.lifecycle.choices
     }
 
     /// Returns the value of a variable, if the file declares it.
-    pub(crate) fn variable(&self, name: &str) -> Option<&String> {
+    pub fn variable(&self, name: &str) -> Option<&String> {
         self.variant.variables.get(name).or(self.description.lifecycle.variables.get(name))
     }
 
@@ -343,7 +343,7 @@ impl Lifecycle {
     }
 
     /// Returns whether the nodes of a kind get a value in a command, a configuration file or their environment.
-    pub(crate) fn kind_uses(&self, kind: &str, name: &str) -> bool {
+    pub fn kind_uses(&self, kind: &str, name: &str) -> bool {
         let kinds = &self.description.kinds;
         kinds.iter().filter(|candidate| candidate.name == kind).any(|kind| {
             let environment =
@@ -355,7 +355,7 @@ impl Lifecycle {
     }
 
     /// Returns how long the commands and the new preparation of one fault may take for one node.
-    pub(crate) fn longest_fault_commands(&self) -> Duration {
+    pub fn longest_fault_commands(&self) -> Duration {
         let longest_time = |fault: &OwnFault| {
             let prepare =
                 if fault.class.deletes_data() { self.start_limit() } else { Duration::ZERO };
@@ -366,13 +366,13 @@ impl Lifecycle {
 
     /// Returns how long a command of a fault may take. `None` if there is nothing to do. Even without a command, a heal
     /// ends what `inject` has left.
-    pub(crate) fn limit_of(&self, call: &CommandCall) -> Option<Duration> {
+    pub fn limit_of(&self, call: &CommandCall) -> Option<Duration> {
         let is_needed = call.step == faults::CommandStep::Heal || self.find_command(call).is_some();
         if is_needed { self.find_fault(call).map(|fault| fault.limit) } else { None }
     }
 
     /// Returns a command of a fault, which runs beside its node. `peer` is the address of another node.
-    pub(crate) fn fault_command(
+    pub fn fault_command(
         &self,
         spec: &NodeSpec,
         call: &CommandCall,

@@ -4,13 +4,13 @@
 //! another host. The copy of the clients is in the shared folder.
 
 use super::{Lifecycle, NodeFile};
-use crate::systems::NodeSpec;
-use crate::systems::described::certificates::Authority;
-use crate::systems::described::file::client::ClientKey;
-use crate::systems::described::file::lifecycle::NodeKeys;
-use crate::systems::described::template::{self, CERTIFICATES, Names, Piece, SHARED, Scope};
-use crate::systems::described::values::Values;
-use crate::systems::described::variant::Variant;
+use crate::NodeSpec;
+use crate::described::certificates::Authority;
+use crate::described::file::client::ClientKey;
+use crate::described::file::lifecycle::NodeKeys;
+use crate::described::template::{self, CERTIFICATES, Names, Piece, SHARED, Scope};
+use crate::described::values::Values;
+use crate::described::variant::Variant;
 use history::NodeId;
 use records::values::exit::Failure;
 use records::{node_work_folder, shared_folder};
@@ -49,7 +49,7 @@ impl Lifecycle {
     }
 
     /// Returns the values that are known before a run.
-    pub(in super::super) fn file_values(&self) -> Values {
+    pub fn file_values(&self) -> Values {
         self.values_with(None)
     }
 
@@ -207,13 +207,13 @@ impl Lifecycle {
     }
 
     /// Gives the clients the shared folder of the run that begins. `data` is the data folder of any node.
-    pub(crate) fn begin_run(&self, data: &Path) {
+    pub fn begin_run(&self, data: &Path) {
         *self.shared.lock() = Some(shared_folder(data));
     }
 
     /// Returns the certificate of the authority, and the certificate and key of the clients. With `spec`, also returns
     /// those of that node. Empty if the file uses no certificates.
-    pub(crate) fn certificates(&self, spec: Option<&NodeSpec>) -> Result<Vec<NodeFile>, String> {
+    pub fn certificates(&self, spec: Option<&NodeSpec>) -> Result<Vec<NodeFile>, String> {
         if !self.has_certificates {
             return Ok(Vec::new());
         }
@@ -279,7 +279,7 @@ fn path_of(placeholder: &str) -> PathBuf {
 mod tests {
     use super::super::tests::lifecycle;
     use super::*;
-    use crate::systems::described::values::tests::spec;
+    use crate::samples::spec;
 
     #[test]
     fn older_files_keep_their_variables_and_escapes() {

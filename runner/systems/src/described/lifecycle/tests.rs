@@ -1,8 +1,8 @@
 //! Tests of the lifecycle that a system file describes.
 
-use super::super::values::tests::spec;
 use super::super::{ClientKind, file};
 use super::*;
+use crate::samples::spec;
 
 pub(super) fn lifecycle(more: &str, words: &[&str]) -> Lifecycle {
     let text = format!("name = 'a'\nabout = 'b'\nclient = 'c'\nports.client = 1\n{more}");

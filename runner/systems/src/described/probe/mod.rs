@@ -16,8 +16,8 @@
 
 use super::client::child::{Process, Reply};
 use super::client::protocol::quoted;
-use crate::systems::process::Program;
-use crate::systems::{ClientNotes, NoNotes, NodeCommand, NodeStatus, Probe, ReplicaState, Role};
+use crate::process::Program;
+use crate::{ClientNotes, NoNotes, NodeCommand, NodeStatus, Probe, ReplicaState, Role};
 use nix::sys::stat::fstat;
 use parking_lot::Mutex;
 use serde::Deserialize;

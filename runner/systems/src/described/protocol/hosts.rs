@@ -2,7 +2,7 @@
 //!
 //! Built-in clients reach the nodes through proxies. They never dial an address that they have learned.
 
-use crate::systems::compose::Project;
+use crate::compose::Project;
 use faults::{netns, proxy};
 use history::NodeId;
 use parking_lot::Mutex;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub struct HostNames {
     /// The names and addresses that are known before the run.
-    pub(crate) fixed: Arc<BTreeMap<String, NodeId>>,
+    pub fixed: Arc<BTreeMap<String, NodeId>>,
     /// The addresses in the current run. Those of containers differ between runs.
     current: Mutex<BTreeMap<NodeId, IpAddr>>,
 }
@@ -42,7 +42,7 @@ impl HostNames {
     }
 
     /// Returns the node at `host`, at `host:port` or at a URL.
-    pub(super) fn node(&self, place: &str) -> Option<NodeId> {
+    pub fn node(&self, place: &str) -> Option<NodeId> {
         let authority = place.split_once("://").map_or(place, |(_, rest)| rest);
         let host = authority.split([':', '/']).next()?;
         self.fixed.get(host).copied().or_else(|| {

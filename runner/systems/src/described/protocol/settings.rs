@@ -3,28 +3,28 @@
 use super::super::file::client::ClientKey;
 use super::super::template::{self, Piece};
 use super::HostNames;
-use crate::systems::connector::{Connector, Preamble, TlsSettings};
-use crate::systems::{Isolation, Lifecycle};
+use crate::connector::{Connector, Preamble, TlsSettings};
+use crate::{Isolation, Lifecycle};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 /// The settings of a protocol. They hold a password, so they are not `Debug`.
-pub(crate) struct ProtocolSettings<'a> {
+pub struct ProtocolSettings<'a> {
     /// The table `client`.
-    pub(crate) table: &'a ClientKey,
+    pub table: &'a ClientKey,
     /// The variables of the file, as the command line has set them.
-    pub(crate) variables: BTreeMap<String, String>,
-    pub(crate) user: Option<String>,
-    pub(crate) password: Option<String>,
-    pub(crate) isolation: Option<Isolation>,
+    pub variables: BTreeMap<String, String>,
+    pub user: Option<String>,
+    pub password: Option<String>,
+    pub isolation: Option<Isolation>,
     /// The workloads that the file lists, if it has that key.
-    pub(crate) workloads: Option<&'a [&'static str]>,
+    pub workloads: Option<&'a [&'static str]>,
     /// Whether the file has the key `detects_repeats`, with either value.
-    pub(crate) mentions_repeats: bool,
-    pub(crate) hosts: Arc<HostNames>,
-    pub(crate) lifecycle: &'a Arc<Lifecycle>,
+    pub mentions_repeats: bool,
+    pub hosts: Arc<HostNames>,
+    pub lifecycle: &'a Arc<Lifecycle>,
 }
 
 impl ProtocolSettings<'_> {
@@ -47,7 +47,7 @@ impl ProtocolSettings<'_> {
     }
 
     /// Reads the key `tls`, and returns how the clients connect.
-    pub(crate) fn connector(&self, preamble: Preamble) -> Result<Connector, String> {
+    pub fn connector(&self, preamble: Preamble) -> Result<Connector, String> {
         let Some(tls) = self.table.get("tls") else { return Ok(Connector { tls: None, preamble }) };
         tls.allow(&["authority", "certificate", "key", "name", "verify"])?;
         let required_path = |name: &str, example: &str| -> Result<String, String> {
@@ -90,19 +90,19 @@ impl ProtocolSettings<'_> {
     }
 
     /// Returns the login as the scheme `Basic` of HTTP encodes it.
-    pub(super) fn basic_credentials(&self) -> Option<String> {
+    pub fn basic_credentials(&self) -> Option<String> {
         let user = self.user.as_ref()?;
         let password = self.password.as_deref().unwrap_or_default();
         Some(BASE64_STANDARD.encode(format!("{user}:{password}")))
     }
 
     /// Returns `tls.certificate`, as the file has it.
-    pub(crate) fn certificate(&self) -> Option<&str> {
+    pub fn certificate(&self) -> Option<&str> {
         self.table.get("tls")?.get("certificate")?.value.as_str()
     }
 
     /// Returns the text or the number under a key of the table, with the variables filled in.
-    pub(crate) fn text(&self, name: &str) -> Result<Option<String>, String> {
+    pub fn text(&self, name: &str) -> Result<Option<String>, String> {
         let Some(key) = self.table.get(name) else { return Ok(None) };
         if key.value.is_number() {
             return Ok(Some(key.value.to_string()));
@@ -117,7 +117,7 @@ impl ProtocolSettings<'_> {
     }
 
     /// Returns the number under a key of the table, which may be the value of a variable.
-    pub(super) fn number(&self, name: &str) -> Result<Option<u16>, String> {
+    pub fn number(&self, name: &str) -> Result<Option<u16>, String> {
         let (Some(key), Some(text)) = (self.table.get(name), self.text(name)?) else {
             return Ok(None);
         };

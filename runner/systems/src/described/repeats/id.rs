@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// The placeholders for the client id and the request's number.
-pub(in super::super) const CLIENT: &str = "client";
-pub(in super::super) const NUMBER: &str = "id";
-pub(in super::super) const DENSE_NUMBER: &str = "id:dense";
+pub const CLIENT: &str = "client";
+pub const NUMBER: &str = "id";
+pub const DENSE_NUMBER: &str = "id:dense";
 
 /// Lower numbers are left to the user's own commands, such as `setup` and `probe`.
 static NEXT: AtomicU64 = AtomicU64::new(1_000_000);
@@ -21,11 +21,11 @@ pub(super) fn new_client_id() -> Value {
 
 /// What all copies of a request have in common, beside the operation.
 #[derive(Clone)]
-pub(in super::super) struct RequestId {
+pub struct RequestId {
     pub(in super::super) client: Value,
     pub(in super::super) number: u64,
     /// The version that the first copy of a `cas` has sent. Reads may show a newer one before a repeat.
-    pub(in super::super) version: OnceLock<Map<String, Value>>,
+    pub version: OnceLock<Map<String, Value>>,
     /// Drawn when a request first needs it, so that other requests leave no gap.
     dense_number: OnceLock<u64>,
     /// How many dense numbers the client has drawn.
@@ -44,16 +44,16 @@ impl RequestId {
     }
 
     /// Creates the id of another request of the same client.
-    pub(in super::super) fn successor(&self) -> Self {
+    pub fn successor(&self) -> Self {
         Self { dense_count: Arc::clone(&self.dense_count), ..Self::new(self.client.clone()) }
     }
 
-    pub(in super::super) fn has_dense_number(&self) -> bool {
+    pub fn has_dense_number(&self) -> bool {
         self.dense_number.get().is_some()
     }
 
     /// Returns the value of a placeholder.
-    pub(in super::super) fn get(&self, name: &str) -> Option<Value> {
+    pub fn get(&self, name: &str) -> Option<Value> {
         match name {
             CLIENT => Some(self.client.clone()),
             NUMBER => Some(self.number.into()),
@@ -66,7 +66,7 @@ impl RequestId {
     }
 
     /// Creates the id of the only request of a new client.
-    pub(in super::super) fn of_new_client() -> Self {
+    pub fn of_new_client() -> Self {
         Self::new(new_client_id())
     }
 }

@@ -18,12 +18,12 @@ mod schedule;
 #[cfg(test)]
 pub(super) mod tests;
 
-pub(super) use id::{CLIENT, DENSE_NUMBER, NUMBER, RequestId};
+pub use id::{CLIENT, DENSE_NUMBER, NUMBER, RequestId};
 pub use schedule::RepeatSchedule;
 
-use crate::recording::exchanges;
-use crate::systems::ClientNotes;
-use crate::systems::retry_timer::RetryTimer;
+use crate::ClientNotes;
+use crate::retry_timer::RetryTimer;
+use recording::exchanges;
 use records::RepeatCounts;
 use schedule::LateRepeat;
 use serde_json::Value;
@@ -33,31 +33,31 @@ use tokio::time::Instant;
 use workloads::{ClientError, ErrorClass, WRONG_ANSWER};
 
 /// The id of one client, and its decisions to repeat.
-pub(super) struct Repeater {
+pub struct Repeater {
     notes: Arc<dyn ClientNotes>,
     /// `None` if the next request needs a new id.
-    pub(super) client_id: Option<Value>,
+    pub client_id: Option<Value>,
     /// Whether the client repeats nothing. It then keeps its id for long, which finds a store that forgets clients.
-    pub(super) is_stopped: bool,
+    pub is_stopped: bool,
     /// Whether the last request was answered, so that a late repeat will probably be executed too.
     is_served: bool,
     last_id: Option<RequestId>,
 }
 
 /// A request that may have to be sent again. `T` is its answer.
-pub(super) struct OpenRequest<T> {
-    pub(super) id: RequestId,
+pub struct OpenRequest<T> {
+    pub id: RequestId,
     operation: Value,
     /// `None` if the request must not be repeated.
     schedule: Option<Arc<RepeatSchedule>>,
     timer: RetryTimer,
     first_outcome: Option<Result<T, ClientError>>,
     /// Whether a copy was sent before the current one.
-    pub(super) is_repeat: bool,
+    pub is_repeat: bool,
 }
 
 impl Repeater {
-    pub(super) fn new(notes: &Arc<dyn ClientNotes>) -> Self {
+    pub fn new(notes: &Arc<dyn ClientNotes>) -> Self {
         Self {
             notes: Arc::clone(notes),
             client_id: None,
@@ -68,12 +68,7 @@ impl Repeater {
     }
 
     /// Numbers the request for an operation, which has the fields of the client protocol.
-    pub(super) fn open<T>(
-        &mut self,
-        operation: Value,
-        sends_id: bool,
-        end: Instant,
-    ) -> OpenRequest<T> {
+    pub fn open<T>(&mut self, operation: Value, sends_id: bool, end: Instant) -> OpenRequest<T> {
         let client_id = self.client_id.get_or_insert_with(id::new_client_id);
         let id = match &self.last_id {
             Some(last) if last.client == *client_id => last.successor(),
@@ -92,7 +87,7 @@ impl Repeater {
     }
 
     /// Returns a late repeat that the client is to send before `request`, in half of that request's time.
-    pub(super) fn late_repeat<T>(&self, request: &OpenRequest<T>) -> Option<(LateRepeat, Instant)> {
+    pub fn late_repeat<T>(&self, request: &OpenRequest<T>) -> Option<(LateRepeat, Instant)> {
         if !self.is_served {
             return None;
         }
@@ -102,7 +97,7 @@ impl Repeater {
 
     /// Takes the outcome of one copy of a request. Returns the outcome of the request, or `None` once it is time to
     /// send another copy.
-    pub(super) async fn record<T>(
+    pub async fn record<T>(
         &mut self,
         request: &mut OpenRequest<T>,
         outcome: Result<T, ClientError>,

@@ -1,8 +1,8 @@
 //! Chooses the requests of a run that are repeated on purpose, and counts all repeats.
 
 use super::id::RequestId;
-use crate::recording::exchanges::{self, Exchange};
 use parking_lot::Mutex;
+use recording::exchanges::{self, Exchange};
 use records::RepeatCounts;
 use records::recovery::is_redirect;
 use serde_json::Value;
@@ -39,9 +39,9 @@ struct ScheduleState {
 }
 
 /// The request of an operation that has ended.
-pub(in super::super) struct LateRepeat {
-    pub(in super::super) id: RequestId,
-    pub(in super::super) operation: Value,
+pub struct LateRepeat {
+    pub id: RequestId,
+    pub operation: Value,
     was_answered: bool,
     ended_at: Instant,
     delay: Duration,
@@ -125,10 +125,7 @@ impl RepeatSchedule {
 
 impl LateRepeat {
     /// Awaits the sending of this repeat, and adds it to the exchange of its own operation.
-    pub(in super::super) async fn record<T>(
-        &self,
-        send: impl Future<Output = Result<T, ClientError>>,
-    ) {
+    pub async fn record<T>(&self, send: impl Future<Output = Result<T, ClientError>>) {
         let delay = self.ended_at.elapsed();
         let seconds = delay.as_secs_f64();
         let remark =

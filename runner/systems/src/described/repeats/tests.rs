@@ -1,31 +1,10 @@
 //! Tests of repeats against a scripted store, in simulated time.
 
 use super::*;
-use crate::recording::exchanges::ExchangeLog;
-use crate::systems::Finding;
+use crate::samples::Claimed;
 use history::Nanos;
+use recording::exchanges::ExchangeLog;
 use serde_json::json;
-
-/// The notes of a run in which the claim holds.
-pub(in super::super) struct Claimed(Arc<RepeatSchedule>);
-
-impl Claimed {
-    pub(in super::super) fn notes() -> Arc<dyn ClientNotes> {
-        Arc::new(Self(Arc::new(RepeatSchedule::new(&["read"]))))
-    }
-}
-
-impl ClientNotes for Claimed {
-    fn finding(&self, _: Finding) {}
-
-    fn answered(&self) {}
-
-    fn log_output(&self, _: &[u8]) {}
-
-    fn repeats(&self) -> Option<Arc<RepeatSchedule>> {
-        Some(Arc::clone(&self.0))
-    }
-}
 
 fn open(repeater: &mut Repeater, f: &str) -> OpenRequest<&'static str> {
     repeater.open(json!({ "f": f }), true, Instant::now() + Duration::from_secs(2))

@@ -17,7 +17,7 @@
 use super::queue::Queue;
 use super::router::Router;
 use super::topology;
-use crate::systems::maelstrom::line::{Line, LineSplitter};
+use crate::maelstrom::line::{Line, LineSplitter};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -16,10 +16,10 @@ use super::message::{
 };
 use super::queue::{Queue, Trace};
 use super::topology::{self, Topology, TopologyActions};
-use crate::recording::ring::{self, MessageId};
-use crate::systems::maelstrom::line::Line;
-use crate::systems::maelstrom::requests;
+use crate::maelstrom::line::Line;
+use crate::maelstrom::requests;
 use parking_lot::Mutex;
+use recording::ring::{self, MessageId};
 use records::messages::SERVICES;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

@@ -13,7 +13,7 @@ mod raft;
 mod source;
 
 pub(super) use protos::{KEYS, Protos};
-pub(in crate::systems) use raft::raft_layout;
+pub(crate) use raft::raft_layout;
 
 use super::super::routing::{ANSWER_LIMIT_BYTES, NOT_PROCESSED};
 use super::response::{Answer, TOO_LONG, unpack};

@@ -1,8 +1,6 @@
 //! Compiles the `.proto` files that a system file names, and finds their methods.
 
 use super::source;
-use crate::systems::described::file::client::ClientKey;
-use crate::systems::described::standard::ProtocolSettings;
 use prost_reflect::prost_types::FileDescriptorProto;
 use prost_reflect::{MessageDescriptor, MethodDescriptor};
 use protox::file::{File, FileResolver, GoogleFileResolver};
@@ -10,6 +8,8 @@ use protox::{Compiler, Error};
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use systems::described::ClientKey;
+use systems::described::protocol::ProtocolSettings;
 
 /// The keys of the table `client` that only gRPC has.
 pub(in super::super) const KEYS: [&str; 2] = ["proto", "include"];

@@ -3,12 +3,12 @@
 //! Names are compared without case and underscores. A file is refused if a guess could make a correct Raft look wrong.
 
 use super::protos::{self, Protos};
-use crate::systems::described::file::client::ClientKey;
-use crate::systems::described::standard::ProtocolSettings;
 use faults::message::calls::{
     AnswerFields, AppendFields, EntryFields, Integer, IntegerField, RaftLayout, VoteFields,
 };
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
+use systems::described::ClientKey;
+use systems::described::protocol::ProtocolSettings;
 
 /// The names of the paper, and of a few common additions, each with its usual spellings. The first spelling that a message
 /// has is taken.
@@ -32,9 +32,7 @@ const OTHER_KEYS: [&str; 5] = ["proto", "include", "RequestVote", "AppendEntries
 const GROUP_WORDS: [&str; 4] = ["group", "shard", "region", "partition"];
 
 /// Reads the table `raft`, which `settings` holds.
-pub(in crate::systems) fn raft_layout(
-    settings: &ProtocolSettings<'_>,
-) -> Result<RaftLayout, String> {
+pub(crate) fn raft_layout(settings: &ProtocolSettings<'_>) -> Result<RaftLayout, String> {
     let table = settings.table;
     table.allow(&[&OTHER_KEYS[..], &FIELDS.map(|(name, _)| name)].concat())?;
     let protos = Protos::compile(settings)?;

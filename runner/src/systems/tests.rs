@@ -1,12 +1,14 @@
 //! Reads compose files through a script that stands in for Docker and Compose.
 
-use super::*;
+use super::compose::{InlineFile, Programs, Project, Provisions, create_with, typed_in};
+use super::described::ClientKind;
+use super::{Selection, System};
 use crate::plans::{Plan, Request, Subject};
 use crate::systems::SharedSystem;
 use crate::systems::{Addressing, KindProfile};
 use faults::Capability;
 use history::NodeId;
-use records::values::exit::Exit;
+use records::values::exit::{Exit, Failure};
 use records::values::seed::Seed;
 use std::fs;
 use std::io::Write;
@@ -25,10 +27,10 @@ case "$*" in
   *config) cat config 2>/dev/null || cat compose.yaml ;;
   *) [ -f registry ] && rm -f missing ;;
 esac"#;
-const FILE: &str = include_str!("../../../testdata/compose/compose.yaml");
+const FILE: &str = include_str!("../../testdata/compose/compose.yaml");
 const RECORDED: [&str; 2] = [
-    include_str!("../../../testdata/compose/config-1.yaml"),
-    include_str!("../../../testdata/compose/config-2.yaml"),
+    include_str!("../../testdata/compose/config-1.yaml"),
+    include_str!("../../testdata/compose/config-2.yaml"),
 ];
 const OWN_CLIENT: &str = "x-harness: {client: c, ports: {client: 1}}\n";
 
@@ -71,7 +73,8 @@ impl Machine {
         let arguments = words.split_whitespace().map(str::to_owned).collect();
         let selection =
             Selection { arguments, ..Selection::named(self.path(file).to_str().unwrap()) };
-        create_with(&programs, &selection, client).map(|system| &*Box::leak(system) as _)
+        create_with(&programs, &selection, client, drivers::catalog())
+            .map(|system| &*Box::leak(system) as _)
     }
 
     fn system(&self, words: &str) -> &'static dyn System {

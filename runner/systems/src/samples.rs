@@ -1,0 +1,50 @@
+//! Values for the tests of this crate, and of those that build on it.
+
+use crate::{Catalog, ClientNotes, Finding, NodeSettings, NodeSpec, RepeatSchedule};
+use faults::netns;
+use history::NodeId;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// The catalog for files that bring their own client.
+pub const NO_DRIVERS: Catalog = Catalog {
+    systems: &[],
+    protocols: &[],
+    raft_layout: |_| Err("there is no driver for gRPC".to_owned()),
+};
+
+/// Returns the spec of a node in a cluster of three.
+pub fn spec(node: u16) -> NodeSpec {
+    let at = |node: u16| (NodeId(node), (netns::address(NodeId(node)), 7000).into());
+    NodeSpec {
+        host: None,
+        node: NodeId(node),
+        incarnation: 0,
+        addresses: None,
+        peers: (1..=3).filter(|peer| *peer != node).map(at).collect(),
+        data: PathBuf::from("/run/a {node}/data"),
+        bug_counters: PathBuf::new(),
+        settings: NodeSettings::default(),
+    }
+}
+
+/// The notes of a run in which the claim holds.
+pub struct Claimed(Arc<RepeatSchedule>);
+
+impl Claimed {
+    pub fn notes() -> Arc<dyn ClientNotes> {
+        Arc::new(Self(Arc::new(RepeatSchedule::new(&["read"]))))
+    }
+}
+
+impl ClientNotes for Claimed {
+    fn finding(&self, _: Finding) {}
+
+    fn answered(&self) {}
+
+    fn log_output(&self, _: &[u8]) {}
+
+    fn repeats(&self) -> Option<Arc<RepeatSchedule>> {
+        Some(Arc::clone(&self.0))
+    }
+}
