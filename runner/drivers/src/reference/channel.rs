@@ -5,8 +5,10 @@
 //! timeout, idle connections are pinged, and callers wrap every call in a timeout. After an error
 //! or a timeout, callers create a new channel.
 
+use crate::dialer::Dialer;
 use std::net::SocketAddr;
 use std::time::Duration;
+use systems::connector::Connector;
 use tonic::transport::{Channel, Endpoint};
 
 /// The interval between pings, and the timeout for their answers.
@@ -17,9 +19,8 @@ pub(super) fn lazy(address: SocketAddr, connect_limit: Duration) -> Channel {
     Endpoint::from_shared(format!("http://{address}"))
         .expect("a socket address is a valid authority")
         .connect_timeout(connect_limit)
-        .tcp_nodelay(true)
         .http2_keep_alive_interval(KEEPALIVE)
         .keep_alive_timeout(KEEPALIVE)
         .keep_alive_while_idle(true)
-        .connect_lazy()
+        .connect_with_connector_lazy(Dialer(Connector::default(), address))
 }

@@ -10,7 +10,6 @@
 mod kv;
 mod lease;
 mod login;
-mod socket;
 mod watch;
 
 pub use kv::*;
@@ -137,7 +136,7 @@ pub(super) fn channel_over(
     Endpoint::from(uri("http"))
         .origin(uri(if connector.has_tls() { "https" } else { "http" }))
         .connect_timeout(connect_limit)
-        .connect_with_connector_lazy(socket::Dialer(connector.clone(), address))
+        .connect_with_connector_lazy(crate::dialer::Dialer(connector.clone(), address))
 }
 
 /// Waits for an answer, for at most `limit`.

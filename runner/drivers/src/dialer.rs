@@ -1,6 +1,6 @@
 //! A connection on which a call takes one packet in each direction.
 //!
-//! Without it, a call takes five packets, and each wakes a proxy and its receiver. The HTTP/2 client writes the headers
+//! Without it, a call takes up to five packets, and each wakes a proxy and its receiver. The HTTP/2 client writes the headers
 //! and the body separately. etcd's server sends a ping to estimate the bandwidth, whenever its last one has been
 //! answered. So headers wait for their body here, and that ping is answered late. Other pings are answered at once.
 
