@@ -349,9 +349,21 @@ fn only_released_code_knows_symptoms() {
 
 #[test]
 fn neither_wing_depends_on_the_other() {
+    let running = [
+        "runner",
+        "recording",
+        "systems",
+        "drivers",
+        "deployment",
+        "cluster",
+        "tokio",
+        "mechanisms",
+    ];
     for (name, absent) in [
-        ("records", &["runner", "reader", "cluster", "tokio", "mechanisms"][..]),
-        ("reader", &["runner", "cluster", "tokio", "mechanisms"]),
+        ("records", &[&running[..], &["reader"]].concat()[..]),
+        ("reader", &running),
+        ("runner/recording", &["reader", "cluster"]),
+        ("runner/systems", &["reader", "cluster"]),
         ("runner", &["reader"]),
         ("runner/drivers", &["reader", "deployment"]),
         ("runner/deployment", &["reader", "drivers", "cluster"]),

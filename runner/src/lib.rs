@@ -18,4 +18,11 @@ pub mod plans;
 pub mod released;
 pub mod systems;
 
-pub use {deployment, recording};
+/// Turns a plan into running nodes, and into the environment that faults act on.
+pub mod deployment {
+    pub use ::deployment::*;
+}
+
+pub mod recording {
+    pub use ::recording::*;
+}

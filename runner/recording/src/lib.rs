@@ -9,6 +9,7 @@
 
 pub mod calls;
 pub mod exchanges;
+mod fault_phase;
 pub mod live_recovery;
 pub mod logs;
 pub mod network;
@@ -19,4 +20,5 @@ pub mod ring;
 pub mod stall;
 mod thread;
 
+pub use fault_phase::FaultPhase;
 pub use thread::OwnedThread;

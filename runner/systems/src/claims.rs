@@ -28,11 +28,14 @@ pub struct FaultProfile {
     /// How soon the nodes serve requests again after a fault.
     pub recovery: Recovery,
     /// Whether drawn faults begin with a crash of all nodes.
+    #[doc(hidden)]
     pub opens_with_outage: bool,
     /// Whether the system survives damage to any byte of its files, also where it looks like a torn write. A node then
     /// counts as damaged for the rest of the run, because the harness cannot see when its peers have repaired it.
+    #[doc(hidden)]
     pub survives_damage_anywhere: bool,
     /// Whether an upgraded node may return to the version that it ran before.
+    #[doc(hidden)]
     pub survives_downgrade: bool,
     /// Whether the system's file says that its nodes call each other by gRPC without TLS.
     #[doc(hidden)]
@@ -41,15 +44,19 @@ pub struct FaultProfile {
     #[doc(hidden)]
     pub raft: Option<RaftLayout>,
     /// Whether the messages of such nodes may be repeated, and lost or reordered within a stream.
+    #[doc(hidden)]
     pub survives_replays: bool,
     /// How far the wall clock of a node may be from the true time, if the system claims a bound.
+    #[doc(hidden)]
     pub max_clock_skew: Option<Duration>,
     /// If a node writes to two logs at once, the prefix of the names of the second one's files.
+    #[doc(hidden)]
     pub second_log: Option<&'static str>,
     /// Whether all that the nodes wrote before the work is made durable, as on a machine that was set up long ago.
     #[doc(hidden)]
     pub is_set_up_durable: bool,
     /// Backs the system up and restores it, if it can.
+    #[doc(hidden)]
     pub try_backup: Option<TryBackup>,
 }
 
@@ -93,6 +100,7 @@ impl FaultProfile {
     }
 
     /// Returns why a class of faults cannot be injected into the nodes of `system`, or `None` if it can.
+    #[doc(hidden)]
     pub fn why_impossible(&self, fault: &dyn Fault, system: &str) -> Option<String> {
         if fault.is_own() {
             return None;

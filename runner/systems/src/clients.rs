@@ -54,6 +54,7 @@ pub struct ClientProfile {
     #[doc(hidden)]
     pub detects_repeats: bool,
     /// The functions for which a file describes a request, if its built-in client takes descriptions.
+    #[doc(hidden)]
     pub described: Option<Vec<&'static str>>,
     /// What must succeed once before the first operation, if the nodes do not do it themselves.
     #[doc(hidden)]
@@ -86,11 +87,13 @@ impl Default for ClientProfile {
 
 impl ClientProfile {
     /// Returns whether the clients can perform a workload.
+    #[doc(hidden)]
     pub fn supports(&self, workload: &dyn Workload) -> bool {
         self.workloads.contains(&workload.name()) || self.is_store && workload.on_store().is_some()
     }
 
     /// Returns whether the clients can be given the operations of a model.
+    #[doc(hidden)]
     pub fn can_perform_model(&self) -> bool {
         self.is_program || self.described.is_some()
     }

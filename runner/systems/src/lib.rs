@@ -252,6 +252,7 @@ impl dyn System {
 
     /// Returns the secrets that other hosts may learn. Of this machine's environment, these are only the variables that
     /// the system's file names, and those whose values are `typed` on the command line.
+    #[doc(hidden)]
     pub fn secrets_for_hosts(&self, typed: &[Secret]) -> Vec<Secret> {
         let is_named = |name: &str| self.lifecycle().is_some_and(|file| file.mentions(name));
         let mut all = Secrets::known().all().to_vec();

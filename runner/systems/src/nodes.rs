@@ -35,6 +35,7 @@ pub struct NodeProfile {
     /// How the nodes reach each other.
     pub addressing: Addressing,
     /// Whether nodes with [`Addressing::Pairs`] listen on the address of their [host](NodeSpec::host) if they have one.
+    #[doc(hidden)]
     pub can_run_on_hosts: bool,
     /// The kinds of node, the main one first. Empty if all nodes are alike.
     #[doc(hidden)]
@@ -42,6 +43,7 @@ pub struct NodeProfile {
     /// The default of `--nodes`, if the system has its own.
     pub default_count: Option<u16>,
     /// The upper limit of `--nodes`.
+    #[doc(hidden)]
     pub max_count: u16,
     /// Whether the nodes of the main kind report a leader through their probe. If not, the harness does not wait for a
     /// leader, and faults that target the leader have no target.
@@ -56,12 +58,14 @@ pub struct NodeProfile {
     #[doc(hidden)]
     pub is_probe_a_program: bool,
     /// Whether the nodes of the main kind have a built-in probe, even if those of other kinds have programs.
+    #[doc(hidden)]
     pub is_main_probe_built_in: bool,
     /// A note on the node names in the program's messages and logs, if they differ from those in the report.
     pub names: Option<&'static str>,
     /// The program that every node runs, if it is the same for all.
     pub program: Option<PathBuf>,
     /// Whether the command of a built-in system follows the program of a [`NodeVariant`].
+    #[doc(hidden)]
     pub has_variants: bool,
     /// How long a node may take to become ready, if it needs longer than most systems.
     pub ready_limit: Option<Duration>,
@@ -69,11 +73,13 @@ pub struct NodeProfile {
     #[doc(hidden)]
     pub lifecycle: Option<Arc<Lifecycle>>,
     /// The project whose containers are the nodes, if a compose file starts them.
+    #[doc(hidden)]
     pub containers: Option<Arc<Project>>,
     /// Whether the nodes are killed at the end of a run instead of being told to stop. No operations are in progress
     /// then.
     pub is_killed_at_the_end: bool,
     /// Whether a new member can start only once the cluster has added it, and must be told exactly the current members.
+    #[doc(hidden)]
     pub is_added_before_start: bool,
     /// A log line that contains one of these texts means that the node, or a part of it, has crashed.
     pub crash_marks: Vec<String>,
@@ -133,12 +139,14 @@ impl Default for NodeProfile {
 
 impl NodeProfile {
     /// Returns whether the probe of a node is a program that runs beside it.
+    #[doc(hidden)]
     pub fn is_probed_by_program(&self, node: NodeId) -> bool {
         let is_main = self.kinds.first().is_none_or(|main| main.kind.nodes.contains(&node));
         self.is_probe_a_program && !(is_main && self.is_main_probe_built_in)
     }
 
     /// Returns the ports of a node that has one address for all peers.
+    #[doc(hidden)]
     pub fn ports(&self, node: NodeId) -> Ports {
         match (
             self.kinds.iter().find(|profile| profile.kind.nodes.contains(&node)),
@@ -217,11 +225,13 @@ pub struct NodeSettings {
 
 impl NodeSpec {
     /// Returns the program of the node's variant, if it has one.
+    #[doc(hidden)]
     pub fn upgraded_program(&self) -> Option<&Path> {
         self.settings.variant.as_ref()?.program.as_deref()
     }
 
     /// Returns the program that the node runs: that of its variant, or else the `usual` one.
+    #[doc(hidden)]
     pub fn program_or(&self, usual: &Path) -> PathBuf {
         self.upgraded_program().unwrap_or(usual).to_owned()
     }

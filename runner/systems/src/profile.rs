@@ -38,8 +38,10 @@ pub struct Profile {
     #[doc(hidden)]
     pub is_leaderless: bool,
     /// Whether the nodes talk to each other by UDP.
+    #[doc(hidden)]
     pub uses_udp: bool,
     /// The TCP ports outside the test's network that nodes and clients may reach.
+    #[doc(hidden)]
     pub reach: Vec<SocketAddrV4>,
     /// The user's own programs that the system's file names.
     #[doc(hidden)]
@@ -47,8 +49,10 @@ pub struct Profile {
     /// Creates the interface for administering the system while it runs, if there is one.
     pub administrator: CreateAdministrator,
     /// The classes of faults that [`Probe::maintain`](super::Probe::maintain) carries out.
+    #[doc(hidden)]
     pub maintenance: Vec<&'static faults::OwnClass>,
     /// The flags for which `--faults all` and `--faults swarm` choose small values.
+    #[doc(hidden)]
     pub thresholds: Option<Thresholds>,
     /// Starts the companion service of the nodes for one run, within a Tokio runtime. The argument seeds the random
     /// choices of the service.
@@ -62,6 +66,7 @@ pub struct Profile {
     #[doc(hidden)]
     pub read_bug_counters: ReadBugCounters,
     /// Set if the system's client can also serve the containers of a compose file.
+    #[doc(hidden)]
     pub recognizer: Option<Recognizer>,
     /// Set if the system takes `--shards` and `--relays`.
     #[doc(hidden)]

@@ -23,7 +23,6 @@
 
 mod clock;
 mod failing_keys;
-mod fault_phase;
 mod journal;
 mod live_counts;
 mod revisions;
@@ -38,10 +37,9 @@ pub use revisions::RevisionLog;
 #[doc(hidden)]
 pub use service::Service;
 
-pub use fault_phase::FaultPhase;
-
 use super::exchanges::ExchangeLog;
 use super::live_recovery::LiveRecovery;
+use crate::FaultPhase;
 use failing_keys::FailingKeys;
 use history::{Event, Header, Kind, Nanos, NodeId, Process, Writer};
 use records::recovery::{Attempt, Input, Wait};

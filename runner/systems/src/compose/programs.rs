@@ -18,9 +18,9 @@ const QUOTED_LINES: usize = 8;
 /// The programs to call, each as words.
 #[derive(Clone, Debug)]
 pub struct Programs {
-    pub(super) docker: Vec<String>,
+    pub docker: Vec<String>,
     /// The Compose that is used if `docker` has none.
-    pub(super) standalone: Vec<String>,
+    pub standalone: Vec<String>,
 }
 
 impl Default for Programs {

@@ -14,7 +14,7 @@ pub enum FaultPhase {
 
 impl FaultPhase {
     /// Reads the phase from the value of an event.
-    pub(super) fn from_event(value: &Value) -> Self {
+    pub(crate) fn from_event(value: &Value) -> Self {
         Self::deserialize(&value["phase"]).unwrap_or(Self::End)
     }
 }
