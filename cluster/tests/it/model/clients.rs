@@ -7,6 +7,7 @@
 use cluster::raft::{Entry, Index, NodeId, Payload, Position, Term};
 use stateright::semantics::register::{Register, RegisterOp, RegisterRet};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
+use std::sync::Arc;
 
 /// The tester's thread id for the write. Each read uses its tag as its thread id. All tags are
 /// higher than this id.
@@ -15,7 +16,8 @@ const WRITER: u64 = 1;
 /// The operations of all clients so far.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub(crate) struct Clients {
-    tester: LinearizabilityTester<u64, Register<bool>>,
+    /// Shared between states, because few steps change it.
+    tester: Arc<LinearizabilityTester<u64, Register<bool>>>,
     /// The node that received the write, and the position of its entry.
     waits: Option<(NodeId, Position)>,
     /// The number of reads that found no value, and the number of reads that found the value.
@@ -25,14 +27,18 @@ pub(crate) struct Clients {
 
 impl Default for Clients {
     fn default() -> Clients {
-        let tester = LinearizabilityTester::new(Register(false));
+        let tester = Arc::new(LinearizabilityTester::new(Register(false)));
         Clients { tester, waits: None, answered: (0, 0), acknowledged: false }
     }
 }
 
 impl Clients {
+    fn tester_mut(&mut self) -> &mut LinearizabilityTester<u64, Register<bool>> {
+        Arc::make_mut(&mut self.tester)
+    }
+
     pub(crate) fn write_begins(&mut self) {
-        self.tester.on_invoke(WRITER, RegisterOp::Write(true)).expect("one write");
+        self.tester_mut().on_invoke(WRITER, RegisterOp::Write(true)).expect("one write");
     }
 
     pub(crate) fn appended(&mut self, id: NodeId, term: Term, index: Index) {
@@ -49,12 +55,14 @@ impl Clients {
     /// Completes the write, unless it is already complete.
     pub(crate) fn written(&mut self) {
         if !std::mem::replace(&mut self.acknowledged, true) {
-            self.tester.on_return(WRITER, RegisterRet::WriteOk).expect("the write is under way");
+            self.tester_mut()
+                .on_return(WRITER, RegisterRet::WriteOk)
+                .expect("the write is under way");
         }
     }
 
     pub(crate) fn read_begins(&mut self, tag: u64) {
-        self.tester.on_invoke(tag, RegisterOp::Read).expect("each read has its own tag");
+        self.tester_mut().on_invoke(tag, RegisterOp::Read).expect("each read has its own tag");
     }
 
     /// Returns the value that a read gets after these entries were applied.
@@ -64,7 +72,9 @@ impl Clients {
 
     pub(crate) fn read(&mut self, tag: u64, found: bool) {
         *(if found { &mut self.answered.1 } else { &mut self.answered.0 }) += 1;
-        self.tester.on_return(tag, RegisterRet::ReadOk(found)).expect("the read is under way");
+        self.tester_mut()
+            .on_return(tag, RegisterRet::ReadOk(found))
+            .expect("the read is under way");
     }
 
     /// Checks whether the answers are linearizable.

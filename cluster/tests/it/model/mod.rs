@@ -19,6 +19,7 @@
 
 mod clients;
 mod properties;
+mod steps;
 mod world;
 
 use crate::print_uncaptured;

@@ -20,6 +20,7 @@
 //! never delivered represents a lost one.
 
 use super::clients::Clients;
+use super::steps::{Input, SharedMachine};
 use crate::machine::Machine;
 use cluster::bug::{Bug, Bugs};
 use cluster::raft::{
@@ -73,7 +74,7 @@ impl Default for ClusterModel {
 /// A state of the model.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub(crate) struct World {
-    pub(crate) machines: Vec<Arc<Machine>>,
+    pub(crate) machines: Vec<SharedMachine>,
     pub(crate) network: BTreeSet<Message>,
     pub(crate) commands: u64,
     pub(crate) reads: u64,
@@ -101,12 +102,8 @@ pub(crate) enum ModelAction {
 }
 
 impl World {
-    pub(crate) fn machine(&mut self, id: NodeId) -> &mut Machine {
-        Arc::make_mut(&mut self.machines[id as usize - 1])
-    }
-
-    pub(crate) fn at(&self, id: NodeId) -> &Machine {
-        &self.machines[id as usize - 1]
+    pub(crate) fn at(&self, id: NodeId) -> &'static Machine {
+        self.machines[id as usize - 1].get()
     }
 
     pub(crate) fn violated_if(&mut self, broken: bool, promise: &'static str) {
@@ -115,28 +112,28 @@ impl World {
         }
     }
 
-    /// Passes an event to a node, checks its effects, and sends its messages.
     fn event(&mut self, id: NodeId, event: Event) {
-        let effects = self.machine(id).step(event);
-        self.carry_out(id, effects);
+        self.step(id, Input::Event(event));
     }
 
-    fn carry_out(&mut self, id: NodeId, effects: Vec<Effect>) {
-        for effect in effects {
+    /// Passes an input to a node, checks its effects, and sends its messages.
+    fn step(&mut self, id: NodeId, input: Input) {
+        let effects = self.machines[id as usize - 1].step(input);
+        for effect in effects.iter() {
             match effect {
-                Effect::Send(message) => self.send(message),
-                Effect::Role { role: Role::Leader, term, .. } => self.leads(id, term),
+                Effect::Send(message) => self.send(message.clone()),
+                Effect::Role { role: Role::Leader, term, .. } => self.leads(id, *term),
                 Effect::Apply(entries) => {
-                    for entry in &entries {
+                    for entry in entries {
                         self.applies(id, entry.index, entry.term);
                         self.clients.applied(id, entry);
                     }
                 }
-                Effect::Appended { term, index, .. } => self.clients.appended(id, term, index),
+                Effect::Appended { term, index, .. } => self.clients.appended(id, *term, *index),
                 Effect::AckEarly { .. } => self.clients.written(),
                 Effect::ReadReady { tag, .. } => {
                     let found = self.clients.value_of(&self.at(id).applied);
-                    self.clients.read(tag, found);
+                    self.clients.read(*tag, found);
                 }
                 _ => {}
             }
@@ -190,8 +187,8 @@ impl World {
         }
         let seen = self.at(id).core().term();
         self.committed.push((term, seen));
-        let holds = |machine: &&Arc<Machine>| {
-            machine.disk.log.get(place).is_some_and(|entry| entry.term == term)
+        let holds = |machine: &&SharedMachine| {
+            machine.get().disk.log.get(place).is_some_and(|entry| entry.term == term)
         };
         let holders = self.machines.iter().filter(holds).count();
         self.violated_if(2 * holders <= self.machines.len(), "durable quorum");
@@ -206,7 +203,8 @@ impl World {
                     model.truncations.fetch_add(1, Ordering::Relaxed);
                 }
                 let before = self.at(id).disk.hard_state;
-                newest = self.machine(id).sync_one().unwrap_or(newest);
+                newest = batch.ticket;
+                self.step(id, Input::SyncOne);
                 let after = self.at(id).disk.hard_state;
                 let again = after.term == before.term
                     && before.vote.is_some_and(|vote| after.vote != Some(vote));
@@ -229,7 +227,7 @@ impl World {
         let mut differ = false;
         for (place, left) in self.machines.iter().enumerate() {
             for right in &self.machines[place + 1..] {
-                let pairs = || left.disk.log.iter().zip(&right.disk.log);
+                let pairs = || left.get().disk.log.iter().zip(&right.get().disk.log);
                 let agreed = pairs().rposition(|(l, r)| l.term == r.term).map_or(0, |at| at + 1);
                 differ |= pairs().take(agreed).any(|(l, r)| l != r);
             }
@@ -252,15 +250,11 @@ impl World {
         if !self.syncs_later(model, id) {
             self.sync(model, id);
         }
-        let machine = self.machine(id);
-        if let Some(raft) = &mut machine.raft {
-            let by = raft.normal_form();
-            machine.pending.iter_mut().for_each(|batch| batch.ticket -= by);
-        }
-        machine.incarnation = 0;
+        self.step(id, Input::Normalize);
         if !model.bugs.has(Bug::StaleVote) && !model.bugs.has(Bug::StaleAeReply) {
-            let network = std::mem::take(&mut self.network);
-            self.network = network.into_iter().filter(|letter| !self.is_obsolete(letter)).collect();
+            let mut network = std::mem::take(&mut self.network);
+            network.retain(|message| !self.is_obsolete(message));
+            self.network = network;
         }
     }
 
@@ -292,7 +286,7 @@ impl Model for ClusterModel {
             config.bugs = self.bugs;
             let mut machine = Machine::new(config);
             machine.start();
-            Arc::new(machine)
+            SharedMachine::new(machine)
         };
         vec![World {
             machines: (1..=self.nodes).map(machine).collect(),
@@ -308,7 +302,8 @@ impl Model for ClusterModel {
     }
 
     fn actions(&self, state: &World, actions: &mut Vec<ModelAction>) {
-        for (id, machine) in (1..).zip(&state.machines) {
+        for id in 1..=self.nodes {
+            let machine = state.at(id);
             let core = machine.core();
             let leads = core.role() == Role::Leader;
             if !leads && core.term() < self.terms {
@@ -373,9 +368,7 @@ impl Model for ClusterModel {
             }
             ModelAction::Crash(id) => {
                 state.crashes -= 1;
-                state.machine(id).crash(0);
-                let effects = state.machine(id).start();
-                state.carry_out(id, effects);
+                state.step(id, Input::Crash);
                 state.finish(self, id);
             }
         }
