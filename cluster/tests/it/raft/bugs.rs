@@ -260,8 +260,10 @@ const RATES: &[Rate] = &[
     Rate(Bug::LeaseWallClock, 5, 4, &[LinearizableRead]),
 ];
 
+/// Stops at the required rate. With `NIGHT=1`, also checks the violations of the remaining seeds.
 #[test]
 fn what_is_easily_found_is_found_often() {
+    let is_night = std::env::var("NIGHT").is_ok_and(|night| night == "1");
     let mut rare = Vec::new();
     for Rate(bug, nodes, least, expected) in RATES {
         let mut found = 0;
@@ -273,8 +275,11 @@ fn what_is_easily_found_is_found_often() {
             assert!(outcome.reached > 0, "{bug}, seed {seed}: no effect without a cause: {text}");
             assert!(expected.contains(&promise), "{bug}, seed {seed}, breaks {promise}: {text}");
             found += 1;
+            if found == *least && !is_night {
+                break;
+            }
         }
-        eprintln!("{bug}, {nodes} nodes: {found} of {SEEDS} seeds, at least {least} are asked for");
+        eprintln!("{bug}, {nodes} nodes: found by {found} seeds, at least {least} are asked for");
         if found < *least {
             rare.push(format!("{bug}, {nodes} nodes: {found} of {least}"));
         }

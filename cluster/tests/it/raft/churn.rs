@@ -242,7 +242,7 @@ fn changes_under_fire_find_the_bugs_of_membership() {
     let bugs = [(Bug::JointNewOnly, 150), (Bug::JointStuck, 60)];
     for (bug, seeds) in bugs {
         let shows = |text: &str| if bug == Bug::JointStuck { stuck(text) } else { parted(text) };
-        let found = (0..seeds).filter(|seed| run(*seed, bug.into()).is_err_and(|t| shows(&t)));
-        assert!(found.count() > 0, "{bug} is not found in {seeds} seeds");
+        let is_found = (0..seeds).any(|seed| run(seed, bug.into()).is_err_and(|t| shows(&t)));
+        assert!(is_found, "{bug} is not found in {seeds} seeds");
     }
 }

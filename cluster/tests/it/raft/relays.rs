@@ -17,8 +17,13 @@ fn short(seed: u64) -> Plan {
 fn relays_and_the_reads_of_learners_keep_every_promise() {
     let lines = ["passed on by", " relay to ", "as a learner"];
     let mut counts = [0; 3];
+    let are_enough = |[passed_on, chosen, learner_reads]: [usize; 3]| {
+        passed_on > 30_000 && chosen > 300 && learner_reads > 30
+    };
     for seed in 0..30 {
-        let plan = Plan { leases: seed % 5 == 0, trace: usize::MAX, ..short(seed) };
+        // Tracing is slow, and only serves the counts.
+        let trace = if are_enough(counts) { 0 } else { usize::MAX };
+        let plan = Plan { leases: seed % 5 == 0, trace, ..short(seed) };
         let outcome = simulate_with(&plan, relays(1 + seed % 3));
         assert_eq!(outcome.violation, None, "seed {seed}, {:#?}", outcome.actions);
         assert_eq!((outcome.reached, outcome.triggered), (0, 0));
@@ -26,8 +31,7 @@ fn relays_and_the_reads_of_learners_keep_every_promise() {
             *count += outcome.trace.iter().filter(|line| line.contains(text)).count();
         }
     }
-    let [passed_on, chosen, learner_reads] = counts;
-    assert!(passed_on > 30_000 && chosen > 300 && learner_reads > 30, "{counts:?}");
+    assert!(are_enough(counts), "{counts:?}");
 }
 
 #[test]
