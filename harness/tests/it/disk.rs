@@ -218,7 +218,9 @@ fn a_durable_store_is_accused_only_if_it_does_not_sync() {
     side_by_side([("os.fsync(log.fileno())", false), ("pass", true)], |(sync, is_lossy)| {
         let place = Place::new();
         write_store(&place, sync);
-        let left = if is_lossy { place.harness(STORE_RUN) } else { place.valid(STORE_RUN) };
+        // Until the loss is judged, no power loss counts as a test of a store without syncs, and the run goes on.
+        let until_failure = format!("{STORE_RUN} --fail-fast");
+        let left = if is_lossy { place.harness(&until_failure) } else { place.valid(STORE_RUN) };
         assert_eq!(left.code == 1, is_lossy, "{} {}", left.stdout, left.stderr);
         let verdict = place.read("results/latest/verdict.json");
         assert!(verdict.contains(r#""durability": "power-loss""#), "{verdict}");

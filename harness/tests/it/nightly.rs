@@ -87,7 +87,7 @@ fn the_command_that_shrink_prints_fails_again() {
     let node = place.read("tiny_node.py").replace(r#""value": values.get(key)"#, r#""value": -7"#);
     place.file("tiny_node.py", &node);
     place.file("tiny.toml", place.read("tiny.toml") + "nodes = 1\nstart_limit = '10m'\n");
-    let words = "run --system tiny.toml --clients 2 --faults kill --fail-fast";
+    let words = "run --system tiny.toml --clients 2 --rate 50 --faults kill --fail-fast";
     assert_eq!(place.harness(words).code, 1);
     // The node never becomes ready, so only the budget can end the trial.
     place.file("tiny_node.py", "import time; time.sleep(1000)");

@@ -46,7 +46,8 @@ fn an_overloaded_system_gets_a_lower_rate_and_then_its_faults() {
 #[test]
 fn a_chosen_rate_and_a_rate_that_works_are_kept() {
     for system in [slow_system(), Simulation::of_file("").with_default_rate()] {
-        let run = system.run(FLAGS);
+        // The rate is settled before the planned time begins.
+        let run = system.run(&format!("{FLAGS} --time 5s"));
         assert_eq!(recorded_rate(&run), 500);
         assert!(!warnings(&run).contains("operations a second"), "{}", warnings(&run));
     }
