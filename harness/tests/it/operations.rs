@@ -8,6 +8,7 @@ use crate::wait::PATIENCE;
 use nix::sys::signal::Signal;
 use regex::Regex;
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 const PAGE: &str = include_str!("../../../docs/store/operations.md");
@@ -82,13 +83,17 @@ fn assert_prints(job: &Background, shown: &[&str]) {
     shown.iter().for_each(|line| assert_eq!(job.line(), *line));
 }
 
-/// Compares a command's output with the page, apart from what depends on elections. A page may omit all output.
-fn is_as_shown(left: &Left, shown: &[&str]) -> bool {
-    let varying = Regex::new(
+/// The parts of the output that depend on elections.
+static VARYING: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(
         r"(term|revision|index) [0-9]+|[0-9]+ in |leader  |following|(silent).*|[0-9](\.[0-9]+){2}$| ",
-    );
-    let varying = varying.unwrap();
-    let constant = |line: &str| varying.replace_all(line, "$1").into_owned();
+    )
+    .unwrap()
+});
+
+/// Compares a command's output with the page, apart from [`VARYING`]. A page may omit all output.
+fn is_as_shown(left: &Left, shown: &[&str]) -> bool {
+    let constant = |line: &str| VARYING.replace_all(line, "$1").into_owned();
     let code = i32::from(shown.iter().any(|line| line.ends_with("no leader answered")));
     let is_same = left.stdout.lines().map(constant).eq(shown.iter().copied().map(constant));
     left.code == code && (is_same || shown.is_empty())

@@ -8,12 +8,11 @@ use faults::message::calls::{
 };
 use history::{Nanos, NodeId};
 use reader::verdicts::{Check, RaftRules, Verdict};
-use regex::Regex;
 use std::collections::HashMap;
 
 /// Makes calls of the messages that a trace shows as delivered.
+#[derive(Default)]
 struct TraceReader {
-    entry: Regex,
     /// The first delivery of each request, by its nodes, its term, and the index of its last entry if it is an append.
     requests: HashMap<(NodeId, NodeId, i64, Option<i64>), RaftCall>,
 }
@@ -25,6 +24,15 @@ fn position(text: &str) -> Position {
 
 fn value(word: &str) -> &str {
     word.split_once('=').unwrap().1
+}
+
+/// Reads the entry with which `text` begins: its position, and the first word of its command.
+fn sent_entry(text: &str) -> Option<SentEntry> {
+    let (place, rest) = text.split_once(' ')?;
+    let (index, term) = place.split_once('@')?;
+    let word = rest.bytes().take_while(|byte| byte.is_ascii_digit() || byte.is_ascii_lowercase());
+    let command = word.map(u32::from).sum();
+    Some(SentEntry { term: term.parse().ok()?, index: Some(index.parse().ok()?), command })
 }
 
 impl TraceReader {
@@ -44,12 +52,13 @@ impl TraceReader {
             let previous = Position::default();
             RaftRequest::Append { previous, count: 0, last: previous, commit }
         };
-        let mut entries = Vec::new();
+        let mut entries = Vec::<SentEntry>::new();
         let (request, last_index) = match *body {
             ["Vote", last, ..] => (RaftRequest::Vote { last: position(value(last)) }, None),
             ["Heartbeat", commit, ..] => (heartbeat(value(commit).parse().unwrap()), Some(0)),
             ["Append", base, commit, ..] => {
-                entries = self.entries(line);
+                let parts = line.split('[').flat_map(|part| part.split(", "));
+                entries.extend(parts.skip(1).filter_map(sent_entry));
                 let previous = position(value(base));
                 let count = entries.len() as u32;
                 let last_term = entries.last().map_or(previous.term, |entry| entry.term);
@@ -73,14 +82,6 @@ impl TraceReader {
         self.requests.entry((from, to, term, last_index)).or_insert(call);
         Some(CallEvent::Request { call, entries })
     }
-
-    fn entries(&self, line: &str) -> Vec<SentEntry> {
-        let entries = self.entry.captures_iter(line).map(|found| {
-            let Position { term, index } = position(&found[1]);
-            SentEntry { term, index: Some(index), command: found[2].bytes().map(u32::from).sum() }
-        });
-        entries.collect()
-    }
 }
 
 /// Simulates an episode without changes of the members, and judges its messages.
@@ -89,8 +90,7 @@ fn judge(seed: u64, bugs: Bugs) -> Check {
     let mut actions = simulate(&plan).actions;
     actions.retain(|(_, action)| !matches!(action, Action::Change(_)));
     let outcome = simulate(&Plan { actions: Some(actions), trace: usize::MAX, bugs, ..plan });
-    let entry = Regex::new(r"(?:\[|, )([0-9]+@[0-9]+) ([0-9a-z]*)").unwrap();
-    let mut reader = TraceReader { entry, requests: HashMap::new() };
+    let mut reader = TraceReader::default();
     let mut rules = RaftRules::default();
     for (line, time) in outcome.trace.iter().zip((1..).map(Nanos)) {
         if let Some(event) = reader.event(line, time) {

@@ -10,6 +10,7 @@ use reader::verdicts::failures::FailureKind;
 use records::values::exit::Exit;
 use regex::Regex;
 use serde_json::json;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 const FLAGS: &str = "--nodes 5 --clients 10 --keys 3 --faults all --time 60s";
@@ -51,18 +52,22 @@ fn verify(run: &SimulatedRun, words: &str, from: f64, to: f64) -> Vec<Condition>
     said
 }
 
+/// A fault and its period, in the line `Fault`.
+static CLAUSE: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(
+        r"([^:\n]+), (?:starting|from) ([0-9.]+ [mn]?s)(?: to ([0-9.]+ [mn]?s))? before the failure(, and (?:still cut off|cut off until ([0-9.]+ [mn]?s)))?",
+    )
+    .unwrap()
+});
+
 /// Verifies the line `Fault`, and returns whether it names the planted cause.
 fn verify_sentences(run: &SimulatedRun, line: &str) -> bool {
     let failed = Inputs::load(&run.folder).scene().unwrap().to.as_seconds();
     let (planted, cause) = run.trace.cause.unwrap();
-    let clause = Regex::new(
-        r"([^:\n]+), (?:starting|from) ([0-9.]+ [mn]?s)(?: to ([0-9.]+ [mn]?s))? before the failure(, and (?:still cut off|cut off until ([0-9.]+ [mn]?s)))?",
-    );
-    let clause = clause.unwrap();
     let periods = line.matches("before the failure").count();
-    assert_eq!(clause.find_iter(line).count(), periods, "{line}");
+    assert_eq!(CLAUSE.find_iter(line).count(), periods, "{line}");
     let mut is_named = false;
-    for parts in clause.captures_iter(line) {
+    for parts in CLAUSE.captures_iter(line) {
         let time = |group| match parts.get(group).and_then(|ago| ago.as_str().split_once(' ')) {
             Some((number, "s")) => failed - number.parse::<f64>().unwrap(),
             Some((number, "ms")) => failed - number.parse::<f64>().unwrap() / 1e3,
