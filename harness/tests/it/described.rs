@@ -1,6 +1,6 @@
 //! Tests systems that are described in a file: the examples, the example in the documentation, and short real runs.
 
-use crate::command::Place;
+use crate::command::{Place, side_by_side};
 use crate::wait::comes_true;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -424,9 +424,7 @@ fn what_so_few_nodes_cannot_be_is_refused_before_anything_starts() {
 /// The error quotes the client's last output, and the run does not wait for a recovery that cannot be observed.
 #[test]
 fn a_client_that_never_works_ends_the_run_with_its_last_words() {
-    let Some(place) = place_to_run() else { return };
-    let tiny = place.read("tiny.toml");
-    for (bad, told) in [
+    let cases = [
         (
             r#"client = ["python3", "{here}/absent.py"]"#,
             ["it ended with exit code 2", "absent.py'", "standard error is results/"],
@@ -435,7 +433,10 @@ fn a_client_that_never_works_ends_the_run_with_its_last_words() {
             r#"client = "echo no use >&2; while read line; do sleep 0.2; echo oops; done""#,
             ["it wrote `oops`", "no use", "harness help clients"],
         ),
-    ] {
+    ];
+    side_by_side(cases, |(bad, told)| {
+        let Some(place) = place_to_run() else { return };
+        let tiny = place.read("tiny.toml");
         let good = r#"client = ["python3", "{here}/tiny_client.py"]"#;
         assert!(tiny.contains(good));
         place.file("bad.toml", tiny.replace(good, bad));
@@ -451,7 +452,7 @@ fn a_client_that_never_works_ends_the_run_with_its_last_words() {
         let history = place.read("results/latest/history.jsonl");
         assert!(!history.contains("recovery-n1"), "nobody was waited for");
         assert_eq!(left_behind(&place), Vec::<String>::new());
-    }
+    });
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Tests that what `harness init` writes can be run.
 
-use crate::command::Place;
+use crate::command::{Place, side_by_side};
 use crate::described::place_to_run;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -44,20 +44,17 @@ fn the_python_client_runs_and_is_never_overwritten() {
 
 #[test]
 fn each_protocol_has_a_start_that_runs() {
-    let Some(place) = place_to_run() else { return };
-    let has_postgres = cfg!(feature = "postgres");
-    for name in
-        ["http", "grpc", "redis", "etcd"].into_iter().chain(has_postgres.then_some("postgres"))
-    {
+    let postgres = cfg!(feature = "postgres").then_some("postgres");
+    side_by_side(["http", "grpc", "redis", "etcd"].into_iter().chain(postgres), |name| {
+        let Some(place) = place_to_run() else { return };
         assert_eq!(place.harness(&format!("init {name} --client {name}")).code, 0);
         let words = "--faults none --clients 3 --rate 200 --min-time 500ms --attempt 20s";
         let left = place.harness(&format!("run --system {name}/{name}.toml {words}"));
         if left.code == 254 && left.stderr.contains("install the package") {
-            writeln!(std::io::stderr().lock(), "skipped: {}", left.stderr).unwrap();
-            continue;
+            return writeln!(std::io::stderr().lock(), "skipped: {}", left.stderr).unwrap();
         }
         assert_eq!(left.code, 0, "{name}: {} {}", left.stdout, left.stderr);
-    }
+    });
 }
 
 #[test]
