@@ -1,4 +1,4 @@
-//! Temporary folders that keep the evidence of a failed test. `tests/run.rs` includes this file too.
+//! Temporary folders that keep the evidence of a failed test.
 
 use std::path::Path;
 use tempfile::TempDir;

@@ -42,6 +42,7 @@ mod raft_rules;
 mod recorded;
 mod released;
 mod report;
+mod runs;
 mod secrets;
 mod shards;
 mod simulate;

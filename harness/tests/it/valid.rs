@@ -1,4 +1,4 @@
-//! What the tests expect of a run on a correct system. `tests/run.rs` includes this file too.
+//! What the tests expect of a run on a correct system.
 
 use serde_json::Value;
 use std::fmt::Debug;

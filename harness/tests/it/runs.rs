@@ -2,23 +2,15 @@
 //! and no process that names this folder may be left at the end. A run that a test ends by a signal is planned for
 //! longer than the test waits.
 
-#![expect(clippy::unwrap_used, reason = "a helper of a test fails like the test itself")]
-
-#[path = "it/folder.rs"]
-mod folder;
-#[path = "it/valid.rs"]
-mod valid;
-#[path = "it/wait.rs"]
-mod wait;
-
-use folder::Folder;
+use crate::folder::Folder;
+use crate::valid::expect_valid;
+use crate::wait::comes_true;
 use nix::sys::signal::{SIGINT, SIGTERM, Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use wait::comes_true;
 
 /// A history is valid only if some answer could have been wrong, which that of a write cannot be.
 const ANSWERED_READ: &str = r#""type":"ok","f":"read""#;
@@ -75,7 +67,7 @@ impl Place {
     /// Runs a correct cluster, which must be valid.
     #[track_caller]
     fn valid(&self, words: &str) {
-        valid::expect_valid(self.results.path(), || (self.run(words), words));
+        expect_valid(self.results.path(), || (self.run(words), words));
     }
 
     fn folder(&self) -> PathBuf {
