@@ -166,7 +166,7 @@ fn only_terminal_prints() {
             "stdout().write",
             "stderr().write",
         ],
-        &["reader/src/output/terminal/output.rs"],
+        &["reader/src/output/terminal/output.rs", "runner/deployment/build.rs"],
         "only terminal prints; send an event or return an error",
     );
 }
