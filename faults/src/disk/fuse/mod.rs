@@ -25,6 +25,9 @@ const HEADER_BYTES: usize = 40;
 const WANTED_FEATURES: u32 = 1 << 5 | 1 << 22 | 1 << 28;
 /// How long the kernel may cache the attributes of a directory. It needs them for every step of every path.
 const DIRECTORY_CACHE_NS: u32 = 20_000_000;
+/// The same for a file. Some servers ask for the size of a file at every request. Only a power loss changes attributes
+/// behind the kernel's back. No file is open then, and the next lookup replaces the attributes.
+const FILE_CACHE_NS: u32 = 900_000_000;
 
 /// The FUSE opcodes.
 pub(crate) mod op {
@@ -188,14 +191,21 @@ pub(crate) fn init_reply(mut arguments: Arguments<'_>) -> nix::Result<Vec<u8>> {
 }
 
 fn cache_ns(stat: Stat) -> u32 {
-    if stat.mode & S_IFMT == S_IFDIR { DIRECTORY_CACHE_NS } else { 0 }
+    match stat.mode & S_IFMT {
+        S_IFDIR => DIRECTORY_CACHE_NS,
+        // `lookup_reply` claims a link for such a file.
+        _ if stat.links == 0 => 0,
+        _ => FILE_CACHE_NS,
+    }
 }
 
 /// Returns the reply to a lookup. The kernel may not cache the name, so a power loss is visible at once.
 pub(crate) fn lookup_reply(stat: Stat) -> Vec<u8> {
     let mut body = Body::default();
     // The zeros are the generation, the seconds of both cache times, and the name's nanoseconds.
-    body.u64(stat.inode).u64(0).u64(0).u64(0).u32(0).u32(cache_ns(stat)).attributes(stat);
+    body.u64(stat.inode).u64(0).u64(0).u64(0).u32(0).u32(cache_ns(stat));
+    // The kernel expects one link even of a new temporary file.
+    body.attributes(Stat { links: stat.links.max(1), ..stat });
     body.0
 }
 

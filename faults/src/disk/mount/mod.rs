@@ -5,7 +5,7 @@
 //! for a reply. Every `KILLED_CHECK_INTERVAL`, the loop therefore releases the waiting threads that were killed, and
 //! discards their requests. A power loss depends on this, because it kills all processes while the disk hangs.
 //!
-//! The kernel caches neither names nor the attributes of files, and drops its cached content of a file when the file
+//! The kernel caches no names, and drops its cached content of a file when the file
 //! is opened, so processes see the true content after a power loss. Writes are passed on at once, so the writes of a
 //! killed process are kept. The kernel passes on changes to mapped pages at `msync`, and at the latest when the process
 //! ends.
@@ -24,7 +24,6 @@ mod watch;
 
 use super::fuse::{self, Arguments, DirectoryEntry, Header, op, requests, xattrs};
 use super::listener::{SyncListener, device_of};
-use super::model::metadata::Stat;
 use super::model::{ROOT, Tree};
 use super::{DiskCommand, DiskCounters, Limitation, OperationKind, Promises, namespace};
 use control::{PendingPowerLoss, send_reply};
@@ -107,6 +106,13 @@ struct References {
     opens: u64,
 }
 
+/// What has arrived, besides requests of the kernel.
+struct WaitingInput {
+    has_commands: bool,
+    /// Whether the listener or the tripwire has news.
+    has_syncs: bool,
+}
+
 /// A deferred request. It is answered at its due time, or when the disk is healed.
 struct PendingRequest {
     request: Vec<u8>,
@@ -185,8 +191,8 @@ impl Mount {
         let mut buffer = vec![0; fuse::REQUEST_LIMIT_BYTES];
         let mut line = Vec::new();
         loop {
-            let has_news = self.wait(&control)?;
-            self.receive_syncs(has_news)?;
+            let input = self.wait(&control)?;
+            self.receive_syncs(input.has_syncs)?;
             let mut requests_read = 0;
             while requests_read < REQUESTS_PER_TURN && self.read_request(&mut buffer)? {
                 requests_read += 1;
@@ -197,7 +203,7 @@ impl Mount {
                 if let Some(answer) = self.lose_if_closed() {
                     send_reply(&mut control, answer)?;
                 }
-                if !self.read_commands(&mut control, &mut line)? {
+                if input.has_commands && !self.read_commands(&mut control, &mut line)? {
                     return Ok(());
                 }
             }
@@ -209,22 +215,20 @@ impl Mount {
         self.hangs || self.watch.is_holding()
     }
 
-    /// Waits for input, or until something is due. Returns whether the listener or the tripwire
-    /// has news.
-    fn wait(&self, control: &UnixStream) -> Result<bool> {
-        /// The device and the controller come first among the watched descriptors.
-        const FIRST_SYNC_SOURCE: usize = 2;
+    /// Waits for input, or until something is due.
+    fn wait(&self, control: &UnixStream) -> Result<WaitingInput> {
         let limit = self.poll_timeout();
         let syncs = self.listener.iter().flat_map(SyncListener::descriptors);
         let syncs = syncs.chain(self.tripwire.iter().map(Tripwire::descriptor));
         let watched = [self.device.as_fd(), control.as_fd()].into_iter().chain(syncs);
         let mut watched: Vec<_> = watched.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
         match poll(&mut watched, limit) {
-            Ok(_) | Err(Errno::EINTR) => {
-                Ok(watched[FIRST_SYNC_SOURCE..].iter().any(|source| source.any() == Some(true)))
-            }
-            Err(errno) => Err(errno.into()),
+            Ok(_) | Err(Errno::EINTR) => {}
+            Err(errno) => return Err(errno.into()),
         }
+        let is_ready = |source: &PollFd<'_>| source.any() == Some(true);
+        let [_device, control, syncs @ ..] = &watched[..] else { unreachable!("both are watched") };
+        Ok(WaitingInput { has_commands: is_ready(control), has_syncs: syncs.iter().any(is_ready) })
     }
 
     /// Returns how long the loop may sleep. While anything is pending, that is until the next
@@ -493,8 +497,7 @@ impl Mount {
     fn entry(&mut self, inode: u64) -> KernelReply {
         let stat = self.tree.stat(inode)?;
         self.references.entry(inode).or_default().lookups += 1;
-        // The kernel itself takes the one link of a new temporary file away.
-        Ok(fuse::lookup_reply(Stat { links: stat.links.max(1), ..stat }))
+        Ok(fuse::lookup_reply(stat))
     }
 
     /// Opens an inode. The number of the request serves as the handle, because it is unique.
