@@ -234,7 +234,7 @@ fn execute_in(
 /// Returns the size of the runtime. Under a light load, two threads mostly wake each other. But a user's client may
 /// block its thread, and so do the start of a client program and a change of clocks.
 fn worker_threads(host: &Host, plan: &Plan) -> usize {
-    const LIGHT_RATE_PER_SECOND: u32 = 200;
+    const LIGHT_RATE_PER_SECOND: u32 = 500;
     let is_light = (1..=LIGHT_RATE_PER_SECOND).contains(&plan.rate_per_second);
     let may_block = host.is_test() || plan.has_client_program() || plan.has_clock_faults();
     if is_light && !may_block { 1 } else { 2 }
