@@ -237,7 +237,11 @@ impl Nodes {
                 if let Some(leader) = claims.iter().find(agreed) {
                     // Time passes only when the leader has committed its first entry.
                     sleep(Duration::from_millis(10)).await;
-                    return *leader;
+                    // With a seeded bug, a rival of the same instant may have taken over meanwhile.
+                    let status = self.status(*leader).await;
+                    if status.is_some_and(|status| status.role() == Role::Leader) {
+                        return *leader;
+                    }
                 }
                 sleep(Duration::from_millis(10)).await;
             }
