@@ -34,8 +34,8 @@ mod standard;
 
 pub use registry::{all, built_in, catalog, load, select};
 
-/// Makes paused time pass in small steps, for a test whose own tasks talk over loopback without Nagle's algorithm.
-/// Otherwise, time jumps to the next timeout whenever the kernel delivers a packet late.
+/// Advances paused time in small steps. Tests that talk over loopback need this, because time would otherwise jump to
+/// the next timeout whenever the kernel delivers a packet late. Their sockets must not use Nagle's algorithm.
 #[cfg(test)]
 fn step_paused_time() {
     tokio::spawn(async {

@@ -250,8 +250,8 @@ impl dyn System {
         Secrets::new(all.cloned().collect()).make_known_except(&nodes.crash_marks);
     }
 
-    /// Returns the secrets that other hosts may learn. Of this machine's environment, these are only the variables that
-    /// the system's file names, and those whose values are `typed` on the command line.
+    /// Returns the secrets that other hosts may learn. A variable of this machine's environment is included only if the
+    /// system's file names the variable, or if its value was `typed` on the command line.
     #[doc(hidden)]
     pub fn secrets_for_hosts(&self, typed: &[Secret]) -> Vec<Secret> {
         let is_named = |name: &str| self.lifecycle().is_some_and(|file| file.mentions(name));

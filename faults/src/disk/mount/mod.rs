@@ -106,7 +106,7 @@ struct References {
     opens: u64,
 }
 
-/// What has arrived, besides requests of the kernel.
+/// Says whether the controller or a source of syncs has input. The kernel's queue is always read.
 struct WaitingInput {
     has_commands: bool,
     /// Whether the listener or the tripwire has news.

@@ -122,7 +122,7 @@ struct BugCounts {
     named: usize,
     /// The runs that say that they cannot tell a stale read from a loss.
     undecided: usize,
-    /// The other runs that list a kind of failure besides the [`true_kind`].
+    /// How many decided runs list a kind of failure other than the [`true_kind`].
     misnamed: usize,
 }
 

@@ -410,13 +410,14 @@ impl System for DescribedSystem {
         settings: &ClientSettings,
     ) -> Result<Box<dyn KvClient>, String> {
         let observers = &ClientObservers::discarding();
-        let (Some(table), Some(create)) = (&self.description.protocol, self.create_protocol) else {
+        let Some(table) = &self.description.protocol else {
             let values = self.lifecycle.client_values_in(shared);
             return Ok(self.program_client(host, &values, settings, observers));
         };
         // The clients of a protocol share what they learn, so this one gets a protocol of its own.
         let mut protocol_settings = self.protocol_settings(table, self.profile.clients.isolation);
         protocol_settings.read_login(/* is_needed */ true)?;
+        let create = self.create_protocol.expect("`add_protocol` has found the file's protocol");
         Ok(create(&protocol_settings)?.client(settings, observers))
     }
 

@@ -20,8 +20,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Declares a released struct whose fields all exist in its successor, and the conversions between the two. The fields
-/// after `new` are those that only the successor has, with their values.
+/// Declares a released struct, and the conversions to and from its successor. The successor must have every field of the
+/// released struct. The block `new` lists the successor's additional fields, with their default values.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! predecessor {
