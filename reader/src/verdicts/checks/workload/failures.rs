@@ -3,7 +3,7 @@
 //! A loss makes many answers wrong. So beside a loss, only the failures are listed that it cannot explain.
 
 use crate::verdicts::evidence::facts::completed;
-use crate::verdicts::explanation::{AnswerKind, WrongAnswer};
+use crate::verdicts::explanation::{AnswerKind, WrongAnswer, only_reads};
 use crate::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
 use crate::verdicts::{Check, OutcomeKind, Reason, Violation};
 use history::{History, Operation};
@@ -17,24 +17,27 @@ use workloads::{AnomalySummary, JudgeOptions, Object, Rule, Workload};
 pub(super) struct Occurrence {
     pub(super) failure: DistinctFailure,
     may_follow_from_loss: bool,
+    /// Whether another failure of the check explains this one.
+    is_explained: bool,
 }
 
 impl Occurrence {
     fn new(kind: FailureKind, detail: &str, title: &str, may_follow_from_loss: bool) -> Self {
         let failure =
             DistinctFailure::new(Signature::new(kind, detail), Gravity::WrongAnswer, title);
-        Self { failure, may_follow_from_loss }
+        Self::of_failure(failure, may_follow_from_loss)
+    }
+
+    fn of_failure(failure: DistinctFailure, may_follow_from_loss: bool) -> Self {
+        Self { failure, may_follow_from_loss, is_explained: false }
     }
 
     fn of_reason(reason: Option<Reason>) -> Self {
         match reason {
             None | Some(Reason::ContradictedChange | Reason::IllegalOrder) => {
-                let failure = DistinctFailure::of_answer_kind(FailureKind::ILLEGAL_ORDER);
-                Self { failure, may_follow_from_loss: true }
+                Self::of_failure(DistinctFailure::of_answer_kind(FailureKind::ILLEGAL_ORDER), true)
             }
-            Some(reason) => {
-                Self { failure: DistinctFailure::of_reason(reason), may_follow_from_loss: false }
-            }
+            Some(reason) => Self::of_failure(DistinctFailure::of_reason(reason), false),
         }
     }
 
@@ -47,7 +50,7 @@ impl Occurrence {
             AnswerKind::RefusedChange => return Self::of_reason(Some(Reason::RefusedChange)),
             AnswerKind::NeverWritten => return Self::of_reason(Some(Reason::UnwrittenState)),
         };
-        Self { failure: DistinctFailure::of_answer_kind(kind), may_follow_from_loss }
+        Self::of_failure(DistinctFailure::of_answer_kind(kind), may_follow_from_loss)
     }
 
     /// Classifies a violation by the rule that it breaks, or else by its wrong answer.
@@ -105,7 +108,7 @@ impl Occurrence {
     }
 
     pub(super) fn is_listed(&self, has_loss: bool) -> bool {
-        !(has_loss && self.may_follow_from_loss)
+        !(self.is_explained || (has_loss && self.may_follow_from_loss))
     }
 }
 
@@ -126,6 +129,32 @@ pub(super) fn note_evidence(
         } else if failure.signature.kind == FailureKind::MissedWrite {
             failure.has_all_resting_keys = has_all_resting_keys;
         }
+    }
+}
+
+/// Lets stale reads explain the violations of an unknown kind that need a read, if no resting key is lost.
+///
+/// Among concurrent writes, a stale read can make a later answer look like the wrong one.
+pub(super) fn explain_by_stale_reads(
+    occurrences: &mut [Occurrence],
+    violations: &[Violation],
+    answers: &[WrongAnswer<'_>],
+    history: &History,
+) {
+    let has_stale_read =
+        occurrences.iter().any(|found| found.failure.signature.kind == FailureKind::StaleRead);
+    if !has_stale_read || !answers.iter().any(|answer| answer.has_all_resting_keys) {
+        return;
+    }
+    let all = &history.operations;
+    let is_read = |index: u64| {
+        let place = all.binary_search_by_key(&index, |operation| operation.index);
+        place.is_ok_and(|place| only_reads(&all[place], &["read"]))
+    };
+    for (found, violation) in occurrences.iter_mut().zip(violations) {
+        let needs_read = violation.operations.iter().any(|row| is_read(row.operation));
+        found.is_explained =
+            needs_read && found.failure.signature.kind == FailureKind::ILLEGAL_ORDER;
     }
 }
 

@@ -106,6 +106,7 @@ fn classify(
     }
     occurrences.append(&mut unproven);
     failures::note_evidence(&mut occurrences, &answers, object);
+    failures::explain_by_stale_reads(&mut occurrences, &check.violations, &answers, facts.history);
     failures::record(check, occurrences, &mut advice);
     let recording = Recording { answers: &answers, ..recording };
     proofs::improve(&mut check.violations, &mut advice, workload, facts, options, &recording);

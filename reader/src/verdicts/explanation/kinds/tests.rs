@@ -205,6 +205,23 @@ fn a_missed_change_has_the_kind_that_later_answers_show() {
 }
 
 #[test]
+fn stale_reads_explain_an_illegal_order_only_if_it_needs_a_read() {
+    let stale = "n1 write@x 7; n2 read@x null; n2 read@x 7";
+    // Either the read is stale, or the deletion has taken effect and the compare-and-set is wrong.
+    let doubtful = "n1 delete null?; n1 write 1; n2 read null; n1 cas [1,2]";
+    // Only one of the two can have replaced the 1.
+    let competing = "n1 write 1; n1 cas [1,3]?; n1 cas [1,2]; n2 cas [3,4]";
+    for (script, expected) in [
+        (format!("{doubtful}; {stale}; {{n1 read@x 7}}"), "stale-read"),
+        (format!("{doubtful}; {stale}"), "illegal-order stale-read"),
+        (format!("{doubtful}; {{n1 read 2}}"), "illegal-order"),
+        (format!("{competing}; {stale}; {{n1 read@x 7}}"), "illegal-order stale-read"),
+    ] {
+        assert_eq!(kinds_of_script(&script), expected, "{script}");
+    }
+}
+
+#[test]
 fn a_deletion_is_lost_only_if_the_key_stays() {
     for (later, expected) in [("", "lost-write"), ("; n2 read null", "stale-read")] {
         let script =
