@@ -101,12 +101,12 @@ struct Span {
 
 /// An item, with its enqueue and its dequeue. `dequeue` is `None` if no known call took the item.
 #[derive(Clone, Debug)]
-struct Item {
+struct ItemSpans {
     enqueue: Span,
     dequeue: Option<Span>,
 }
 
-impl Item {
+impl ItemSpans {
     /// Returns when the dequeue of the item started, or [`NEVER`] if there is none.
     fn dequeue_start(&self) -> u64 {
         self.dequeue.map_or(NEVER, |dequeue| dequeue.start)
@@ -118,7 +118,7 @@ impl Item {
 struct QueueHistory {
     /// Sorted by start of the enqueue. Items enqueued with unknown outcome are included only if a
     /// dequeue took them.
-    items: Vec<Item>,
+    items: Vec<ItemSpans>,
     /// Indices into `items`, sorted by end of the enqueue.
     by_end: Vec<u32>,
     /// Dequeues that returned null, sorted by start.

@@ -91,12 +91,12 @@ impl ReplyTo {
 pub(crate) struct Reply {
     pub(crate) term: u64,
     pub(crate) replayed: bool,
-    pub(crate) outcome: Outcome,
+    pub(crate) outcome: ReplyBody,
 }
 
 /// The result of a request.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Outcome {
+pub(crate) enum ReplyBody {
     /// The value of a key. For a stale read, also the applied index at the time of the read.
     Value(Option<Bytes>, ReadKind, u64),
     /// The content of a range, and the applied index at the time of the read.
@@ -222,36 +222,38 @@ fn answer_outcome(answer: Answer) -> response::Outcome {
 
 impl Reply {
     /// Creates a reply that does not come from the session table.
-    pub(crate) fn new(term: u64, outcome: Outcome) -> Reply {
+    pub(crate) fn new(term: u64, outcome: ReplyBody) -> Reply {
         Reply { term, replayed: false, outcome }
     }
 
     /// Creates a reply that contains an error.
     pub(crate) fn error(term: u64, error: Error) -> Reply {
-        Reply::new(term, Outcome::Error(error))
+        Reply::new(term, ReplyBody::Error(error))
     }
 
     /// Returns the leader named in a "not leader" error, to which the request can be forwarded.
     pub(crate) fn other_leader(&self) -> Option<NodeId> {
-        let Outcome::Error(error) = &self.outcome else { return None };
+        let ReplyBody::Error(error) = &self.outcome else { return None };
         (error.code() == ErrorCode::NotLeader && error.leader != 0).then_some(error.leader)
     }
 
     /// Converts the reply into the answer to `Execute`.
     pub(crate) fn into_response(self, node: NodeId) -> proto::Response {
         let outcome = match self.outcome {
-            Outcome::Value(value, kind, applied) => {
+            ReplyBody::Value(value, kind, applied) => {
                 response::Outcome::Read(ReadResult { value, kind: kind.into(), applied })
             }
-            Outcome::Range(result, kind, applied) => {
+            ReplyBody::Range(result, kind, applied) => {
                 response::Outcome::Range(results::range(result, kind, applied))
             }
-            Outcome::Transaction(result, kind) => {
+            ReplyBody::Transaction(result, kind) => {
                 response::Outcome::Transaction(results::transaction(result, kind))
             }
-            Outcome::Answer(answer) => answer_outcome(answer),
-            Outcome::Moved(_) | Outcome::Changed => response::Outcome::Error(unexpected_reply()),
-            Outcome::Error(error) => response::Outcome::Error(error),
+            ReplyBody::Answer(answer) => answer_outcome(answer),
+            ReplyBody::Moved(_) | ReplyBody::Changed => {
+                response::Outcome::Error(unexpected_reply())
+            }
+            ReplyBody::Error(error) => response::Outcome::Error(error),
         };
         let Reply { term, replayed, .. } = self;
         proto::Response { node, term, outcome: Some(outcome), replayed }
@@ -260,18 +262,18 @@ impl Reply {
     /// Converts the reply into the answer to `OpenSession`.
     pub(crate) fn into_session(self, node: NodeId) -> proto::OpenSessionResponse {
         let outcome = match self.outcome {
-            Outcome::Answer(Answer::Opened(session)) => {
+            ReplyBody::Answer(Answer::Opened(session)) => {
                 open_session_response::Outcome::Session(session)
             }
-            Outcome::Answer(other) => open_session_response::Outcome::Error(
+            ReplyBody::Answer(other) => open_session_response::Outcome::Error(
                 command_error(&other).unwrap_or_else(unexpected_reply),
             ),
-            Outcome::Error(error) => open_session_response::Outcome::Error(error),
-            Outcome::Value(..)
-            | Outcome::Range(..)
-            | Outcome::Transaction(..)
-            | Outcome::Moved(_)
-            | Outcome::Changed => open_session_response::Outcome::Error(unexpected_reply()),
+            ReplyBody::Error(error) => open_session_response::Outcome::Error(error),
+            ReplyBody::Value(..)
+            | ReplyBody::Range(..)
+            | ReplyBody::Transaction(..)
+            | ReplyBody::Moved(_)
+            | ReplyBody::Changed => open_session_response::Outcome::Error(unexpected_reply()),
         };
         proto::OpenSessionResponse { node, term: self.term, outcome: Some(outcome) }
     }
@@ -279,13 +281,13 @@ impl Reply {
     /// Converts the reply into the answer to `Change`.
     pub(crate) fn into_change(self, node: NodeId) -> proto::ChangeResponse {
         let error = match self.outcome {
-            Outcome::Changed => None,
-            Outcome::Error(error) => Some(error),
-            Outcome::Value(..)
-            | Outcome::Range(..)
-            | Outcome::Transaction(..)
-            | Outcome::Answer(_)
-            | Outcome::Moved(_) => Some(unexpected_reply()),
+            ReplyBody::Changed => None,
+            ReplyBody::Error(error) => Some(error),
+            ReplyBody::Value(..)
+            | ReplyBody::Range(..)
+            | ReplyBody::Transaction(..)
+            | ReplyBody::Answer(_)
+            | ReplyBody::Moved(_) => Some(unexpected_reply()),
         };
         proto::ChangeResponse { node, term: self.term, error }
     }
@@ -293,13 +295,13 @@ impl Reply {
     /// Converts the reply into the answer to `Transfer`.
     pub(crate) fn into_transfer(self, node: NodeId) -> proto::TransferResponse {
         let (leader, error) = match self.outcome {
-            Outcome::Moved(leader) => (leader.unwrap_or(0), None),
-            Outcome::Error(error) => (0, Some(error)),
-            Outcome::Value(..)
-            | Outcome::Range(..)
-            | Outcome::Transaction(..)
-            | Outcome::Answer(_)
-            | Outcome::Changed => (0, Some(unexpected_reply())),
+            ReplyBody::Moved(leader) => (leader.unwrap_or(0), None),
+            ReplyBody::Error(error) => (0, Some(error)),
+            ReplyBody::Value(..)
+            | ReplyBody::Range(..)
+            | ReplyBody::Transaction(..)
+            | ReplyBody::Answer(_)
+            | ReplyBody::Changed => (0, Some(unexpected_reply())),
         };
         proto::TransferResponse { node, term: self.term, leader, error }
     }

@@ -12,7 +12,7 @@ use super::coordinator::Coordinator;
 use super::duties::{Duty, follow_up};
 use super::map::{GroupId, Shard, ShardMap};
 use super::protocol::{CallId, Letter, Refusal, Request, Response};
-use super::transaction::{Hindrance, Outcome, SessionTag, TransactionId};
+use super::transaction::{Hindrance, SessionTag, TransactionEnd, TransactionId};
 use crate::kv::Transaction;
 use crate::raft::NodeId;
 
@@ -107,7 +107,10 @@ impl Calls {
         context: &mut Context,
     ) {
         if self.tasks.len() >= TASKS_MAX / 2 {
-            return context.output.outcomes.push((tag, Outcome::NotApplied(Hindrance::Overloaded)));
+            return context
+                .output
+                .outcomes
+                .push((tag, TransactionEnd::NotApplied(Hindrance::Overloaded)));
         }
         let id = self.next_id(context.settings.id);
         let coordinator = Box::new(Coordinator::new(id, session, transaction));
@@ -225,10 +228,10 @@ impl Calls {
             // `doubts` are the attempts that may have committed the transaction.
             PendingCall::Client { tag, coordinator } if task.doubts.is_empty() => {
                 coordinator.aborts().into_iter().for_each(|abort| self.start(None, abort, context));
-                context.output.outcomes.push((tag, Outcome::NotApplied(task.hindrance)));
+                context.output.outcomes.push((tag, TransactionEnd::NotApplied(task.hindrance)));
             }
             PendingCall::Client { tag, .. } => {
-                context.output.outcomes.push((tag, Outcome::Unknown))
+                context.output.outcomes.push((tag, TransactionEnd::Unknown))
             }
         }
     }
@@ -335,7 +338,7 @@ impl Calls {
                             return;
                         }
                         None if may_have_committed && !coordinator.is_repeatable() => {
-                            context.output.outcomes.push((*tag, Outcome::Unknown));
+                            context.output.outcomes.push((*tag, TransactionEnd::Unknown));
                             return;
                         }
                         None => {
@@ -354,14 +357,14 @@ impl Calls {
 
 /// Returns what a client is told of the response that has ended an attempt, or `None` if another
 /// attempt is needed. `is_doubtful` says that another sending may have committed the transaction.
-fn outcome(response: Response, is_doubtful: bool) -> Option<Outcome> {
+fn outcome(response: Response, is_doubtful: bool) -> Option<TransactionEnd> {
     Some(match response {
-        Response::Executed(Some(result)) => Outcome::Executed { result, replayed: false },
-        Response::Replayed(Some(result)) => Outcome::Executed { result, replayed: true },
-        Response::Executed(None) | Response::Replayed(None) => Outcome::TooLarge,
-        Response::SessionExpired | Response::SessionStale if is_doubtful => Outcome::Unknown,
-        Response::SessionExpired => Outcome::SessionExpired,
-        Response::SessionStale => Outcome::SessionStale,
+        Response::Executed(Some(result)) => TransactionEnd::Executed { result, replayed: false },
+        Response::Replayed(Some(result)) => TransactionEnd::Executed { result, replayed: true },
+        Response::Executed(None) | Response::Replayed(None) => TransactionEnd::TooLarge,
+        Response::SessionExpired | Response::SessionStale if is_doubtful => TransactionEnd::Unknown,
+        Response::SessionExpired => TransactionEnd::SessionExpired,
+        Response::SessionStale => TransactionEnd::SessionStale,
         _ => return None,
     })
 }

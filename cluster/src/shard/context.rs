@@ -10,7 +10,7 @@ use super::journal::Record;
 use super::map::GroupId;
 use super::protocol::Letter;
 use super::seeded_bugs::SeededBugs;
-use super::transaction::{Outcome, SessionTag};
+use super::transaction::{SessionTag, TransactionEnd};
 use crate::bug::{Bugs, LayerBug, Mark};
 use crate::raft::{Index, Limits, NodeId, Term};
 
@@ -51,7 +51,7 @@ pub(crate) struct Output {
     /// The next write to the journal, unless it is empty.
     pub(crate) records: Vec<Record>,
     /// The outcomes of clients' transactions, by tag.
-    pub(crate) outcomes: Vec<(u64, Outcome)>,
+    pub(crate) outcomes: Vec<(u64, TransactionEnd)>,
     /// The groups that this node has begun to lead.
     pub(crate) elected: Vec<(GroupId, Term)>,
     /// The log entries that have committed a transaction.

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::finished::Finished;
 use super::machine::Machine;
 use super::map::{End, GroupId};
-use super::pieces::{Item, take_piece};
+use super::pieces::{Fragment, take_piece};
 use super::protocol::{HandoverStep, Response};
 use super::seeded_bugs::SeededBugs;
 use super::sessions::Sessions;
@@ -182,7 +182,7 @@ impl Machine {
     /// answers, and last the [`Opening`]. Only the first of these can be read before the source is
     /// frozen.
     fn fetch(&self, cursor: &Cursor, outgoing: &Outgoing, bugs: &mut SeededBugs) -> Response {
-        let value_item = |key: &Bytes| Item::Value(key.clone(), self.values.get(key).cloned());
+        let value_item = |key: &Bytes| Fragment::Value(key.clone(), self.values.get(key).cloned());
         let (changed_from, answers_from) = match cursor {
             Cursor::Values(from) => {
                 let keys = self.values.range(from.max(&outgoing.range.start).clone()..);
@@ -204,7 +204,7 @@ impl Machine {
         let sessions = if drops_sessions { &Sessions::default() } else { &self.sessions };
         let answers = sessions.answers.range(answers_from..);
         let answers =
-            answers.map(|(key, a)| (Cursor::Answers(*key), Item::Answer(*key, a.clone())));
+            answers.map(|(key, a)| (Cursor::Answers(*key), Fragment::Answer(*key, a.clone())));
         let opening = Opening {
             range: outgoing.range.clone(),
             revision: self.revision,
@@ -212,7 +212,7 @@ impl Machine {
             finished: self.finished.clone(),
         };
         // Each item is paired with its cursor. That of the opening lies after all answers.
-        let opening = (Cursor::Answers((u64::MAX, u64::MAX)), Item::Opening(Box::new(opening)));
+        let opening = (Cursor::Answers((u64::MAX, u64::MAX)), Fragment::Opening(Box::new(opening)));
         outgoing.piece(changed.chain(answers).chain([opening]), Cursor::Done)
     }
 
@@ -244,7 +244,11 @@ impl Machine {
 
 impl Outgoing {
     /// Takes a piece from `items`, each of which comes with its place. `after` follows the last one.
-    fn piece(&self, mut items: impl Iterator<Item = (Cursor, Item)>, after: Cursor) -> Response {
+    fn piece(
+        &self,
+        mut items: impl Iterator<Item = (Cursor, Fragment)>,
+        after: Cursor,
+    ) -> Response {
         let taken = take_piece(&mut items.by_ref().map(|(_, item)| item), self.piece_bytes);
         Response::Fetched(taken, items.next().map_or(after, |(cursor, _)| cursor))
     }

@@ -75,7 +75,7 @@ pub(crate) use map::{GroupId, Shard, ShardMap};
 pub(crate) use placement::{Refused, Voters};
 pub use placement::{SHARDS_MAX, founding_key};
 pub(crate) use protocol::Letter;
-pub(crate) use transaction::{Hindrance, Outcome, SessionTag};
+pub(crate) use transaction::{Hindrance, SessionTag, TransactionEnd};
 
 /// A time or a duration in microseconds.
 pub(crate) type Time = u64;

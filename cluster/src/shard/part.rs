@@ -11,7 +11,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::map::{End, intersection};
-use super::transaction::{Answer, Committed};
+use super::transaction::{BoundedResult, Committed};
 use crate::kv::values::{self, Values};
 use crate::kv::{
     Condition, KeyRange, Operation, OperationResult, RESULT_BYTES_MAX, RangeRead, StoredValue,
@@ -261,7 +261,7 @@ impl Vote {
     }
 
     /// Returns the answer for the client, once all parts have voted.
-    pub(super) fn into_answer(mut self, revision: u64) -> Answer {
+    pub(super) fn into_answer(mut self, revision: u64) -> BoundedResult {
         // The results of `otherwise` are at index 0, and those of `then` at index 1.
         let results = self.results[usize::from(self.holds)].take()?;
         let mut results: Vec<OperationResult> = results.into_values().collect();

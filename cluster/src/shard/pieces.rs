@@ -12,16 +12,16 @@ use serde::{Deserialize, Serialize};
 use super::Time;
 use super::handover::Opening;
 use super::machine::{Decision, Machine, Prepared};
-use super::transaction::{Answer, TransactionId};
+use super::transaction::{BoundedResult, TransactionId};
 use crate::kv::StoredValue;
 use crate::raft::{NodeId, Snapshot, Term};
 
 /// A small part of a [`Machine`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) enum Item {
+pub(crate) enum Fragment {
     /// A key with its value, or without one if it was deleted.
     Value(Bytes, Option<StoredValue>),
-    Answer((u64, u64), Answer),
+    Answer((u64, u64), BoundedResult),
     Opening(Box<Opening>),
     /// The first item of a snapshot: the machine without its large collections.
     Head(Box<Machine>),
@@ -31,7 +31,7 @@ pub(crate) enum Item {
 }
 
 /// Takes the next items, until they have at least `size` bytes.
-pub(super) fn take_piece(items: &mut impl Iterator<Item = Item>, size: usize) -> Vec<Item> {
+pub(super) fn take_piece(items: &mut impl Iterator<Item = Fragment>, size: usize) -> Vec<Fragment> {
     let mut piece = Vec::new();
     let mut bytes = 0;
     while bytes < size
@@ -49,27 +49,30 @@ pub(super) fn take_piece(items: &mut impl Iterator<Item = Item>, size: usize) ->
 impl Machine {
     /// Splits the machine into items. The first is the machine itself, with its large tables
     /// emptied.
-    fn into_items(mut self) -> impl Iterator<Item = Item> + Send {
+    fn into_items(mut self) -> impl Iterator<Item = Fragment> + Send {
         use std::mem::take;
-        let values = take(&mut self.values).into_iter().map(|(k, v)| Item::Value(k, Some(v)));
-        let answers = take(&mut self.sessions.answers).into_iter().map(|(k, a)| Item::Answer(k, a));
-        let changed = take(&mut self.changed).into_iter().map(Item::Changed);
-        let prepared = take(&mut self.prepared).into_iter().map(|(id, p)| Item::Prepared(id, p));
-        let decisions = take(&mut self.decisions).into_iter().map(|(id, d)| Item::Decision(id, d));
-        let head = [Item::Head(Box::new(self))].into_iter();
+        let values = take(&mut self.values).into_iter().map(|(k, v)| Fragment::Value(k, Some(v)));
+        let answers =
+            take(&mut self.sessions.answers).into_iter().map(|(k, a)| Fragment::Answer(k, a));
+        let changed = take(&mut self.changed).into_iter().map(Fragment::Changed);
+        let prepared =
+            take(&mut self.prepared).into_iter().map(|(id, p)| Fragment::Prepared(id, p));
+        let decisions =
+            take(&mut self.decisions).into_iter().map(|(id, d)| Fragment::Decision(id, d));
+        let head = [Fragment::Head(Box::new(self))].into_iter();
         head.chain(values).chain(answers).chain(changed).chain(prepared).chain(decisions)
     }
 
-    pub(super) fn insert(&mut self, item: Item) {
+    pub(super) fn insert(&mut self, item: Fragment) {
         match item {
-            Item::Value(key, Some(stored)) => drop(self.values.insert(key, stored)),
-            Item::Value(key, None) => drop(self.values.remove(&key)),
-            Item::Answer(key, answer) => drop(self.sessions.answers.insert(key, answer)),
-            Item::Opening(opening) => self.open(*opening),
-            Item::Head(head) => *self = *head,
-            Item::Changed(key) => drop(self.changed.insert(key)),
-            Item::Prepared(id, prepared) => drop(self.prepared.insert(id, prepared)),
-            Item::Decision(id, decision) => drop(self.decisions.insert(id, decision)),
+            Fragment::Value(key, Some(stored)) => drop(self.values.insert(key, stored)),
+            Fragment::Value(key, None) => drop(self.values.remove(&key)),
+            Fragment::Answer(key, answer) => drop(self.sessions.answers.insert(key, answer)),
+            Fragment::Opening(opening) => self.open(*opening),
+            Fragment::Head(head) => *self = *head,
+            Fragment::Changed(key) => drop(self.changed.insert(key)),
+            Fragment::Prepared(id, prepared) => drop(self.prepared.insert(id, prepared)),
+            Fragment::Decision(id, decision) => drop(self.decisions.insert(id, decision)),
         }
     }
 }
@@ -82,7 +85,7 @@ pub(crate) struct Piece {
     snapshot: Snapshot,
     /// Counted from 0.
     number: u64,
-    items: Vec<Item>,
+    items: Vec<Fragment>,
     is_last: bool,
 }
 
@@ -90,7 +93,7 @@ pub(crate) struct Piece {
 pub(super) struct SnapshotSender {
     term: Term,
     pub(super) snapshot: Snapshot,
-    items: Peekable<Box<dyn Iterator<Item = Item> + Send>>,
+    items: Peekable<Box<dyn Iterator<Item = Fragment> + Send>>,
     /// The number of pieces that were sent.
     pub(super) sent: u64,
     /// When the transfer has failed, unless the latest piece is acknowledged.
@@ -99,7 +102,7 @@ pub(super) struct SnapshotSender {
 
 impl SnapshotSender {
     pub(super) fn new(term: Term, snapshot: Snapshot, machine: Machine) -> SnapshotSender {
-        let items: Box<dyn Iterator<Item = Item> + Send> = Box::new(machine.into_items());
+        let items: Box<dyn Iterator<Item = Fragment> + Send> = Box::new(machine.into_items());
         SnapshotSender { term, snapshot, items: items.peekable(), sent: 0, until: 0 }
     }
 

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::handover::Cursor;
 use super::map::{End, GroupId, Shard, ShardMap};
 use super::part::{Part, Vote};
-use super::pieces::{Item, Piece};
-use super::transaction::{Answer, Committed, SessionTag, TransactionId};
+use super::pieces::{Fragment, Piece};
+use super::transaction::{BoundedResult, Committed, SessionTag, TransactionId};
 use crate::raft::{Index, Message, NodeId};
 
 /// The last part of a transaction, or its only one.
@@ -56,7 +56,7 @@ pub(crate) enum HandoverStep {
     /// Reads the next piece.
     Fetch(Cursor),
     /// Stores a piece, if the target needs exactly this one.
-    Load { from: Cursor, to: Cursor, items: Vec<Item> },
+    Load { from: Cursor, to: Cursor, items: Vec<Fragment> },
     /// Stops serving the keys as soon as no transaction across shards needs them.
     Drain,
     /// Deletes some of the keys that were handed over.
@@ -107,9 +107,9 @@ impl Request {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum Response {
     /// The transaction was executed now.
-    Executed(Answer),
+    Executed(BoundedResult),
     /// An earlier attempt of the client's operation was executed. This one is aborted.
-    Replayed(Answer),
+    Replayed(BoundedResult),
     /// The session was evicted. This attempt is aborted.
     SessionExpired,
     /// The session no longer has the answer. This attempt is aborted.
@@ -124,7 +124,7 @@ pub(crate) enum Response {
     /// The target of a handover needs this next.
     Needs(Cursor),
     /// A piece of a handover, and what follows it.
-    Fetched(Vec<Item>, Cursor),
+    Fetched(Vec<Fragment>, Cursor),
     /// The source has more to do: it must be drained first, or cleared again.
     NotYet,
     Done,

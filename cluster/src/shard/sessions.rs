@@ -11,14 +11,14 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use super::protocol::Response;
-use super::transaction::{Answer, SessionTag};
+use super::transaction::{BoundedResult, SessionTag};
 use crate::kv::sessions::{ANSWERS_MAX, SESSION_BYTES_MAX, SESSIONS_MAX, TOTAL_BYTES_MAX};
 
 /// The sessions that have written to a shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Sessions {
     /// The answers, by session and sequence number.
-    pub(super) answers: OrdMap<(u64, u64), Answer>,
+    pub(super) answers: OrdMap<(u64, u64), BoundedResult>,
     table: OrdMap<u64, Session>,
     /// The highest session that was evicted.
     evicted: u64,
@@ -33,7 +33,7 @@ struct Session {
     bytes: usize,
 }
 
-pub(super) fn size(answer: &Answer) -> usize {
+pub(super) fn size(answer: &BoundedResult) -> usize {
     answer.as_ref().map_or(0, |result| result.size())
 }
 
@@ -56,7 +56,7 @@ impl Sessions {
     /// Stores the answer to a new operation, and drops those that the client has acknowledged.
     ///
     /// Session 0 means that the client has no session, so nothing is stored.
-    pub(super) fn record(&mut self, tag: SessionTag, answer: Answer) {
+    pub(super) fn record(&mut self, tag: SessionTag, answer: BoundedResult) {
         let SessionTag { session: id, sequence, acknowledged } = tag;
         if id == 0 {
             return;
@@ -81,7 +81,7 @@ impl Sessions {
         }
     }
 
-    fn insert(&mut self, key: (u64, u64), answer: Answer) {
+    fn insert(&mut self, key: (u64, u64), answer: BoundedResult) {
         let (id, _) = key;
         let session = self.table.entry(id).or_default();
         session.answers += 1;

@@ -37,11 +37,11 @@ pub(crate) struct Committed {
 }
 
 /// What a transaction has returned; `None` if a value or the result was too large.
-pub(super) type Answer = Option<Arc<TransactionResult>>;
+pub(super) type BoundedResult = Option<Arc<TransactionResult>>;
 
 /// How a client's transaction has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum TransactionEnd {
     Executed {
         result: Arc<TransactionResult>,
         replayed: bool,

@@ -156,7 +156,7 @@ mod tag {
 
 /// An item of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Item {
+pub(super) enum RecordItem {
     HardState(HardState),
     TruncateFrom(u64),
     Entry(Entry),
@@ -176,8 +176,8 @@ pub(super) struct Compaction {
     pub(super) hard_state: HardState,
 }
 
-impl Item {
-    /// Returns the number of bytes that [`Item::encode`] adds.
+impl RecordItem {
+    /// Returns the number of bytes that [`RecordItem::encode`] adds.
     pub(super) fn size(&self) -> usize {
         const TAG: usize = 1;
         const NUMBER: usize = 8;
@@ -185,18 +185,18 @@ impl Item {
         const POSITION: usize = 2 * NUMBER;
         const HARD_STATE: usize = 2 * NUMBER;
         match self {
-            Item::HardState(_) => TAG + HARD_STATE,
-            Item::TruncateFrom(_) => TAG + NUMBER,
-            Item::Entry(entry) => match &entry.payload {
+            RecordItem::HardState(_) => TAG + HARD_STATE,
+            RecordItem::TruncateFrom(_) => TAG + NUMBER,
+            RecordItem::Entry(entry) => match &entry.payload {
                 Payload::Command(command) => TAG + POSITION + LENGTH + command.len(),
                 Payload::Noop => TAG + POSITION,
                 Payload::Configuration(configuration) => {
                     TAG + POSITION + LENGTH + members::encode(configuration).len()
                 }
             },
-            Item::Seal => TAG,
-            Item::Reset(_) => TAG + POSITION,
-            Item::Compaction(_) => TAG + POSITION + NUMBER + HARD_STATE,
+            RecordItem::Seal => TAG,
+            RecordItem::Reset(_) => TAG + POSITION,
+            RecordItem::Compaction(_) => TAG + POSITION + NUMBER + HARD_STATE,
         }
     }
 
@@ -206,9 +206,11 @@ impl Item {
             put_numbers(bytes, numbers);
         };
         match self {
-            Item::HardState(state) => put(tag::HARD_STATE, &[state.term, state.vote.unwrap_or(0)]),
-            Item::TruncateFrom(index) => put(tag::TRUNCATE_FROM, &[*index]),
-            Item::Entry(Entry { index, term, payload }) => match payload {
+            RecordItem::HardState(state) => {
+                put(tag::HARD_STATE, &[state.term, state.vote.unwrap_or(0)])
+            }
+            RecordItem::TruncateFrom(index) => put(tag::TRUNCATE_FROM, &[*index]),
+            RecordItem::Entry(Entry { index, term, payload }) => match payload {
                 Payload::Command(command) => {
                     put(tag::COMMAND, &[*index, *term]);
                     put_field(bytes, command);
@@ -219,9 +221,9 @@ impl Item {
                     put_field(bytes, &members::encode(configuration));
                 }
             },
-            Item::Seal => put(tag::SEAL, &[]),
-            Item::Reset(position) => put(tag::RESET, &[position.index, position.term]),
-            Item::Compaction(Compaction { base, first_segment, hard_state }) => {
+            RecordItem::Seal => put(tag::SEAL, &[]),
+            RecordItem::Reset(position) => put(tag::RESET, &[position.index, position.term]),
+            RecordItem::Compaction(Compaction { base, first_segment, hard_state }) => {
                 let vote = hard_state.vote.unwrap_or(0);
                 put(
                     tag::COMPACTION,
@@ -232,10 +234,10 @@ impl Item {
     }
 
     /// Decodes one item from the front of `input`.
-    fn decode(input: &mut &[u8]) -> Option<Item> {
+    fn decode(input: &mut &[u8]) -> Option<RecordItem> {
         Some(match take(input)? {
-            [tag::HARD_STATE] => Item::HardState(take_hard_state(input)?),
-            [tag::TRUNCATE_FROM] => Item::TruncateFrom(take_number(input)?),
+            [tag::HARD_STATE] => RecordItem::HardState(take_hard_state(input)?),
+            [tag::TRUNCATE_FROM] => RecordItem::TruncateFrom(take_number(input)?),
             [kind @ (tag::COMMAND | tag::NOOP | tag::CONFIGURATION)] => {
                 let Position { index, term } = take_position(input)?;
                 let payload = match kind {
@@ -243,11 +245,11 @@ impl Item {
                     tag::NOOP => Payload::Noop,
                     _ => Payload::Configuration(Arc::new(members::decode(take_slice(input)?)?)),
                 };
-                Item::Entry(Entry { index, term, payload })
+                RecordItem::Entry(Entry { index, term, payload })
             }
-            [tag::SEAL] => Item::Seal,
-            [tag::RESET] => Item::Reset(take_position(input)?),
-            [tag::COMPACTION] => Item::Compaction(Compaction {
+            [tag::SEAL] => RecordItem::Seal,
+            [tag::RESET] => RecordItem::Reset(take_position(input)?),
+            [tag::COMPACTION] => RecordItem::Compaction(Compaction {
                 base: take_position(input)?,
                 first_segment: take_number(input)?,
                 hard_state: take_hard_state(input)?,
@@ -257,10 +259,10 @@ impl Item {
     }
 
     /// Decodes all items of a payload. Returns `None` if the payload is invalid.
-    pub(super) fn decode_all(mut payload: &[u8]) -> Option<Vec<Item>> {
+    pub(super) fn decode_all(mut payload: &[u8]) -> Option<Vec<RecordItem>> {
         let mut items = Vec::new();
         while !payload.is_empty() {
-            items.push(Item::decode(&mut payload)?);
+            items.push(RecordItem::decode(&mut payload)?);
         }
         Some(items)
     }
@@ -268,13 +270,14 @@ impl Item {
 
 /// Splits a batch into log items, in the order in which they take effect. Only the base of a
 /// compaction is set here. Its other fields are filled in when it is written.
-pub(super) fn items(batch: Batch) -> impl Iterator<Item = Item> {
-    let state = batch.hard_state.map(Item::HardState);
-    let truncate = batch.truncate_from.map(Item::TruncateFrom);
-    let reset = batch.reset.map(|snapshot| Item::Reset(snapshot.last));
-    let compact =
-        batch.compact.map(|base| Item::Compaction(Compaction { base, ..Compaction::default() }));
-    let entries = batch.entries.into_iter().map(Item::Entry);
+pub(super) fn items(batch: Batch) -> impl Iterator<Item = RecordItem> {
+    let state = batch.hard_state.map(RecordItem::HardState);
+    let truncate = batch.truncate_from.map(RecordItem::TruncateFrom);
+    let reset = batch.reset.map(|snapshot| RecordItem::Reset(snapshot.last));
+    let compact = batch
+        .compact
+        .map(|base| RecordItem::Compaction(Compaction { base, ..Compaction::default() }));
+    let entries = batch.entries.into_iter().map(RecordItem::Entry);
     state.into_iter().chain(reset).chain(truncate).chain(entries).chain(compact)
 }
 

@@ -14,7 +14,7 @@
 
 use super::WalError;
 use super::disk::Disk;
-use super::format::{self, Header, Item, RECORD_HEADER_SIZE, SEGMENT_HEADER_SIZE};
+use super::format::{self, Header, RECORD_HEADER_SIZE, RecordItem, SEGMENT_HEADER_SIZE};
 use super::replay::{RecoveredLog, Replay};
 use crate::raft::HardState;
 
@@ -260,10 +260,10 @@ impl Segment<'_> {
             && sequence == end.sequence
         {
             let damage = |message| damage(self.disk, self.name, end.offset as u64, message);
-            let items = Item::decode_all(payload)
+            let items = RecordItem::decode_all(payload)
                 .ok_or_else(|| damage("the record has a valid checksum but no meaning".into()))?;
             for item in items {
-                if item == Item::Seal {
+                if item == RecordItem::Seal {
                     end.sealed = true;
                 } else {
                     replay.apply(item).map_err(damage)?;

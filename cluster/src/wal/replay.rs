@@ -6,7 +6,7 @@
 //! really starts. Everything up to that position is skipped, and the remaining entries must follow
 //! it without a gap.
 
-use super::format::{Compaction, Item};
+use super::format::{Compaction, RecordItem};
 use crate::raft::{Entry, HardState, Position};
 
 /// The recovered content of a log.
@@ -67,13 +67,13 @@ impl Replay {
 
     /// Applies an item. If the item contradicts the earlier ones, returns a description of the
     /// problem.
-    pub(super) fn apply(&mut self, item: Item) -> Result<(), String> {
+    pub(super) fn apply(&mut self, item: RecordItem) -> Result<(), String> {
         match item {
-            Item::HardState(state) => self.hard_state(state),
-            Item::TruncateFrom(index) => self.truncate_from(index),
-            Item::Entry(entry) => self.entry(entry),
-            Item::Seal => Ok(()),
-            Item::Reset(position) => {
+            RecordItem::HardState(state) => self.hard_state(state),
+            RecordItem::TruncateFrom(index) => self.truncate_from(index),
+            RecordItem::Entry(entry) => self.entry(entry),
+            RecordItem::Seal => Ok(()),
+            RecordItem::Reset(position) => {
                 self.contents.entries.clear();
                 self.contents.base = position;
                 self.known_base = KnownBase::IndexAndTerm;
@@ -85,7 +85,7 @@ impl Replay {
                 }
                 Ok(())
             }
-            Item::Compaction(compact) => {
+            RecordItem::Compaction(compact) => {
                 self.hard_state(compact.hard_state)?;
                 self.compact(compact)
             }

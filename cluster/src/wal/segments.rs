@@ -20,7 +20,7 @@ use std::sync::Arc;
 use super::WalError;
 use super::disk::{Disk, DiskFile};
 use super::format::{
-    self, COMPACTION_SIZE, Compaction, FORMAT, Header, Item, RECORD_HEADER_SIZE, SEAL_SIZE,
+    self, COMPACTION_SIZE, Compaction, FORMAT, Header, RECORD_HEADER_SIZE, RecordItem, SEAL_SIZE,
     SEGMENT_HEADER_SIZE,
 };
 use super::next_segment::{NextSegment, SPARE_NAME, TakenSegment};
@@ -67,7 +67,7 @@ pub(super) struct Segments {
 }
 
 enum Queued {
-    Item(Item),
+    Item(RecordItem),
     /// Marks the end of the batch with this ticket.
     End(u64),
 }
@@ -240,9 +240,9 @@ impl Segments {
         self.queue.retain(|queued| {
             let is_later = at > place;
             at += 1;
-            is_later || !matches!(queued, Queued::Item(Item::Compaction(_)))
+            is_later || !matches!(queued, Queued::Item(RecordItem::Compaction(_)))
         });
-        let mut item = Item::Compaction(compact);
+        let mut item = RecordItem::Compaction(compact);
         let mut payload = Vec::new();
         self.track(&mut item);
         item.encode(&mut payload);
@@ -257,11 +257,13 @@ impl Segments {
         let mut found = None;
         for (place, queued) in self.queue.iter().enumerate() {
             match queued {
-                Queued::Item(Item::Reset(_)) => break,
-                Queued::Item(Item::TruncateFrom(index)) => {
+                Queued::Item(RecordItem::Reset(_)) => break,
+                Queued::Item(RecordItem::TruncateFrom(index)) => {
                     highest_base = highest_base.min(index.saturating_sub(1));
                 }
-                Queued::Item(Item::Compaction(compact)) if compact.base.index <= highest_base => {
+                Queued::Item(RecordItem::Compaction(compact))
+                    if compact.base.index <= highest_base =>
+                {
                     found = Some((place, compact.clone()));
                 }
                 Queued::Item(_) | Queued::End(_) => {}
@@ -273,21 +275,21 @@ impl Segments {
     /// Records the effect of an item that is about to be written: the last index, the hard state,
     /// and which segments are still needed. Also fills in the missing fields of a compaction
     /// record.
-    fn track(&mut self, item: &mut Item) {
+    fn track(&mut self, item: &mut RecordItem) {
         match item {
-            Item::HardState(state) => self.hard_state = *state,
-            Item::Entry(entry) => {
+            RecordItem::HardState(state) => self.hard_state = *state,
+            RecordItem::Entry(entry) => {
                 self.highest = self.highest.max(entry.index);
                 self.last = entry.index;
             }
-            Item::TruncateFrom(index) => self.last = index.saturating_sub(1),
-            Item::Reset(position) => {
+            RecordItem::TruncateFrom(index) => self.last = index.saturating_sub(1),
+            RecordItem::Reset(position) => {
                 // The reset makes everything written before it obsolete.
                 self.highest = position.index;
                 self.last = position.index;
                 self.sealed.iter_mut().for_each(|segment| segment.highest = position.index);
             }
-            Item::Compaction(compact) => {
+            RecordItem::Compaction(compact) => {
                 let covered = self.covered_segments(compact);
                 let first_needed = self.sealed.get(covered.len()).map(|segment| segment.number);
                 compact.first_segment = first_needed.unwrap_or(self.header.number);
@@ -296,7 +298,7 @@ impl Segments {
                     self.obsolete = covered;
                 }
             }
-            Item::Seal => {}
+            RecordItem::Seal => {}
         }
     }
 
@@ -342,8 +344,8 @@ impl Segments {
     /// Returns whether the item needs a segment in the current format. Node versions that expect an
     /// earlier format would skip unknown commands. Votes are the same in all formats, so a node
     /// whose disk is full can still take part in elections after an upgrade.
-    fn refuses(&self, item: &Item) -> bool {
-        self.header.format != FORMAT && !matches!(item, Item::HardState(_))
+    fn refuses(&self, item: &RecordItem) -> bool {
+        self.header.format != FORMAT && !matches!(item, RecordItem::HardState(_))
     }
 
     /// Writes a record and syncs it.
@@ -390,7 +392,7 @@ impl Segments {
         };
         let file = install(&*self.disk, spare, &header)?;
         let mut seal = Vec::new();
-        Item::Seal.encode(&mut seal);
+        RecordItem::Seal.encode(&mut seal);
         self.write_record(&seal)?;
         self.sealed.push(SealedSegment {
             number: self.header.number,

@@ -16,7 +16,7 @@
 //! unknown dequeue that started in time. If one of those dequeues were left out, it might be the
 //! one that took an item.
 
-use super::{Contradiction, Item, QueueHistory, Span};
+use super::{Contradiction, ItemSpans, QueueHistory, Span};
 use crate::{Budget, Halt};
 
 /// Evidence from a dequeue that all items enqueued before some time had left the queue.
@@ -55,7 +55,7 @@ pub(super) fn assign_lost_items(
     let mut calls = Vec::new();
     for item in lost {
         budget.spend(1)?;
-        let Item { enqueue, .. } = items[item as usize];
+        let ItemSpans { enqueue, .. } = items[item as usize];
         // The deadline is the earliest end among the proofs that start after the enqueue ended.
         let after = proofs.partition_point(|proof| proof.start <= enqueue.end);
         let Some(proof) = earliest.get(after).map(|proof| &proofs[*proof as usize]) else {
@@ -81,7 +81,7 @@ fn removal_proofs(
     budget: &mut Budget<'_>,
 ) -> Result<Vec<RemovalProof>, Halt> {
     let mut proofs = Vec::with_capacity(history.items.len() + history.empty.len());
-    for Item { enqueue, dequeue } in &history.items {
+    for ItemSpans { enqueue, dequeue } in &history.items {
         budget.spend(1)?;
         proofs.extend(dequeue.map(|dequeue| RemovalProof {
             start: enqueue.start,

@@ -21,7 +21,7 @@
 //! because an item that may go next stays eligible. The moments follow greedily, and the lists of
 //! enqueues, dequeues and empty answers are merged by epoch and moment.
 
-use super::{Item, NEVER, QueueHistory, Span};
+use super::{ItemSpans, NEVER, QueueHistory, Span};
 use crate::{Budget, Halt};
 
 /// The interval in which the dequeue of an item can take effect. An epoch is the time between two
@@ -89,7 +89,7 @@ fn clip(
     budget: &mut Budget<'_>,
 ) -> Result<Vec<ClippedDequeue>, Halt> {
     let mut clipped = Vec::with_capacity(history.items.len());
-    for Item { enqueue, dequeue } in &history.items {
+    for ItemSpans { enqueue, dequeue } in &history.items {
         budget.spend(1)?;
         let (start, end) = dequeue.map_or((NEVER, NEVER), |dequeue| (dequeue.start, dequeue.end));
         let start = start.max(enqueue.start);
@@ -148,7 +148,7 @@ impl StartsAndEnds {
     fn enqueues(history: &QueueHistory, budget: &mut Budget<'_>) -> Result<Self, Halt> {
         let items = &history.items;
         budget.spend(items.len() as u64)?;
-        let start = |(place, item): (usize, &Item)| (item.enqueue.start, place as u32);
+        let start = |(place, item): (usize, &ItemSpans)| (item.enqueue.start, place as u32);
         let end = |place: &u32| (items[*place as usize].enqueue.end, *place);
         let starts = items.iter().enumerate().map(start).collect();
         let ends = history.by_end.iter().map(end).collect();

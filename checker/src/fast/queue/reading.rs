@@ -6,7 +6,7 @@
 //! continues after a violation, because a violation of another pattern may have been evident
 //! earlier.
 
-use super::{Contradiction, Item, QueueHistory, Span, UNENDED};
+use super::{Contradiction, ItemSpans, QueueHistory, Span, UNENDED};
 use crate::fast::INVALID_SPAN;
 use crate::hash::hash_of;
 use crate::specs::queue::{Op, Queue, Ret};
@@ -108,7 +108,7 @@ impl<'a, T: Value> Reader<'a, T> {
         }
         let Self { calls, history: QueueHistory { items, .. }, numbers, .. } = self;
         let number = items.len() as u32;
-        items.push(Item { enqueue, dequeue: None });
+        items.push(ItemSpans { enqueue, dequeue: None });
         // The table stores only numbers. When it grows, it calls this closure to hash their items
         // again.
         let hash = |number: &u32| item(calls, items[*number as usize].enqueue).map_or(0, hash_of);
@@ -125,7 +125,7 @@ impl<'a, T: Value> Reader<'a, T> {
     /// Records the dequeue of an item, and a contradiction if the item was taken twice, or before
     /// its enqueue started.
     fn add_dequeue(&mut self, item: usize, dequeue: Span) {
-        let Item { enqueue, dequeue: other } = self.history.items[item];
+        let ItemSpans { enqueue, dequeue: other } = self.history.items[item];
         if let Some(other) = other {
             let calls = vec![enqueue.place, other.place, dequeue.place];
             return self.add_contradiction(other.end.max(dequeue.end), calls);

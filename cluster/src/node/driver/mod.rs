@@ -62,7 +62,7 @@ use crate::node::admission::Admission;
 use crate::node::metrics::{LeaderChanges, Sample};
 use crate::node::notices::Notice;
 use crate::node::reply::{
-    Outcome, PendingRequest, Query, Reply, RequestKind, STOPPING, not_applied,
+    PendingRequest, Query, Reply, ReplyBody, RequestKind, STOPPING, not_applied,
 };
 use crate::node::shards::view::MapLink;
 use crate::node::transport::Transport;
@@ -372,7 +372,7 @@ impl Driver {
                 RequestKind::Read(_) => reads.push(self.responder.add(request)),
                 RequestKind::LeaseRead(_) => lease_reads.push(self.responder.add(request)),
                 RequestKind::Command(command) if self.skips_write(&command.action) => {
-                    request.reply.send(Reply::new(term, Outcome::Answer(Answer::Done)));
+                    request.reply.send(Reply::new(term, ReplyBody::Answer(Answer::Done)));
                 }
                 RequestKind::Command(command) => {
                     let command = command.encode();

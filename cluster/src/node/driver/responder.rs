@@ -17,7 +17,7 @@ use super::state::AwaitedStates;
 use crate::bug::{Bugs, LayerBug};
 use crate::kv::{Action, Answer, Applied, Store};
 use crate::node::reply::{
-    Outcome, PendingRequest, Query, Reply, RequestKind, STOPPING, not_applied, rejection_error,
+    PendingRequest, Query, Reply, ReplyBody, RequestKind, STOPPING, not_applied, rejection_error,
     unknown_outcome,
 };
 use crate::proto::{ReadKind, Reason};
@@ -93,7 +93,9 @@ impl Responder {
                     self.answer_tag(tag, reply);
                 }
             }
-            Effect::ChangeDone { tag } => self.answer_tag(tag, Reply::new(term, Outcome::Changed)),
+            Effect::ChangeDone { tag } => {
+                self.answer_tag(tag, Reply::new(term, ReplyBody::Changed))
+            }
             Effect::TransferEnded { tag, moved: false } => {
                 let message = "the target did not take over within an election timeout";
                 self.answer_tag(
@@ -130,12 +132,12 @@ impl Responder {
             Query::Key(key) => {
                 // For a single key, only a stale read reports the applied index.
                 let applied = if kind == ReadKind::Stale { applied } else { 0 };
-                Outcome::Value(self.store.read(key), kind, applied)
+                ReplyBody::Value(self.store.read(key), kind, applied)
             }
-            Query::Range(read) => Outcome::Range(self.store.range(read), kind, applied),
+            Query::Range(read) => ReplyBody::Range(self.store.range(read), kind, applied),
             Query::Transaction(transaction) => match self.store.query(transaction) {
-                Some(result) => Outcome::Transaction(result, kind),
-                None => Outcome::Answer(Answer::TooLarge),
+                Some(result) => ReplyBody::Transaction(result, kind),
+                None => ReplyBody::Answer(Answer::TooLarge),
             },
         };
         Reply::new(term, outcome)
@@ -143,7 +145,7 @@ impl Responder {
 
     /// Answers a leadership transfer after `leader` has taken over.
     pub(crate) fn leadership_moved(&mut self, tag: u64, leader: Option<NodeId>, term: Term) {
-        self.answer_tag(tag, Reply::new(term, Outcome::Moved(leader)));
+        self.answer_tag(tag, Reply::new(term, ReplyBody::Moved(leader)));
     }
 
     /// Applies an entry, and answers the proposals that were appended at its index.
@@ -158,7 +160,7 @@ impl Responder {
         while let Some((proposed_in, request)) = self.pending.take_applied(entry.index) {
             let reply = match &applied {
                 Some(Applied { answer, replayed }) if proposed_in == entry.term => {
-                    let outcome = Outcome::Answer(answer.clone());
+                    let outcome = ReplyBody::Answer(answer.clone());
                     Reply { term, replayed: *replayed, outcome }
                 }
                 _ => {
@@ -176,7 +178,7 @@ impl Responder {
     fn answer_early(&mut self, tag: u64, term: Term) {
         let Some(RequestKind::Command(command)) = self.pending.get(tag) else { return };
         if matches!(command.action, Action::Write { .. } | Action::Delete { .. }) {
-            self.answer_tag(tag, Reply::new(term, Outcome::Answer(Answer::Done)));
+            self.answer_tag(tag, Reply::new(term, ReplyBody::Answer(Answer::Done)));
         }
     }
 
@@ -263,7 +265,7 @@ mod tests {
 
     fn error(mut received: Receiver<Reply>) -> (ErrorCode, Reason) {
         match received.try_recv().unwrap().outcome {
-            Outcome::Error(error) => (error.code(), error.reason()),
+            ReplyBody::Error(error) => (error.code(), error.reason()),
             other => panic!("{other:?}"),
         }
     }
@@ -272,7 +274,7 @@ mod tests {
     fn a_write_is_ok_when_its_own_entry_is_applied() {
         let (mut responder, mut received) = appended();
         apply(&mut responder, 1);
-        assert_eq!(received.try_recv().unwrap().outcome, Outcome::Answer(Answer::Done));
+        assert_eq!(received.try_recv().unwrap().outcome, ReplyBody::Answer(Answer::Done));
     }
 
     #[test]

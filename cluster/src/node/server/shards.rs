@@ -8,7 +8,7 @@ use tonic::{Request as Call, Response as Answer, Status};
 use super::DriverHandle;
 use super::validate::key_range;
 use crate::kv::Answer as Applied;
-use crate::node::reply::{Outcome, STOPPING, not_applied, not_leader};
+use crate::node::reply::{ReplyBody, STOPPING, not_applied, not_leader};
 use crate::node::shards::ShardsHandle;
 use crate::proto::shards_server::Shards;
 use crate::proto::{
@@ -56,8 +56,8 @@ impl ShardsService {
         let deadline = super::deadline(deadline_ms);
         // The map is replaced by a compare-and-set, which fails if another change came first.
         match self.driver.submit_to(queue, view.replace(&next), deadline).await.outcome {
-            Outcome::Answer(Applied::Swapped) => Ok(next.handover.map_or(0, |h| h.target.group)),
-            Outcome::Error(error) => Err(error),
+            ReplyBody::Answer(Applied::Swapped) => Ok(next.handover.map_or(0, |h| h.target.group)),
+            ReplyBody::Error(error) => Err(error),
             _ => Err(pending("the map has just changed")),
         }
     }

@@ -9,7 +9,7 @@ use crate::kv::{
     Action, Answer, Command, Condition, KeyRange, Operation, OperationResult, Test, Transaction,
     TransactionResult,
 };
-use crate::node::reply::{Outcome, Query, Reply, RequestKind, not_applied, unknown_outcome};
+use crate::node::reply::{Query, Reply, ReplyBody, RequestKind, not_applied, unknown_outcome};
 use crate::proto::{Error, ReadKind, Reason};
 use crate::shard::{self, Hindrance, SessionTag};
 
@@ -93,16 +93,16 @@ pub(super) fn transaction(kind: RequestKind) -> Result<(Shape, SessionTag, Trans
 }
 
 /// Converts the outcome of a transaction.
-pub(super) fn reply(shape: Shape, outcome: shard::Outcome) -> Reply {
+pub(super) fn reply(shape: Shape, outcome: shard::TransactionEnd) -> Reply {
     let outcome = match outcome {
-        shard::Outcome::Executed { result, replayed } => {
+        shard::TransactionEnd::Executed { result, replayed } => {
             return Reply { term: 0, replayed, outcome: executed(shape, result) };
         }
-        shard::Outcome::TooLarge => Outcome::Answer(Answer::TooLarge),
-        shard::Outcome::SessionExpired => Outcome::Answer(Answer::SessionExpired),
-        shard::Outcome::SessionStale => Outcome::Answer(Answer::SessionStale),
-        shard::Outcome::NotApplied(hindrance) => Outcome::Error(hindered(hindrance)),
-        shard::Outcome::Unknown => Outcome::Error(unknown_outcome(
+        shard::TransactionEnd::TooLarge => ReplyBody::Answer(Answer::TooLarge),
+        shard::TransactionEnd::SessionExpired => ReplyBody::Answer(Answer::SessionExpired),
+        shard::TransactionEnd::SessionStale => ReplyBody::Answer(Answer::SessionStale),
+        shard::TransactionEnd::NotApplied(hindrance) => ReplyBody::Error(hindered(hindrance)),
+        shard::TransactionEnd::Unknown => ReplyBody::Error(unknown_outcome(
             Reason::Deadline,
             "the deciding shard has not said in time whether the transaction has committed",
         )),
@@ -111,21 +111,21 @@ pub(super) fn reply(shape: Shape, outcome: shard::Outcome) -> Reply {
 }
 
 /// Converts the result of a transaction into the answer that the original request expects.
-fn executed(shape: Shape, result: Arc<TransactionResult>) -> Outcome {
+fn executed(shape: Shape, result: Arc<TransactionResult>) -> ReplyBody {
     match (shape, result.results.first()) {
         (Shape::Key, Some(OperationResult::Value(stored))) => {
-            Outcome::Value(stored.as_ref().map(|stored| stored.value.clone()), ReadKind::Index, 0)
+            ReplyBody::Value(stored.as_ref().map(|stored| stored.value.clone()), ReadKind::Index, 0)
         }
         (Shape::Range, Some(OperationResult::Range(range))) => {
-            Outcome::Range(range.clone(), ReadKind::Index, result.revision)
+            ReplyBody::Range(range.clone(), ReadKind::Index, result.revision)
         }
         (Shape::Key | Shape::Range | Shape::Query, _) => {
-            Outcome::Transaction(Arc::unwrap_or_clone(result), ReadKind::Index)
+            ReplyBody::Transaction(Arc::unwrap_or_clone(result), ReadKind::Index)
         }
-        (Shape::Done, _) => Outcome::Answer(Answer::Done),
-        (Shape::Cas, _) if result.succeeded => Outcome::Answer(Answer::Swapped),
-        (Shape::Cas, _) => Outcome::Answer(Answer::Mismatch),
-        (Shape::Transaction, _) => Outcome::Answer(Answer::Transaction(result)),
+        (Shape::Done, _) => ReplyBody::Answer(Answer::Done),
+        (Shape::Cas, _) if result.succeeded => ReplyBody::Answer(Answer::Swapped),
+        (Shape::Cas, _) => ReplyBody::Answer(Answer::Mismatch),
+        (Shape::Transaction, _) => ReplyBody::Answer(Answer::Transaction(result)),
     }
 }
 

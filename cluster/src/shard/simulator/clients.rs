@@ -6,7 +6,7 @@ use super::oracle::{Broken, Oracle};
 use super::world::{Observation, World};
 use crate::kv::{Condition, KeyRange, Operation, RangeRead, Test, Transaction};
 use crate::raft::NodeId;
-use crate::shard::{Outcome, SessionTag};
+use crate::shard::{SessionTag, TransactionEnd};
 use crate::simulator::random::Random;
 use crate::simulator::{MS, SECOND, Time};
 
@@ -187,7 +187,7 @@ impl Clients {
         client.wake = world.now + self.random.below(self.pause);
         match outcome {
             // 50 in 1000 answers are lost on their way to the client, and go to the next arm.
-            Outcome::Executed { result, replayed } if !self.random.chance(50) => {
+            TransactionEnd::Executed { result, replayed } if !self.random.chance(50) => {
                 world.count(if replayed { "answers replayed" } else { "transactions" });
                 // With `reads_everything`, `transaction` always returns the read of all keys.
                 let is_full_read =
@@ -197,7 +197,7 @@ impl Clients {
             }
             outcome => {
                 let is_doubtful =
-                    invocation.is_doubtful || !matches!(outcome, Outcome::NotApplied(_));
+                    invocation.is_doubtful || !matches!(outcome, TransactionEnd::NotApplied(_));
                 client.current = Some(Invocation { awaited: None, is_doubtful, ..invocation });
                 Ok(())
             }

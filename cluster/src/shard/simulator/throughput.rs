@@ -9,7 +9,7 @@ use super::world::{Hardware, Observation, World};
 use crate::bug::Bugs;
 use crate::kv::{Operation, Transaction};
 use crate::raft::Limits;
-use crate::shard::{Outcome, SessionTag, founding_key};
+use crate::shard::{SessionTag, TransactionEnd, founding_key};
 use crate::simulator::random::{Purpose, Random};
 use crate::simulator::{MS, SECOND, Time};
 
@@ -59,7 +59,7 @@ fn writes_per_second(groups: u32, measured: Time) -> f64 {
     while world.now < WARM_UP + measured {
         for observation in world.run_until(WARM_UP + measured) {
             if let Observation::Outcome(client, outcome) = observation {
-                assert!(matches!(outcome, Outcome::Executed { .. }), "{outcome:?}");
+                assert!(matches!(outcome, TransactionEnd::Executed { .. }), "{outcome:?}");
                 if world.now >= WARM_UP {
                     writes += 1;
                 }
@@ -110,7 +110,7 @@ fn readers_across_shards_do_not_keep_a_writer_out() {
     let mut writes = 0;
     while world.now < WARM_UP + SECOND / 2 {
         for observation in world.run_until(WARM_UP + SECOND) {
-            if let Observation::Outcome(client, Outcome::Executed { .. }) = observation {
+            if let Observation::Outcome(client, TransactionEnd::Executed { .. }) = observation {
                 writes += u32::from(client == WRITER);
                 submit(&mut world, client);
             }

@@ -6,8 +6,8 @@ use crate::bug::{Bugs, Mark};
 use crate::kv::Transaction;
 use crate::raft::{Index, Limits, NodeId};
 use crate::shard::{
-    Checkpoint, GroupId, Host, Letter, Outcome, Output, Record, SessionTag, Settings, ShardMap,
-    Voters,
+    Checkpoint, GroupId, Host, Letter, Output, Record, SessionTag, Settings, ShardMap,
+    TransactionEnd, Voters,
 };
 use crate::simulator::random::Random;
 use crate::simulator::{MS, SECOND, Time};
@@ -31,7 +31,7 @@ pub(super) struct Hardware {
 
 /// What the caller of [`World::run_until`] has to handle.
 pub(super) enum Observation {
-    Outcome(u64, Outcome),
+    Outcome(u64, TransactionEnd),
     /// A replica has applied an entry that commits a transaction.
     Commit(GroupId, Index, SessionTag),
 }

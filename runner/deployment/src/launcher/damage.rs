@@ -30,7 +30,7 @@ const MAX_LINKED_FILES: usize = 10_000;
 
 /// Where damage may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reach {
+pub(super) enum DamageScope {
     /// In files that the node no longer writes to, and not near their ends. There, damage looks like a torn write.
     AtRest,
     /// Like `AtRest`, for a node with a second log. The files whose names begin with this prefix belong to that log, and
@@ -69,7 +69,7 @@ type Extent = (u64, Vec<u8>);
 impl Place {
     /// Chooses a place in `folder` or below it. Returns `None` if no file has one within `reach`. Files behind
     /// links and mounts are left out.
-    pub(super) fn choose(folder: &Confined, reach: Reach, seed: u64) -> Result<Option<Self>> {
+    pub(super) fn choose(folder: &Confined, reach: DamageScope, seed: u64) -> Result<Option<Self>> {
         let mut random = Random::new(seed, DAMAGE_STREAM);
         for path in unless_refused(candidates(folder, reach, &mut random))?.unwrap_or_default() {
             let extents = read_from(&File::open(folder.join(&path).path())?, 0)?;
@@ -219,15 +219,15 @@ pub(super) fn walk(folder: &Path) -> Result<Vec<(PathBuf, fs::Metadata)>> {
 ///
 /// The `LIVE_FILES` most recently modified files count as live, and the others as at rest. With `AtRestBeside`, the
 /// files with the prefix and those without it each have their own live files.
-fn candidates(folder: &Confined, reach: Reach, random: &mut Random) -> Result<Vec<PathBuf>> {
+fn candidates(folder: &Confined, reach: DamageScope, random: &mut Random) -> Result<Vec<PathBuf>> {
     let mut files = files_oldest_first(folder)?;
     match reach {
-        Reach::AtRest => {
+        DamageScope::AtRest => {
             take_live(&mut files);
             random.shuffle(&mut files);
             Ok(files)
         }
-        Reach::AtRestBeside(prefix) => {
+        DamageScope::AtRestBeside(prefix) => {
             let has_prefix = |path: &PathBuf| {
                 path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(prefix))
             };
@@ -239,7 +239,7 @@ fn candidates(folder: &Confined, reach: Reach, random: &mut Random) -> Result<Ve
             random.shuffle(&mut at_rest);
             Ok(at_rest)
         }
-        Reach::Anywhere => {
+        DamageScope::Anywhere => {
             let mut live = take_live(&mut files);
             let mut at_rest = files;
             random.shuffle(&mut at_rest);
@@ -272,9 +272,9 @@ fn take_live(oldest_first: &mut Vec<PathBuf>) -> Vec<PathBuf> {
 }
 
 /// Draws an offset in a written block within `reach`. At rest, a block is a single byte, so no zero is chosen.
-fn choose_offset(content: &[u8], reach: Reach, random: &mut Random) -> Option<usize> {
+fn choose_offset(content: &[u8], reach: DamageScope, random: &mut Random) -> Option<usize> {
     let written_end = content.iter().rposition(|byte| *byte != 0)? + 1;
-    let is_at_rest = reach != Reach::Anywhere;
+    let is_at_rest = reach != DamageScope::Anywhere;
     let margin = if is_at_rest { MARGIN_BYTES.min(written_end / 2) } else { 0 };
     let block_bytes = if is_at_rest { 1 } else { BLOCK_BYTES };
     let blocks = content[..written_end - margin].chunks(block_bytes).enumerate();
@@ -321,10 +321,10 @@ mod tests {
         let (folder, path, content) = live_log();
         let choose =
             |reach, seed| Place::choose(&Confined::entry(folder.path()), reach, seed).unwrap();
-        assert!(choose(Reach::AtRest, 1).is_none());
+        assert!(choose(DamageScope::AtRest, 1).is_none());
         let mut offsets = BTreeSet::new();
         for seed in 0..30 {
-            let (flipped, undo) = choose(Reach::Anywhere, seed).unwrap().flip().unwrap();
+            let (flipped, undo) = choose(DamageScope::Anywhere, seed).unwrap().flip().unwrap();
             let mut damaged = content.clone();
             damaged[flipped.offset as usize] ^= 1 << flipped.bit;
             assert_eq!((flipped.file.as_str(), fs::read(&path).unwrap()), ("wal/log", damaged));
@@ -344,7 +344,7 @@ mod tests {
             File::open(path).unwrap().set_modified(time).unwrap();
         }
         let chosen = |seed| {
-            Place::choose(&Confined::entry(folder.path()), Reach::AtRestBeside("b"), seed)
+            Place::choose(&Confined::entry(folder.path()), DamageScope::AtRestBeside("b"), seed)
                 .unwrap()
                 .unwrap()
                 .name()
@@ -364,7 +364,7 @@ mod tests {
             fs::write(&file, "keep").unwrap();
             std::os::unix::fs::symlink(user.path().join(link), at).unwrap();
             let data = records::confine(&run.path().join("nodes/n1/data"));
-            assert!(Place::choose(&data, Reach::Anywhere, 1).unwrap().is_none());
+            assert!(Place::choose(&data, DamageScope::Anywhere, 1).unwrap().is_none());
             let refusal = wipe(&data, SystemTime::UNIX_EPOCH).unwrap_err().to_string();
             assert!(
                 refusal.contains(&format!("{link} ")) && refusal.contains("--results"),
@@ -385,7 +385,7 @@ mod tests {
         let file = data.join("map").create().unwrap();
         file.set_len(2 * far).and(file.write_all_at(&[7], far)).unwrap();
         let (cut, undo) =
-            Place::choose(&data, Reach::Anywhere, 1).unwrap().unwrap().truncate().unwrap();
+            Place::choose(&data, DamageScope::Anywhere, 1).unwrap().unwrap().truncate().unwrap();
         assert_eq!((cut.length, cut.removed, undo.apply().unwrap()), (far, far, true));
         assert_eq!(
             (file.metadata().unwrap().len(), read(&file, far..far + 1).unwrap()),
@@ -397,7 +397,7 @@ mod tests {
     fn a_truncation_is_undone_unless_the_node_has_appended() {
         for has_appended in [false, true] {
             let (folder, path, content) = live_log();
-            let place = Place::choose(&Confined::entry(folder.path()), Reach::Anywhere, 1)
+            let place = Place::choose(&Confined::entry(folder.path()), DamageScope::Anywhere, 1)
                 .unwrap()
                 .unwrap();
             let (truncated, undo) = place.truncate().unwrap();

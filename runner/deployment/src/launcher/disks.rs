@@ -14,7 +14,7 @@
 //! other disk fault is possible.
 
 use super::NodeDisks;
-use super::damage::{self, Place, Reach, Undo};
+use super::damage::{self, DamageScope, Place, Undo};
 use super::disk_server::{MountRequest, mount};
 use crate::settings::NodePaths;
 use crate::supervisor::Supervisor;
@@ -51,7 +51,7 @@ pub(crate) struct DiskSet {
     /// Where each disk is mounted, as the nodes see it.
     mount_points: BTreeMap<NodeId, PathBuf>,
     /// Where the files may be damaged.
-    reach: Reach,
+    reach: DamageScope,
     /// The damage that has not been undone yet.
     damage: Mutex<BTreeMap<NodeId, Undo>>,
     /// How many syncs of each disk are not the node's work. Replies leave them out.
@@ -95,7 +95,7 @@ impl DiskSet {
             folders,
             created: SystemTime::now(),
             mount_points: BTreeMap::default(),
-            reach: Reach::AtRest,
+            reach: DamageScope::AtRest,
             damage: Mutex::default(),
             other_syncs: Mutex::default(),
         }
@@ -112,8 +112,8 @@ impl DiskSet {
 
     /// Lets damage hit any byte, if the system claims to survive that.
     fn for_claims(self, claims: &FaultProfile) -> Self {
-        let at_rest = claims.second_log.map_or(Reach::AtRest, Reach::AtRestBeside);
-        let reach = if claims.survives_damage_anywhere { Reach::Anywhere } else { at_rest };
+        let at_rest = claims.second_log.map_or(DamageScope::AtRest, DamageScope::AtRestBeside);
+        let reach = if claims.survives_damage_anywhere { DamageScope::Anywhere } else { at_rest };
         Self { reach, ..self }
     }
 

@@ -10,7 +10,7 @@ const IMPOSSIBLE: f32 = 1e9;
 const POSSIBLE_BELOW: f32 = IMPOSSIBLE / 2.0;
 
 /// An add that may be chosen. The cost can be negative.
-pub(super) struct Item {
+pub(super) struct PricedAdd {
     pub(super) add: u32,
     pub(super) amount: usize,
     pub(super) cost: f32,
@@ -51,7 +51,7 @@ impl Eq for PartialSubset {}
 ///
 /// This is a best-first search. Each round completes the cheapest partial subset, guided by the
 /// table of [`least_costs`].
-pub(super) fn cheapest(items: &[Item], sum: usize, most: usize) -> Vec<(f32, Vec<u32>)> {
+pub(super) fn cheapest(items: &[PricedAdd], sum: usize, most: usize) -> Vec<(f32, Vec<u32>)> {
     let width = sum + 1;
     let costs = least_costs(items, sum);
     // The least cost of completing a partial sum with the items from `place` on.
@@ -88,7 +88,7 @@ pub(super) fn cheapest(items: &[Item], sum: usize, most: usize) -> Vec<(f32, Vec
 }
 
 impl PartialSubset {
-    fn choose(&mut self, item: &Item, takes: bool) {
+    fn choose(&mut self, item: &PricedAdd, takes: bool) {
         if takes {
             self.chosen.push(item.add);
             self.sum += item.amount;
@@ -101,7 +101,7 @@ impl PartialSubset {
 /// reaching `sum` with the remaining items.
 ///
 /// The table is stored row by row, with `sum + 1` entries for each index.
-fn least_costs(items: &[Item], sum: usize) -> Vec<f32> {
+fn least_costs(items: &[PricedAdd], sum: usize) -> Vec<f32> {
     let width = sum + 1;
     let mut costs = vec![IMPOSSIBLE; width * (items.len() + 1)];
     costs[width * items.len() + sum] = 0.0;
@@ -119,13 +119,15 @@ fn least_costs(items: &[Item], sum: usize) -> Vec<f32> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Item, cheapest};
+    use super::{PricedAdd, cheapest};
 
     #[test]
     fn subsets_come_cheapest_first() {
         let items = [(3, 1.0), (2, 5.0), (1, 2.0), (5, -1.0), (9, 0.0)];
-        let items: Vec<Item> =
-            (0_u32..).zip(items).map(|(add, (amount, cost))| Item { add, amount, cost }).collect();
+        let items: Vec<PricedAdd> = (0_u32..)
+            .zip(items)
+            .map(|(add, (amount, cost))| PricedAdd { add, amount, cost })
+            .collect();
         assert_eq!(cheapest(&items, 5, 9), [(-1.0, vec![3]), (6.0, vec![0, 1])]);
         assert_eq!(cheapest(&items, 6, 1), [(1.0, vec![2, 3])]);
         assert_eq!(cheapest(&items, 0, 9), [(0.0, vec![])]);

@@ -6,7 +6,7 @@
 
 use super::beam::{Choices, KEPT, Strategy, search};
 use super::beliefs::Beliefs;
-use super::cheapest::{Item, cheapest};
+use super::cheapest::{PricedAdd, cheapest};
 use super::gaps::{Gap, Gaps};
 use super::history::{Add, History, UNENDED};
 use crate::{Budget, Halt};
@@ -83,7 +83,7 @@ impl Strategy for Guided<'_> {
                 base_cost += costs.later;
                 let cost = costs.now - costs.later;
                 if amount <= sum && cost < MOST_COST {
-                    items.push(Item { add, amount: amount as usize, cost });
+                    items.push(PricedAdd { add, amount: amount as usize, cost });
                 }
             }
         }

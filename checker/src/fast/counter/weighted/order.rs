@@ -9,7 +9,7 @@
 use super::beam::{Choices, Strategy, search};
 use super::gaps::{Gap, Gaps};
 use super::history::{Add, History, UNENDED};
-use super::subsets::{Item, subsets};
+use super::subsets::{EligibleAdd, subsets};
 use crate::{Budget, Halt};
 use std::ops::Range;
 
@@ -169,7 +169,7 @@ impl Strategy for Deadlines<'_> {
         let Gap { from, until, .. } = self.gaps[gap];
         let item = |add: u32| {
             let Add { end, amount, .. } = self.adds[add as usize];
-            Item { add, amount, cost: cost(end.saturating_sub(from)) }
+            EligibleAdd { add, amount, cost: cost(end.saturating_sub(from)) }
         };
         let (mut forced, mut missing_sum) = self.forced_adds(gap, state);
         let mut found = Vec::new();
@@ -182,7 +182,7 @@ impl Strategy for Deadlines<'_> {
                 state.open.get(forced).map_or(until, |add| until.min(self.end(*add)));
             let open = state.open[forced..].iter().chain(state.unknown_candidates());
             let items = open.filter(|add| self.adds[**add as usize].start <= latest_start);
-            let items: Vec<Item> = items.map(|add| item(*add)).take(MOST_ITEMS).collect();
+            let items: Vec<EligibleAdd> = items.map(|add| item(*add)).take(MOST_ITEMS).collect();
             let counted = &state.open[..forced];
             let cost: i64 = counted.iter().map(|add| item(*add).cost).sum();
             for (subset_cost, mut adds) in subsets(&items, missing_sum, CHOICES * width, budget)? {

@@ -19,7 +19,7 @@ const STEPS_OF_A_SIZE: u64 = 2_000;
 
 /// An add that may be chosen.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Item {
+pub(super) struct EligibleAdd {
     pub(super) add: u32,
     pub(super) amount: i64,
     /// The cost of choosing this add. Cheap subsets come first.
@@ -39,7 +39,7 @@ struct Sums {
 impl Sums {
     /// Computes the reachable sums up to `sum`. Returns `None` if all items together sum to less.
     /// If the bit sets would be too large, they are left out and `words` is 0.
-    fn new(items: &[Item], sum: i64, budget: &mut Budget<'_>) -> Result<Option<Self>, Halt> {
+    fn new(items: &[EligibleAdd], sum: i64, budget: &mut Budget<'_>) -> Result<Option<Self>, Halt> {
         if sum > items.iter().map(|item| item.amount).sum() {
             return Ok(None);
         }
@@ -108,7 +108,7 @@ fn join_shifted(to: &mut [u64], from: &[u64], by: usize) {
 /// Returns up to `most` subsets with this sum, cheapest first. Items of equal amount are chosen in
 /// order.
 pub(super) fn subsets(
-    items: &[Item],
+    items: &[EligibleAdd],
     sum: i64,
     most: usize,
     budget: &mut Budget<'_>,
@@ -136,7 +136,7 @@ pub(super) fn subsets(
 }
 
 struct Search<'a> {
-    items: &'a [Item],
+    items: &'a [EligibleAdd],
     sums: &'a Sums,
     /// For each item, the index of the previous item with the same amount.
     alike: Vec<Option<usize>>,

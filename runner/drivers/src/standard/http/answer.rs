@@ -3,7 +3,7 @@
 use super::super::routing::{Reply, client_limit, unknown};
 use super::condition::{self, Condition, is_within};
 use super::error_fields::{self, ErrorField};
-use super::response::Answer;
+use super::response::ServerAnswer;
 use super::rules::{CREATING, Meaning, Purpose, Rule, check_outcomes, parse_rules};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use prost_reflect::MessageDescriptor;
@@ -64,7 +64,7 @@ impl AnswerRules {
     }
 
     /// Interprets the answer to the function `f`.
-    pub(super) fn reply(&self, f: &str, answer: &Answer) -> Reply {
+    pub(super) fn reply(&self, f: &str, answer: &ServerAnswer) -> Reply {
         let meaning = self.meaning(answer);
         if let Err(cause) = self.check_readable(f, meaning, answer) {
             return Reply::Error(client_limit(cause));
@@ -94,7 +94,7 @@ impl AnswerRules {
     }
 
     /// Interprets the answer to a request of the workload `api`, which has no value. A rejection is a mismatch.
-    pub(super) fn reply_to_change(&self, answer: &Answer) -> Reply {
+    pub(super) fn reply_to_change(&self, answer: &ServerAnswer) -> Reply {
         let is_rejecting = REJECTING_STATUSES.contains(&answer.status)
             || REJECTING_GRPC_STATUSES.contains(&answer.status_name().as_str());
         if is_rejecting && self.deciding_rule(answer).is_none() {
@@ -114,14 +114,14 @@ impl AnswerRules {
         &self,
         f: &str,
         meaning: Option<Meaning>,
-        answer: &Answer,
+        answer: &ServerAnswer,
     ) -> Result<(), String> {
         let value = self.value_pointer(f).filter(|_| meaning == Some(Meaning::Ok));
         let may_be_result =
             |rule: &Rule| !rule.is_refusal() && rule.condition.holds(answer) != Some(false);
         if let Some(why) = &answer.unreadable {
             let is_undecided = meaning.is_none() && self.rules.iter().any(may_be_result);
-            if is_undecided || value.is_some() || answer.status == Answer::GRPC_OK {
+            if is_undecided || value.is_some() || answer.status == ServerAnswer::GRPC_OK {
                 return Err(why.clone());
             }
         }
@@ -140,7 +140,12 @@ impl AnswerRules {
     /// Returns an error if a result has a field that looks like an error, and the matching entries do not mention it.
     ///
     /// The outcome is unknown if other entries mention such a field. If none does, the file is incomplete, which ends the run.
-    fn overlooked_error(&self, f: &str, meaning: Meaning, answer: &Answer) -> Option<ClientError> {
+    fn overlooked_error(
+        &self,
+        f: &str,
+        meaning: Meaning,
+        answer: &ServerAnswer,
+    ) -> Option<ClientError> {
         let is_rejection = self.purpose == Purpose::Change && meaning == Meaning::Mismatch;
         if is_rejection || matches!(meaning, Meaning::Refused | Meaning::Redirect) {
             return None;
@@ -173,10 +178,10 @@ impl AnswerRules {
     }
 
     /// Returns whether a field is a part of the result. A state of gRPC may have an error in its outermost message.
-    fn is_in_value(&self, f: &str, field: &ErrorField<'_>, answer: &Answer) -> bool {
+    fn is_in_value(&self, f: &str, field: &ErrorField<'_>, answer: &ServerAnswer) -> bool {
         if self.purpose == Purpose::State
             && self.value.is_none()
-            && answer.status == Answer::GRPC_OK
+            && answer.status == ServerAnswer::GRPC_OK
         {
             return field.pointer.matches('/').count() > 1;
         }
@@ -184,14 +189,14 @@ impl AnswerRules {
     }
 
     /// Returns the node that a redirect names, as the server has written it.
-    fn leader_hint(&self, answer: &Answer) -> Option<String> {
+    fn leader_hint(&self, answer: &ServerAnswer) -> Option<String> {
         let matching = self.rules.iter().filter(|rule| rule.condition.holds(answer) == Some(true));
         let mut places = matching.filter_map(|rule| rule.hint.as_ref());
         places.find_map(|place| answer.text_at(place)).or_else(|| answer.location.clone())
     }
 
     /// Returns the meaning of the rule that decides, if the answer certainly has that meaning.
-    fn meaning(&self, answer: &Answer) -> Option<Meaning> {
+    fn meaning(&self, answer: &ServerAnswer) -> Option<Meaning> {
         let meaning = self.deciding_rule(answer)?.meaning;
         self.listed(meaning)
             .any(|condition| condition.holds(answer) == Some(true))
@@ -199,7 +204,7 @@ impl AnswerRules {
     }
 
     /// Chooses among the narrowest rules that may hold. A refusal wins, unless an earlier rule may be an exception to it.
-    fn deciding_rule(&self, answer: &Answer) -> Option<&Rule> {
+    fn deciding_rule(&self, answer: &ServerAnswer) -> Option<&Rule> {
         let mut possible = Vec::from_iter(&self.rules);
         possible.retain(|rule| rule.condition.holds(answer) != Some(false));
         let mut narrowest = possible.clone();
@@ -227,12 +232,12 @@ impl AnswerRules {
     }
 
     /// Returns whether an answer without a meaning has the status of a success, and a body that no cut explains.
-    fn is_unreadable_success(&self, answer: &Answer) -> bool {
+    fn is_unreadable_success(&self, answer: &ServerAnswer) -> bool {
         answer.is_whole && self.listed(Meaning::Ok).any(|ok| ok.holds(answer) != Some(false))
     }
 
     /// Returns the error for a success without a result. Unless a cut connection explains it, the run cannot be valid.
-    fn without_value(&self, f: &str, answer: &Answer) -> ClientError {
+    fn without_value(&self, f: &str, answer: &ServerAnswer) -> ClientError {
         let needs_json = self.value.is_some() || NUMERIC.contains(&f) && !self.is_base64;
         let may_be_cut = if needs_json { answer.may_be_cut_json() } else { !answer.is_whole };
         if may_be_cut {
@@ -243,7 +248,7 @@ impl AnswerRules {
     }
 
     /// Reads the value of a success.
-    fn success(&self, f: &str, answer: &Answer) -> Option<Reply> {
+    fn success(&self, f: &str, answer: &ServerAnswer) -> Option<Reply> {
         // `self.value` is a JSON pointer to the value. Without it, the whole body is the value.
         let found = match (&self.value, answer.json.as_ref()) {
             (Some(pointer), json) => json?.pointer(pointer)?.clone(),

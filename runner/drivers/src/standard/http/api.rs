@@ -6,7 +6,7 @@ use super::condition;
 use super::connection::{Connection, describe_request};
 use super::grpc::Protos;
 use super::request::{self, RequestTemplate};
-use super::response::{Answer, TOO_LONG};
+use super::response::{ServerAnswer, TOO_LONG};
 use super::rules::Purpose;
 use history::value_text;
 use parking_lot::Mutex;
@@ -256,7 +256,7 @@ impl Endpoint {
     }
 
     /// Returns the placeholders that an accepting answer fills.
-    fn kept_from(&self, answer: &Answer) -> Result<Fields, ClientError> {
+    fn kept_from(&self, answer: &ServerAnswer) -> Result<Fields, ClientError> {
         let mut fields = Fields::new();
         for (name, place) in &self.keeps {
             let lack = || {

@@ -3,7 +3,7 @@
 //! For gRPC, the parsers get the `message` that the method returns, and check all pointers and values against it.
 
 use super::grpc::fields::Target;
-use super::response::{Answer, GRPC_STATUSES};
+use super::response::{GRPC_STATUSES, ServerAnswer};
 use hyper::header::HeaderName;
 use prost_reflect::MessageDescriptor;
 use serde_json::{Value, json};
@@ -85,10 +85,10 @@ impl Condition {
         let needs_message = message.is_some() && !fields.is_empty();
         let example = if message.is_some() { "\"NOT_FOUND\"" } else { "200" };
         let status = match key.get("status") {
-            None if needs_message => Answer::GRPC_OK,
+            None if needs_message => ServerAnswer::GRPC_OK,
             _ => parse_status(key.require("status", example)?)?,
         };
-        if needs_message && status != Answer::GRPC_OK {
+        if needs_message && status != ServerAnswer::GRPC_OK {
             return Err(key.wrong("only the status OK comes with fields; use `contains`"));
         }
         let contains = key.get("contains").map(ClientKey::text).transpose()?.map(str::to_owned);
@@ -96,7 +96,7 @@ impl Condition {
     }
 
     /// Returns whether the condition holds for an answer, or `None` if the body does not show that.
-    pub(super) fn holds(&self, answer: &Answer) -> Option<bool> {
+    pub(super) fn holds(&self, answer: &ServerAnswer) -> Option<bool> {
         if self.status != answer.status {
             return Some(false);
         }
@@ -150,7 +150,7 @@ fn http_status(key: &ClientKey) -> Result<u16, String> {
 fn grpc_status(key: &ClientKey) -> Result<u16, String> {
     let found = (0..).zip(GRPC_STATUSES).find(|(_, name)| key.value == *name);
     let why = format!("expected a status in quotes; there are {}", GRPC_STATUSES.join(", "));
-    let numbered = || Answer::grpc_status(key.value.as_u64()?);
+    let numbered = || ServerAnswer::grpc_status(key.value.as_u64()?);
     found.map(|(status, _)| status).or_else(numbered).ok_or_else(|| key.wrong(&why))
 }
 
@@ -215,7 +215,7 @@ pub(super) fn pointer(
     }
 }
 
-/// Parses a JSON pointer or the name of a header, for [`Answer::part_at`].
+/// Parses a JSON pointer or the name of a header, for [`ServerAnswer::part_at`].
 pub(super) fn place(
     key: &ClientKey,
     message: Option<&MessageDescriptor>,

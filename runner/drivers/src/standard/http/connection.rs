@@ -2,7 +2,7 @@
 
 use super::super::routing::ANSWER_LIMIT_BYTES;
 use super::grpc;
-use super::response::{Answer, TOO_LONG};
+use super::response::{ServerAnswer, TOO_LONG};
 use bytes::Bytes;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::client::conn::http1;
@@ -67,7 +67,7 @@ impl Connection {
         &mut self,
         request: Request<String>,
         shown: &[HeaderName],
-    ) -> Result<Answer, String> {
+    ) -> Result<ServerAnswer, String> {
         exchanges::sent(|| describe_request(&request, shown));
         let answer = match &mut self.sender {
             Sender::Http { sender, host } => ask_http(sender, host, request).await?,
@@ -91,7 +91,7 @@ async fn ask_http(
     sender: &mut http1::SendRequest<String>,
     default_host: &str,
     mut request: Request<String>,
-) -> Result<Answer, String> {
+) -> Result<ServerAnswer, String> {
     let host = default_host.parse().map_err(|_| "no valid host".to_owned())?;
     request.headers_mut().entry(HOST).or_insert(host);
     let is_head = request.method() == Method::HEAD;
@@ -102,7 +102,7 @@ async fn ask_http(
         return Err(TOO_LONG.to_owned());
     }
     let body = body.map_err(|error| error.to_string())?.to_bytes();
-    Answer::new(&head, &body, is_head)
+    ServerAnswer::new(&head, &body, is_head)
 }
 
 pub(super) fn describe_request(request: &Request<String>, shown: &[HeaderName]) -> String {

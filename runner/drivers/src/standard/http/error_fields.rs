@@ -2,7 +2,7 @@
 //!
 //! Many servers report errors in that way. The names and words here are guesses, so they never make an outcome definite.
 
-use super::response::Answer;
+use super::response::ServerAnswer;
 use serde_json::Value;
 
 /// The fields that report an error by being false. All names and words here are [`folded`].
@@ -79,10 +79,10 @@ impl ErrorField<'_> {
 }
 
 /// Returns the fields of an answer that look like an error.
-pub(super) fn find(answer: &Answer) -> Vec<ErrorField<'_>> {
+pub(super) fn find(answer: &ServerAnswer) -> Vec<ErrorField<'_>> {
     let mut found = Vec::new();
     if let Some(json) = answer.json.as_ref().filter(|_| answer.status < 300) {
-        collect("", json, answer.status == Answer::GRPC_OK, &mut found);
+        collect("", json, answer.status == ServerAnswer::GRPC_OK, &mut found);
     }
     found
 }
@@ -177,7 +177,7 @@ mod tests {
             (json!({"status": {"code": 5}}), "/status/code"),
             (json!({"puts": [{"status": "OK"}, {"status": "NOT_OK"}]}), "/puts/1/status"),
         ] {
-            let answer = Answer { json: Some(json), ..Answer::default() };
+            let answer = ServerAnswer { json: Some(json), ..ServerAnswer::default() };
             let found = Vec::from_iter(find(&answer).into_iter().map(|field| field.pointer));
             assert_eq!(found.join(" "), expected);
         }

@@ -4,7 +4,7 @@ use super::condition::{self, Condition};
 use super::connection::Connection;
 use super::grpc::Protos;
 use super::request::{self, RequestTemplate};
-use super::response::Answer;
+use super::response::ServerAnswer;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,16 +54,16 @@ impl RoleQuery {
         Ok(Self { template, roles, term: term.transpose()? })
     }
 
-    fn role(&self, answer: &Answer) -> Option<Role> {
+    fn role(&self, answer: &ServerAnswer) -> Option<Role> {
         for (condition, role) in &self.roles {
             if condition.holds(answer)? {
                 return Some(*role);
             }
         }
-        (answer.status == Answer::GRPC_OK || answer.status == 200).then_some(Role::Follower)
+        (answer.status == ServerAnswer::GRPC_OK || answer.status == 200).then_some(Role::Follower)
     }
 
-    fn term(&self, answer: &Answer) -> Option<u64> {
+    fn term(&self, answer: &ServerAnswer) -> Option<u64> {
         let Some(place) = &self.term else { return Some(0) };
         answer.text_at(place)?.parse().ok()
     }

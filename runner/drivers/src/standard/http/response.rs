@@ -43,7 +43,7 @@ pub(super) const GRPC_STATUSES: [&str; 17] = [
 
 /// The answer of a server.
 #[derive(Default)]
-pub(super) struct Answer {
+pub(super) struct ServerAnswer {
     /// A status of HTTP or of gRPC. Their numbers do not overlap.
     pub(super) status: u16,
     pub(super) headers: HeaderMap,
@@ -61,7 +61,7 @@ pub(super) struct Answer {
     pub(super) overwritten: BTreeSet<String>,
 }
 
-impl Answer {
+impl ServerAnswer {
     pub(super) const GRPC_OK: u16 = 0;
 
     /// Converts a number that a server of gRPC sends to a status.

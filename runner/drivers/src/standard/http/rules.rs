@@ -2,7 +2,7 @@
 
 use super::super::routing::CLIENT_ID;
 use super::condition::{self, Condition, HINT_KEY};
-use super::response::Answer;
+use super::response::ServerAnswer;
 use prost_reflect::MessageDescriptor;
 use std::sync::atomic::{AtomicBool, Ordering};
 use systems::described::ClientKey;
@@ -173,7 +173,7 @@ pub(super) fn parse_rules(
         }
     }
     if !has_ok {
-        let statuses = if message.is_some() { &[Answer::GRPC_OK][..] } else { &OK_STATUSES };
+        let statuses = if message.is_some() { &[ServerAnswer::GRPC_OK][..] } else { &OK_STATUSES };
         let ok = |status: &u16| Rule::new(Condition::of_status(*status), Meaning::Ok);
         rules.extend(statuses.iter().map(ok));
     }

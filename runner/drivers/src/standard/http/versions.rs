@@ -9,7 +9,7 @@
 use super::super::results;
 use super::super::routing::{Call, Reply};
 use super::condition;
-use super::response::Answer;
+use super::response::ServerAnswer;
 use hyper::header::HeaderName;
 use parking_lot::Mutex;
 use prost_reflect::MessageDescriptor;
@@ -71,7 +71,7 @@ impl Versions {
         &self,
         read: &Call<'_>,
         value: &Value,
-        answer: &Answer,
+        answer: &ServerAnswer,
     ) -> Result<(), ClientError> {
         let value = results::of_value(read.workload, read.f, value).unwrap_or_default();
         if value.is_null() {
@@ -99,7 +99,7 @@ impl Versions {
 
     /// Collects the parts of the version from an answer. Fails if a part is missing or empty, because a store may take
     /// an empty version for no condition.
-    fn version_in(&self, answer: &Answer) -> Result<Version, ClientError> {
+    fn version_in(&self, answer: &ServerAnswer) -> Result<Version, ClientError> {
         let mut version = Version::new();
         for (name, place) in &self.places {
             let Some(part) = answer.part_at(place) else {

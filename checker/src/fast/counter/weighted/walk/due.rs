@@ -5,7 +5,7 @@
 //! that has not happened when the read ends, several open adds that lead to its value are placed at
 //! once, preferably adds that end soon.
 
-use super::super::cheapest::{Item, cheapest};
+use super::super::cheapest::{PricedAdd, cheapest};
 use super::super::history::UNENDED;
 use super::super::order::cost;
 use super::{LegalPrefix, PrefixesByEnd, UNKNOWN, Walk, defer, rank};
@@ -107,11 +107,11 @@ impl Walk {
             let price = if call.end == UNENDED { UNKNOWN } else { cost(call.end - end) };
             let amount = call.amount.unsigned_abs() as usize;
             if call.amount > 0 {
-                items.push(Item { add: *add, amount, cost: price as f32 });
+                items.push(PricedAdd { add: *add, amount, cost: price as f32 });
             } else if call.amount < 0 {
                 sum -= call.amount;
                 // Undoing the add saves its price.
-                items.push(Item { add: *add, amount, cost: (-price) as f32 });
+                items.push(PricedAdd { add: *add, amount, cost: (-price) as f32 });
             }
         }
         let Some(sum) = usize::try_from(sum).ok().filter(|sum| *sum <= MOST_SUM) else {

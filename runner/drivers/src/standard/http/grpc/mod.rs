@@ -16,7 +16,7 @@ pub(super) use protos::{KEYS, Protos};
 pub(crate) use raft::raft_layout;
 
 use super::super::routing::{ANSWER_LIMIT_BYTES, NOT_PROCESSED};
-use super::response::{Answer, TOO_LONG, unpack};
+use super::response::{ServerAnswer, TOO_LONG, unpack};
 use bytes::Bytes;
 use h2::Reason;
 use h2::client::SendRequest;
@@ -67,7 +67,7 @@ pub(super) async fn call(
     sender: &mut SendRequest<Bytes>,
     origin: &str,
     request: Request<String>,
-) -> Result<Answer, String> {
+) -> Result<ServerAnswer, String> {
     let mut request = request.map(drop);
     let call: EncodedCall = request.extensions_mut().remove().ok_or("the call has no message")?;
     let uri = format!("{origin}{}", request.uri());
@@ -92,8 +92,8 @@ pub(super) async fn call(
     let mut metadata = head.headers;
     metadata.extend(stream.trailers().await.map_err(broken)?.unwrap_or_default());
     let number = metadata.get("grpc-status").and_then(|code| code.to_str().ok()?.parse().ok());
-    match number.map(|number| Answer::grpc_status(number).unwrap_or(UNKNOWN_STATUS)) {
-        Some(Answer::GRPC_OK) => success(&call.method, &body, metadata),
+    match number.map(|number| ServerAnswer::grpc_status(number).unwrap_or(UNKNOWN_STATUS)) {
+        Some(ServerAnswer::GRPC_OK) => success(&call.method, &body, metadata),
         Some(status) => Ok(failure(status, metadata)),
         None => Err(format!("the answer has no status of gRPC; that of HTTP is {}", head.status)),
     }
@@ -109,7 +109,11 @@ fn unanswered(error: h2::Error) -> String {
     if is_unprocessed { NOT_PROCESSED.to_owned() } else { error.to_string() }
 }
 
-fn success(method: &MethodDescriptor, body: &[u8], headers: HeaderMap) -> Result<Answer, String> {
+fn success(
+    method: &MethodDescriptor,
+    body: &[u8],
+    headers: HeaderMap,
+) -> Result<ServerAnswer, String> {
     let frames = frames(body).ok_or("the answer ends within a message")?;
     if frames.len() != 1 && !method.is_server_streaming() {
         return Err(format!("the answer has {} messages instead of one", frames.len()));
@@ -118,9 +122,9 @@ fn success(method: &MethodDescriptor, body: &[u8], headers: HeaderMap) -> Result
     let answer = match join_messages(&method.output(), &frames, coding.unwrap_or_default()) {
         Ok(answer) => answer,
         Err(why) if why == TOO_LONG => return Err(why),
-        Err(why) => Answer { unreadable: Some(why), ..Answer::default() },
+        Err(why) => ServerAnswer { unreadable: Some(why), ..ServerAnswer::default() },
     };
-    Ok(Answer { status: Answer::GRPC_OK, headers, is_whole: true, ..answer })
+    Ok(ServerAnswer { status: ServerAnswer::GRPC_OK, headers, is_whole: true, ..answer })
 }
 
 /// Returns the body of an answer with these messages. The size limit holds for all of them together.
@@ -128,7 +132,7 @@ fn join_messages(
     output: &MessageDescriptor,
     frames: &[(u8, &[u8])],
     coding: &str,
-) -> Result<Answer, String> {
+) -> Result<ServerAnswer, String> {
     let mut joined = json::JoinedMessages::new(output);
     let mut left_bytes = ANSWER_LIMIT_BYTES;
     for (flag, bytes) in frames {
@@ -137,13 +141,18 @@ fn join_messages(
         joined.add(output, &message)?;
     }
     let json::JoinedMessages { json, overwritten } = joined;
-    Ok(Answer { text: Some(json.to_string()), json: Some(json), overwritten, ..Answer::default() })
+    Ok(ServerAnswer {
+        text: Some(json.to_string()),
+        json: Some(json),
+        overwritten,
+        ..ServerAnswer::default()
+    })
 }
 
-fn failure(status: u16, headers: HeaderMap) -> Answer {
+fn failure(status: u16, headers: HeaderMap) -> ServerAnswer {
     let encoded = headers.get("grpc-message").map(|text| text.as_bytes()).unwrap_or_default();
     let text = Some(percent_decode(encoded).decode_utf8_lossy().into_owned());
-    Answer { status, headers, text, is_whole: true, ..Answer::default() }
+    ServerAnswer { status, headers, text, is_whole: true, ..ServerAnswer::default() }
 }
 
 /// Splits a body into its messages, each with the first byte of its frame.
