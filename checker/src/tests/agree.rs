@@ -1,42 +1,19 @@
 //! Compares the search with simple reference checkers.
 
+use super::differential::tester::stateright_says;
 use super::draw::{Draw, Family, history};
 use super::{EMPTY, Plain, WithoutShapes, is_valid, without_shapes};
 use crate::budget::Budget;
 use crate::problem::Problem;
 use crate::search::{Rules, SearchOutcome, search};
-use crate::sort;
 use crate::specs::register::{Op, Ret};
 use crate::tests::TypedHistory;
 use crate::tests::oracle::{ended_before, is_legal};
 use crate::{Answer, Call};
-use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 use std::collections::HashMap;
 
-/// Checks a history with stateright's tester. The tester has no timestamps and only sees the order
-/// of the events.
-fn stateright_says(calls: &[Call<Plain>]) -> bool {
-    let mut events: Vec<(u64, bool, usize)> = Vec::new();
-    for (place, call) in calls.iter().enumerate() {
-        events.push((call.start, false, place));
-        events.extend(call.answer.as_ref().map(|answer| (answer.end, true, place)));
-    }
-    sort::by_keys(&mut events, |&(time, returns, _)| (time, returns.into()));
-    let mut tester = LinearizabilityTester::new(EMPTY);
-    for (_, returns, place) in events {
-        let call = &calls[place];
-        if returns {
-            let answer = call.answer.as_ref().expect("it returns");
-            tester.on_return(call.process, answer.ret.clone()).expect("a process is sequential");
-        } else {
-            tester.on_invoke(call.process, call.op.clone()).expect("a process is sequential");
-        }
-    }
-    tester.is_consistent()
-}
-
 /// Returns every operation of a register with every answer. The values are null and three others.
-pub(super) fn menu() -> Vec<(Op<u8>, Option<Ret<u8>>)> {
+fn menu() -> Vec<(Op<u8>, Option<Ret<u8>>)> {
     let values = [None, Some(1), Some(2), Some(3)];
     let mut menu = vec![(Op::Read, None), (Op::Delete, None), (Op::Delete, Some(Ret::Done))];
     for value in values {
@@ -56,7 +33,7 @@ pub(super) fn menu() -> Vec<(Op<u8>, Option<Ret<u8>>)> {
 
 /// Returns whether the values are numbered in order of first use. Every other history is a renaming
 /// of such a canonical history.
-pub(super) fn is_canonical(chosen: &[(Op<u8>, Option<Ret<u8>>)]) -> bool {
+fn is_canonical(chosen: &[(Op<u8>, Option<Ret<u8>>)]) -> bool {
     let mut known = 0;
     let mut mention = |value: Option<u8>| {
         let value = value.unwrap_or(0);
@@ -74,7 +51,7 @@ pub(super) fn is_canonical(chosen: &[(Op<u8>, Option<Ret<u8>>)]) -> bool {
 
 /// Returns the possible starts and ends of three calls. The flag says whether the second worker
 /// makes the last call.
-pub(super) fn timings() -> Vec<([(u64, u64); 3], bool)> {
+fn timings() -> Vec<([(u64, u64); 3], bool)> {
     let mut timings = vec![([(0, 1), (2, 3), (4, 5)], false)];
     for start in 0..6 {
         for end in start + 1..6 {
@@ -88,7 +65,7 @@ pub(super) fn timings() -> Vec<([(u64, u64); 3], bool)> {
 }
 
 /// Builds the calls of a history. Returns `None` if another timing gives the same history.
-pub(super) fn build(
+fn build(
     chosen: &[(Op<u8>, Option<Ret<u8>>)],
     timing: &[(u64, u64); 3],
     two: bool,
@@ -110,12 +87,10 @@ pub(super) fn build(
     Some(calls)
 }
 
-#[test]
-fn all_histories_of_three_operations_of_two_processes() {
+/// Visits every canonical history of three operations of two workers.
+pub(super) fn for_each_history_of_three(mut visit: impl FnMut(&[Call<Plain>])) {
     let menu = menu();
     let timings = timings();
-    let mut count = 0_u64;
-    let mut illegal = 0_u64;
     for a in &menu {
         for b in &menu {
             for c in &menu {
@@ -125,15 +100,24 @@ fn all_histories_of_three_operations_of_two_processes() {
                 }
                 for (timing, two) in &timings {
                     let Some(calls) = build(&chosen, timing, *two) else { continue };
-                    let legal = is_legal(&EMPTY, &calls);
-                    assert_eq!(search_says(&calls), legal, "{calls:#?}");
-                    assert_eq!(stateright_says(&calls), legal, "stateright: {calls:#?}");
-                    count += 1;
-                    illegal += u64::from(!legal);
+                    visit(&calls);
                 }
             }
         }
     }
+}
+
+#[test]
+fn all_histories_of_three_operations_of_two_processes() {
+    let mut count = 0_u64;
+    let mut illegal = 0_u64;
+    for_each_history_of_three(|calls| {
+        let legal = is_legal(&EMPTY, calls);
+        assert_eq!(search_says(calls), legal, "{calls:#?}");
+        assert_eq!(stateright_says(&EMPTY, calls), legal, "stateright: {calls:#?}");
+        count += 1;
+        illegal += u64::from(!legal);
+    });
     println!("{count} histories of 3 operations of 2 processes, {illegal} illegal: all agree");
     assert!(count > 100_000 && illegal > 10_000);
 }

@@ -110,14 +110,7 @@ const LENGTH: u64 = 3 * CLIENTS;
 
 /// Generates a legal history of clients that are always busy.
 fn busy<S: Spec>(initial: &S, operation: &dyn Fn(u64, &mut Draw) -> S::Op) -> Vec<Call<S>> {
-    let family = Family {
-        clients: CLIENTS,
-        operations: OPERATIONS,
-        values: 0,
-        unknown_percent: 0,
-        wrong_percent: 0,
-        tie_percent: 0,
-    };
+    let family = Family::new(CLIENTS, OPERATIONS);
     let wrong = &|_: &S::Op, _: &mut Draw| unreachable!("no answer is wrong");
     simulate(initial, &Calls { operation, wrong }, family, &mut Draw::new(11))
 }

@@ -18,14 +18,7 @@ const OPERATIONS: u64 = 3_000;
 
 /// Generates a history of busy clients, in which some calls never get an answer.
 fn crowded(seed: u64, operation: &dyn Fn(u64, &mut Draw) -> Op<u64>) -> Vec<Call<Wide>> {
-    let family = Family {
-        clients: CLIENTS,
-        operations: OPERATIONS,
-        values: 0,
-        unknown_percent: 5,
-        wrong_percent: 0,
-        tie_percent: 0,
-    };
+    let family = Family { unknown_percent: 5, ..Family::new(CLIENTS, OPERATIONS) };
     let wrong = &|_: &Op<u64>, _: &mut Draw| unreachable!("no answer is wrong");
     simulate(&Register(None), &Calls { operation, wrong }, family, &mut Draw::new(seed))
 }

@@ -36,6 +36,20 @@ pub(crate) struct Family {
     pub(crate) tie_percent: u64,
 }
 
+impl Family {
+    /// Returns a family with unique values, and without unknown outcomes, wrong answers or ties.
+    pub(crate) const fn new(clients: u64, operations: u64) -> Self {
+        Self {
+            clients,
+            operations,
+            values: 0,
+            unknown_percent: 0,
+            wrong_percent: 0,
+            tie_percent: 0,
+        }
+    }
+}
+
 /// Generates a history of a register. Each call takes effect between its start and its end. Some
 /// answers are then corrupted.
 pub(crate) fn history(family: Family, draw: &mut Draw) -> Vec<Call<Plain>> {

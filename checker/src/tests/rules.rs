@@ -91,14 +91,7 @@ fn an_order_once_found_is_not_lost_to_a_limit() {
     let mut tried = 0;
     let mut found_early = 0;
     for seed in 0..60 {
-        let family = Family {
-            clients: 5,
-            operations: 40,
-            values: 3,
-            unknown_percent: 25,
-            wrong_percent: 0,
-            tie_percent: 0,
-        };
+        let family = Family { values: 3, unknown_percent: 25, ..Family::new(5, 40) };
         let calls = history(family, &mut Draw::new(seed));
         let answered = calls.iter().filter(|call| call.answer.is_some()).count();
         let key_history = super::key_history(&EMPTY, &calls);

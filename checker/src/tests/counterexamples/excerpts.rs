@@ -3,15 +3,11 @@
 use crate::linearizable_keys;
 use crate::specs::counter::{Counter, Op, Ret};
 use crate::tests::draw::{Draw, Family};
-use crate::tests::fast::find;
+use crate::tests::fast::{call, find};
 use crate::tests::oracle::is_legal;
 use crate::tests::simulate::{Calls, simulate};
 use crate::tests::{judge, options};
-use crate::{Answer, Call, Earlier, Excerpt, Finding, KeyCalls, Part, Spec, Violation};
-
-fn call(start: u64, end: u64, op: Op, ret: Ret) -> Call<Counter> {
-    Call { index: start, process: start, start, op, answer: Some(Answer { end, ret }) }
-}
+use crate::{Call, Earlier, Excerpt, Finding, KeyCalls, Part, Spec, Violation};
 
 fn add(start: u64, end: u64, amount: i64) -> Call<Counter> {
     call(start, end, Op::Add(amount), Ret::Done)

@@ -315,14 +315,7 @@ fn windows_that_share_their_past_are_those_that_do_not() {
 
 /// Generates a long history of busy clients, and adds these calls at the end.
 fn planted(seed: u64, unknown_percent: u64, last: &[Call<Plain>]) -> Vec<Call<Plain>> {
-    let family = Family {
-        clients: 8,
-        operations: 240,
-        values: 0,
-        unknown_percent,
-        wrong_percent: 0,
-        tie_percent: 0,
-    };
+    let family = Family { unknown_percent, ..Family::new(8, 240) };
     let mut calls = history(family, &mut Draw::new(seed));
     let end = calls.iter().filter_map(|call| call.answer.as_ref()).map(|answer| answer.end).max();
     let offset = end.unwrap() + 1;

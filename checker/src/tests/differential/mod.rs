@@ -21,7 +21,7 @@
 mod compare;
 mod every;
 pub(crate) mod subjects;
-mod tester;
+pub(super) mod tester;
 
 use super::draw::Draw;
 use super::generate::{Item, Source, history, larger, small};

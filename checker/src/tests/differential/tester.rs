@@ -35,7 +35,7 @@ impl SequentialSpec for Numbered<'_> {
 }
 
 /// Returns whether the tester finds the history linearizable.
-pub(super) fn stateright_says<S: Spec>(initial: &S, calls: &[Call<S>]) -> bool {
+pub(crate) fn stateright_says<S: Spec>(initial: &S, calls: &[Call<S>]) -> bool {
     let states = RefCell::new(vec![initial.clone()]);
     let step = |state: usize, place: usize, use_answer: bool| {
         let mut states = states.borrow_mut();

@@ -5,7 +5,7 @@ use crate::budget::Budget;
 use crate::fast::blocks::decide;
 use crate::shrink::{CallDependencies, Draft};
 use crate::specs::register::{Op, Ret};
-use crate::tests::agree::{build, is_canonical, menu, replay, search_says, timings};
+use crate::tests::agree::{for_each_history_of_three, replay, search_says};
 use crate::tests::draw::{Draw, Family, history};
 use crate::tests::has_touching_calls;
 use crate::tests::oracle::is_legal;
@@ -69,23 +69,10 @@ impl VerdictCounts {
 
 #[test]
 fn all_histories_of_three_operations() {
-    let menu = menu();
-    let timings = timings();
     let mut tally = VerdictCounts::default();
-    for a in &menu {
-        for b in &menu {
-            for c in &menu {
-                let chosen = [a.clone(), b.clone(), c.clone()];
-                if !is_canonical(&chosen) {
-                    continue;
-                }
-                for (timing, two) in &timings {
-                    let Some(calls) = build(&chosen, timing, *two) else { continue };
-                    tally.compare(blocks_say(&calls), is_legal(&EMPTY, &calls), &calls);
-                }
-            }
-        }
-    }
+    for_each_history_of_three(|calls| {
+        tally.compare(blocks_say(calls), is_legal(&EMPTY, calls), calls);
+    });
     println!("all histories of 3 operations: {tally:?}");
     assert!(tally.legal > 10_000 && tally.illegal > 10_000);
     assert!(tally.declined < tally.count() / 7, "{tally:?}");

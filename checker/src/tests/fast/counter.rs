@@ -129,14 +129,7 @@ fn all_histories_of_four_calls_agree_with_every_order() {
 fn large_histories_have_orders_that_replay() {
     let mut draw = Draw::new(4);
     for (unknown_percent, clients) in [(0, 1), (0, 50), (5, 50)] {
-        let family = Family {
-            clients,
-            operations: 3_000,
-            values: 0,
-            unknown_percent,
-            wrong_percent: 0,
-            tie_percent: 20,
-        };
+        let family = Family { unknown_percent, tie_percent: 20, ..Family::new(clients, 3_000) };
         let calls = draw_history(5, -1, family, &mut draw);
         let found = find(&Counter(5), &calls);
         let Finding::Legal { order, .. } = found else { panic!("{clients}: {found:?}") };

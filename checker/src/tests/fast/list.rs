@@ -1,6 +1,6 @@
 //! Tests lists, and transactions on several lists.
 
-use super::{VerdictCounts, assert_heeds_budget, find};
+use super::{VerdictCounts, assert_heeds_budget, call, find};
 use crate::specs::list::{List, Micro, Op, Ret, Transactions};
 use crate::tests::differential::subjects::transactions::{RandomTransactions, key};
 use crate::tests::draw::{Draw, Family};
@@ -11,10 +11,6 @@ use std::collections::BTreeMap;
 
 type Small = List<u8>;
 type Lists = Transactions<u8>;
-
-fn call(start: u64, end: u64, op: Op<u8>, ret: Ret<u8>) -> Call<Small> {
-    Call { index: start, process: start, start, op, answer: Some(Answer { end, ret }) }
-}
 
 fn append(start: u64, end: u64, element: u8) -> Call<Small> {
     call(start, end, Op::Append(element), Ret::Done)

@@ -1,15 +1,12 @@
 //! Tests locks with and without fencing tokens.
 
-use super::{VerdictCounts, assert_heeds_budget, find};
+use super::{VerdictCounts, assert_heeds_budget, call, find};
 use crate::specs::lock::{Lock, Op, Ret};
 use crate::tests::generate::{Item, every};
 use crate::tests::oracle::is_legal;
-use crate::{Answer, Budget, Call, Finding, Limits, SequentialSpec, Spec, Verdict};
+use crate::{Budget, Call, Finding, Limits, SequentialSpec, Spec, Verdict};
 
 const FREE: Lock = Lock { holder: None, token: None };
-fn call(start: u64, end: u64, op: Op, ret: Ret) -> Call<Lock> {
-    Call { index: start, process: start, start, op, answer: Some(Answer { end, ret }) }
-}
 
 fn acquire(start: u64, end: u64, owner: u64, token: Option<i64>) -> Call<Lock> {
     call(start, end, Op::Acquire(owner), Ret::Token(token))

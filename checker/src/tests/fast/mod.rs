@@ -13,7 +13,7 @@ mod string;
 use super::replay::assert_order;
 use super::{WithoutShapes, options};
 use crate::tests::oracle::is_legal;
-use crate::{Budget, Call, Finding, Halt, Limits, Spec, Verdict};
+use crate::{Answer, Budget, Call, Finding, Halt, Limits, Spec, Verdict};
 use std::collections::BTreeSet;
 
 /// Counts how many histories an algorithm decided or declined.
@@ -61,6 +61,11 @@ pub(crate) fn assert_proof<S: Spec>(initial: &S, calls: &[Call<S>], proof: &[u32
         let some: Vec<Call<S>> = places.map(|place| calls[place as usize].clone()).collect();
         assert!(!is_legal(initial, &some), "{proof:?} of {calls:#?}");
     }
+}
+
+/// Creates a call in a process of its own. The start is also the index of the call.
+pub(crate) fn call<S: Spec>(start: u64, end: u64, op: S::Op, ret: S::Ret) -> Call<S> {
+    Call { index: start, process: start, start, op, answer: Some(Answer { end, ret }) }
 }
 
 /// Runs the algorithm with a sufficient budget.

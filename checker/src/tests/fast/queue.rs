@@ -139,14 +139,7 @@ fn large_histories_have_orders_that_replay() {
     let mut draw = Draw::new(4);
     for unknown_percent in [0, 5] {
         for clients in [1, 5, 50] {
-            let family = Family {
-                clients,
-                operations: 3_000,
-                values: 0,
-                unknown_percent,
-                wrong_percent: 0,
-                tie_percent: 20,
-            };
+            let family = Family { unknown_percent, tie_percent: 20, ..Family::new(clients, 3_000) };
             let mut calls = draw_history(family, &mut draw);
             if unknown_percent > 0 {
                 calls

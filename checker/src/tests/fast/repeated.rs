@@ -8,14 +8,7 @@ use crate::tests::options;
 use crate::tests::simulate::{Calls, simulate};
 use crate::{Answer, Call, CheckResult, Limits, Options, Spec, Verdict, linearizable};
 
-const FAMILY: Family = Family {
-    clients: 100,
-    operations: 5_000,
-    values: 0,
-    unknown_percent: 5,
-    wrong_percent: 0,
-    tie_percent: 0,
-};
+const FAMILY: Family = Family { unknown_percent: 5, ..Family::new(100, 5_000) };
 
 /// Checks a history with a step limit of about a second.
 fn judge<S: Spec>(initial: &S, calls: Vec<Call<S>>) -> CheckResult {

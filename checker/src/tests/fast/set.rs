@@ -2,7 +2,7 @@
 
 pub(crate) mod busy;
 
-use super::{VerdictCounts, assert_heeds_budget, find};
+use super::{VerdictCounts, assert_heeds_budget, call, find};
 use crate::specs::keyed::Keyed;
 use crate::specs::member::{self, Member};
 use crate::specs::set::{Op, Ret, Set};
@@ -26,10 +26,6 @@ fn empty() -> Small {
 
 fn items(elements: &[u8]) -> Ret<u8> {
     Ret::Items(of(elements))
-}
-
-fn call(start: u64, end: u64, op: Op<u8>, ret: Ret<u8>) -> Call<Small> {
-    Call { index: start, process: start, start, op, answer: Some(Answer { end, ret }) }
 }
 
 fn add(start: u64, end: u64, element: u8) -> Call<Small> {

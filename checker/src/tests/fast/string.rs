@@ -1,16 +1,12 @@
 //! Tests the algorithm for strings.
 
-use super::{VerdictCounts, assert_heeds_budget, assert_proof, find};
+use super::{VerdictCounts, assert_heeds_budget, assert_proof, call, find};
 use crate::fast::string::{repeated, unexplained};
 use crate::specs::string::{Op, Ret, Text};
 use crate::tests::draw::{Draw, Family};
 use crate::tests::generate::{Item, Source, every, history, small};
 use crate::tests::oracle::is_legal;
-use crate::{Answer, Budget, Call, Finding, Limits, Spec, Verdict};
-
-fn call(start: u64, end: u64, op: Op, ret: Ret) -> Call<Text> {
-    Call { index: start, process: start, start, op, answer: Some(Answer { end, ret }) }
-}
+use crate::{Budget, Call, Finding, Limits, Spec, Verdict};
 
 fn append(start: u64, end: u64, text: &str) -> Call<Text> {
     call(start, end, Op::Append(text.to_owned()), Ret::Done)

@@ -61,12 +61,9 @@ fn sums_of_unknown_calls_are_judged_as_every_order_judges_them() {
     for seed in 0..3_000 {
         let draw = &mut Draw::new(6_000_000 + seed);
         let family = Family {
-            clients: 3,
-            operations: 6,
-            values: 0,
             unknown_percent: 50,
-            wrong_percent: 0,
             tie_percent: [0, 50][(seed % 2) as usize],
+            ..Family::new(3, 6)
         };
         let calls = counting(&history(family, draw), draw);
         let order = event_order(&calls, draw);

@@ -2,16 +2,12 @@
 
 use crate::specs::unordered_queue::{Op, Ret, UnorderedQueue};
 use crate::tests::draw::Draw;
-use crate::tests::fast::{assert_heeds_budget, find};
+use crate::tests::fast::{assert_heeds_budget, call, find};
 use crate::tests::options;
 use crate::tests::replay::assert_order;
 use crate::{Answer, Call, Finding, Spec, Verdict, linearizable};
 
 type Plain = UnorderedQueue<u64>;
-
-fn call(start: u64, end: u64, op: Op<u64>, ret: Ret<u64>) -> Call<Plain> {
-    Call { index: start, process: start, start, op, answer: Some(Answer { end, ret }) }
-}
 
 fn enqueue(start: u64, item: u64) -> Call<Plain> {
     call(start, start + 1, Op::Enqueue(item), Ret::Done)
