@@ -52,6 +52,15 @@ pub(super) fn udp(network: &PacketNetwork, host: NodeId) -> UdpSocket {
     socket
 }
 
+/// Waits for something that another thread does.
+pub(super) fn eventually(mut is_true: impl FnMut() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    while !is_true() {
+        assert!(Instant::now() < deadline);
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
 fn follow(network: &PacketNetwork, rule: LinkRule) {
     network
         .replace_plan(NetworkPlan { rules: [(LINK, rule)].into(), ..NetworkPlan::default() })

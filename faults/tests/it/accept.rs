@@ -1,7 +1,9 @@
 //! How new connections are treated: served, reset, refused or left without an answer. Existing
 //! connections continue.
 
-use crate::lab::{ConnectionEnds, ProxyFixture, crosses, is_reset, is_silent, link, node, soon};
+use crate::lab::{
+    ConnectionEnds, ProxyFixture, calls_are, crosses, is_reset, is_silent, link, node, soon,
+};
 use crate::simulated_time::simulate_time;
 use faults::{AcceptPolicy, ClientRule, Heal, LinkRule, Network, NetworkPlan, PowerStep};
 use nix::sys::socket::{SockaddrIn, getsockname, getsockopt, sockopt};
@@ -10,13 +12,6 @@ use std::net::SocketAddr;
 use std::os::fd::{BorrowedFd, OwnedFd, RawFd};
 use std::time::Duration;
 use tokio::net::TcpStream;
-
-fn calls_are(accept: AcceptPolicy) -> NetworkPlan {
-    NetworkPlan {
-        rules: [(link(1, 2), LinkRule::accepting(accept))].into(),
-        ..NetworkPlan::default()
-    }
-}
 
 fn port(lab: &ProxyFixture) -> SocketAddr {
     lab.proxies.peer_address(node(1), node(2)).unwrap()

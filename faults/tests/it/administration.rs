@@ -1,12 +1,12 @@
 //! The administrative faults (membership, transfer and snapshot): what they do, and when they count
 //! as effective.
 
+use crate::entries::plain_entry;
 use crate::fake_environment::FakeEnvironment;
-use faults::{Cause, Entry, Nemesis, Receipt, Schedule, Target, Trigger};
+use faults::{Cause, Entry, Nemesis, Receipt, Schedule, Target};
 use history::NodeId;
 use serde_json::{Value, json};
 use std::future::pending;
-use std::time::Duration;
 
 /// Plays one fault after 1 s, on three nodes with n2 as the leader.
 async fn play_fault(stage: &FakeEnvironment, fault: &str, target: Target) -> Receipt {
@@ -14,18 +14,7 @@ async fn play_fault(stage: &FakeEnvironment, fault: &str, target: Target) -> Rec
 }
 
 async fn one_with(stage: &FakeEnvironment, fault: &str, target: Target, how: Value) -> Receipt {
-    let entry = Entry {
-        id: 1,
-        fault: fault.to_owned(),
-        trigger: Trigger::At { time: Duration::from_secs(1) },
-        duration: Duration::from_millis(300),
-        target,
-        same_as: None,
-        shape: None,
-        heal: None,
-        how,
-        seed: 3,
-    };
+    let entry = Entry { how, seed: 3, ..plain_entry(fault, target, 1000, 300) };
     stage.lead(2);
     let played = Nemesis::play(&Schedule { entries: vec![entry] }, stage, pending()).await;
     assert_eq!(played.unhealed, []);
@@ -145,18 +134,7 @@ async fn a_removed_node_that_cannot_be_killed_counts_only_if_it_has_ended() {
 
 #[tokio::test(start_paused = true)]
 async fn a_change_is_stuck_only_if_the_last_attempt_to_heal_timed_out() {
-    let entry = Entry {
-        id: 1,
-        fault: "membership".to_owned(),
-        trigger: Trigger::At { time: Duration::ZERO },
-        duration: Duration::ZERO,
-        target: Target::One,
-        same_as: None,
-        shape: None,
-        heal: None,
-        how: Value::Null,
-        seed: 3,
-    };
+    let entry = Entry { seed: 3, ..plain_entry("membership", Target::One, 0, 0) };
     let stage = FakeEnvironment::new(5);
     let schedule = Schedule { entries: vec![entry] };
     for (verb, times, cause) in [

@@ -2,6 +2,7 @@
 //!
 //! The process is a small C program, which is linked statically if the compiler can do that.
 
+use crate::lab::eventually;
 use faults::Capability;
 use faults::clock::{NodeClock, Skew, process_tree};
 use nix::sys::signal::{Signal, kill};
@@ -87,15 +88,6 @@ fn spawn(command: &mut Command) -> (Child, Lines<BufReader<ChildStdout>>) {
 
 fn now(clock: ClockId) -> i64 {
     Duration::from(clock_gettime(clock).unwrap()).as_nanos().try_into().unwrap()
-}
-
-#[track_caller]
-fn eventually(mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + crate::lab::LIMIT;
-    while !holds() {
-        assert!(Instant::now() < deadline);
-        std::thread::sleep(Duration::from_millis(5));
-    }
 }
 
 #[test]

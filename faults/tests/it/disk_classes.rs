@@ -1,8 +1,9 @@
 //! Tests the disk faults against a fake environment that records all calls.
 
+use crate::entries::plain_entry;
 use crate::fake_environment::FakeEnvironment;
 use faults::{
-    Budget, Entry, Load, Nemesis, Receipt, Schedule, Settings, Target, Trigger, registry, schedule,
+    Budget, Entry, Load, Nemesis, Receipt, Schedule, Settings, Target, registry, schedule,
 };
 use serde_json::{Value, json};
 use std::future::pending;
@@ -18,21 +19,7 @@ fn entry(class: &str, target: Target) -> Entry {
         "disk-slow" => json!({ "ms": 200 }),
         _ => Value::Null,
     };
-    let trigger = Trigger::At { time: Duration::from_millis(100) };
-    let duration = Duration::from_millis(500);
-    let fault = class.to_owned();
-    Entry {
-        id: 1,
-        fault,
-        trigger,
-        duration,
-        target,
-        same_as: None,
-        shape: None,
-        heal: None,
-        how,
-        seed: 1,
-    }
+    Entry { how, ..plain_entry(class, target, 100, 500) }
 }
 
 async fn play(stage: &FakeEnvironment, entry: Entry) -> Receipt {

@@ -1,7 +1,7 @@
 //! A test fixture: a proxy with a listener for each node, and helpers that put a timeout on every wait.
 
 use faults::proxy::{Proxies, Upstream};
-use faults::{Link, LinkCounters};
+use faults::{AcceptPolicy, Link, LinkCounters, LinkRule, NetworkPlan};
 use history::NodeId;
 use std::future::Future;
 use std::io::ErrorKind;
@@ -36,12 +36,30 @@ pub(crate) async fn until(what: &str, mut is_done: impl FnMut() -> bool) {
     .await;
 }
 
+/// Like [`until`], but blocks the thread.
+#[track_caller]
+pub(crate) fn eventually(mut holds: impl FnMut() -> bool) {
+    let deadline = Instant::now() + LIMIT;
+    while !holds() {
+        assert!(Instant::now() < deadline);
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
 pub(crate) fn node(number: u16) -> NodeId {
     NodeId(number)
 }
 
 pub(crate) fn link(from: u16, to: u16) -> Link {
     Link::new(NodeId(from), NodeId(to))
+}
+
+/// Returns a plan that applies `accept` to new connections from n1 to n2.
+pub(crate) fn calls_are(accept: AcceptPolicy) -> NetworkPlan {
+    NetworkPlan {
+        rules: [(link(1, 2), LinkRule::accepting(accept))].into(),
+        ..NetworkPlan::default()
+    }
 }
 
 /// Both ends of one connection through the proxy.

@@ -15,6 +15,7 @@ mod disk;
 mod disk_classes;
 mod disk_limitations;
 mod echo;
+mod entries;
 mod fake_environment;
 mod fake_machines;
 mod holding;

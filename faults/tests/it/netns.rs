@@ -2,10 +2,10 @@
 //! peers, and nothing crosses a cut link. Each node is another instance of this test program, which enters its
 //! namespace and runs [`program`].
 
-use crate::lab::{QUIET, link, node, soon, until};
+use crate::lab::{QUIET, calls_are, link, node, soon, until};
 use faults::netns::{Namespaces, address, probe};
 use faults::proxy::{Proxies, Upstream};
-use faults::{AcceptPolicy, Heal, Link, LinkCounters, LinkRule, NetworkPlan};
+use faults::{AcceptPolicy, Heal, Link, LinkCounters, NetworkPlan};
 use history::NodeId;
 use nix::sys::signal::Signal;
 use std::collections::{BTreeMap, BTreeSet};
@@ -206,13 +206,6 @@ async fn a_cut_between_namespaces_stops_every_byte() {
     assert!(passed(link(1, 2)).read_bytes >= 8, "{:?}", passed(link(1, 2)));
     assert_eq!(lab.call(1, 2, 1, PATIENCE), answered(1, own(1)));
     assert_eq!(lab.call(2, 1, 1, PATIENCE), answered(1, own(2)));
-}
-
-fn calls_are(accept: AcceptPolicy) -> NetworkPlan {
-    NetworkPlan {
-        rules: [(link(1, 2), LinkRule::accepting(accept))].into(),
-        ..NetworkPlan::default()
-    }
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! Tests crashes, starved nodes and clocks against a fake environment: which calls the faults make, in which order, and
 //! when a fault counts as effective.
 
+use crate::entries::plain_entry;
 use crate::fake_environment::FakeEnvironment;
 use faults::clock::{ClockReading, Skew};
 use faults::disk::Disks;
@@ -8,7 +9,7 @@ use faults::{
     Administration, BackupMode, Backups, BoxFuture, Budget, Clocks, CpuShare, Entry, Environment,
     EnvironmentError, Load, Messages, Nemesis, Network, ObservedProcess, ObservedShutdown,
     PlayedSchedule, ProcessUsage, Processors, Receipt, RestoreOutcome, Schedule, Settings, Target,
-    Trigger, registry, schedule,
+    registry, schedule,
 };
 use history::{Nanos, NodeId};
 use serde_json::{Value, json};
@@ -211,18 +212,7 @@ impl Processors for FakeProcesses {
 }
 
 fn entry(fault: &str, target: Target, milliseconds: u64, how: Value) -> Entry {
-    Entry {
-        id: 1,
-        fault: fault.to_owned(),
-        trigger: Trigger::At { time: Duration::from_millis(100) },
-        duration: Duration::from_millis(milliseconds),
-        target,
-        same_as: None,
-        shape: None,
-        heal: None,
-        how,
-        seed: 3,
-    }
+    Entry { how, seed: 3, ..plain_entry(fault, target, 100, milliseconds) }
 }
 
 async fn play(hands: &FakeProcesses, entry: Entry) -> Receipt {

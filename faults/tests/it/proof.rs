@@ -1,10 +1,11 @@
 //! Tests that partitions through the real proxy prove their effect, or report that they had none.
 
+use crate::entries::plain_entry;
 use crate::lab::{ConnectionEnds, ProxyFixture, node};
 use crate::simulated_time::simulate_time;
 use faults::{
     BoxFuture, Entry, Environment, EnvironmentError, Heal, Nemesis, Network, ObservedProcess,
-    PartitionShape, Receipt, Schedule, Target, Trigger,
+    PartitionShape, Receipt, Schedule, Target,
 };
 use history::{Nanos, NodeId};
 use serde_json::Value;
@@ -26,18 +27,8 @@ impl ProxyEnvironment {
 
     /// Plays one entry from 20 ms to 320 ms against the leader, which is n1.
     pub(crate) async fn play(&self, fault: &str, heal: Option<Heal>, how: Value) -> Receipt {
-        let entry = Entry {
-            id: 1,
-            fault: fault.to_owned(),
-            trigger: Trigger::At { time: Duration::from_millis(20) },
-            duration: Duration::from_millis(300),
-            target: Target::Leader,
-            same_as: None,
-            shape: (fault == "partition").then_some(PartitionShape::Isolate),
-            heal,
-            how,
-            seed: 1,
-        };
+        let shape = (fault == "partition").then_some(PartitionShape::Isolate);
+        let entry = Entry { shape, heal, how, ..plain_entry(fault, Target::Leader, 20, 300) };
         let schedule = Schedule { entries: vec![entry] };
         let mut played = Nemesis::play(&schedule, self, pending()).await;
         assert_eq!(played.unhealed, []);

@@ -1,5 +1,6 @@
 //! Tests properties of drawn schedules with fixed times over many seeds.
 
+use crate::entries::plain_entry;
 use faults::{
     Budget, Entry, Intensity, Link, Load, PartitionShape, Random, Round, RoundOptions, Schedule,
     ScheduleError, Settings, Target, Trigger, UNCOUNTED_END, registry, schedule,
@@ -173,16 +174,9 @@ fn what_is_drawn_is_accepted() {
 #[test]
 fn what_makes_no_sense_is_refused_by_its_class() {
     let entry = |fault: &str, shape: Option<PartitionShape>, how: serde_json::Value| Entry {
-        id: 1,
-        fault: fault.to_owned(),
-        trigger: Trigger::At { time: Duration::ZERO },
-        duration: seconds(1),
-        target: Target::One,
-        same_as: None,
         shape,
-        heal: None,
         how,
-        seed: 1,
+        ..plain_entry(fault, Target::One, 0, 1000)
     };
     let check = |entry: &Entry| {
         registry::by_name(&entry.fault).unwrap().check(entry, 5, &Budget::majority(5))

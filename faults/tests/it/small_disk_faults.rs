@@ -1,25 +1,16 @@
 //! Tests one late operation, and the files of a first start, on a real mount.
 
-use crate::lab::LIMIT;
+use crate::lab::eventually;
 use crate::mounted_disk::{Mounted, with_mounts};
 use faults::disk::{DiskCommand, OperationKind, Promises, Torn, WatchCommand};
 use std::fs;
 use std::io::Write;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
 fn start(mounted: &Mounted, script: &str) -> Child {
     let mut shell = Command::new("sh");
     shell.args(["-c", script]).current_dir(mounted.path(""));
     shell.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap()
-}
-
-fn wait_until(mut is_reached: impl FnMut() -> bool) {
-    let deadline = Instant::now() + LIMIT;
-    while !is_reached() {
-        assert!(Instant::now() < deadline);
-        std::thread::sleep(Duration::from_millis(5));
-    }
 }
 
 #[test]
@@ -28,7 +19,7 @@ fn one_write_is_late_while_others_overtake_it() {
         let mut mounted = Mounted::with(Promises::Ext4, |mount, _| mount);
         mounted.watch(&WatchCommand::HoldNext(OperationKind::Write));
         let mut late = start(&mounted, "echo 1 >>late");
-        wait_until(|| mounted.tell(DiskCommand::Look).unwrap().figures.held == 1);
+        eventually(|| mounted.tell(DiskCommand::Look).unwrap().figures.held == 1);
         fs::write(mounted.path("other"), "2").unwrap();
         assert!(late.try_wait().unwrap().is_none());
         assert_eq!(mounted.tell(DiskCommand::Heal).unwrap().figures.held, 1);
@@ -46,7 +37,7 @@ fn a_first_start_loses_the_files_of_the_server_but_not_those_of_its_script() {
             let script = format!("mkdir etc; echo 1 >etc/id; cp etc/id copy; {server}");
             let mut node = start(&mounted, &script);
             node.stdin.as_mut().unwrap().write_all(b"2").unwrap();
-            wait_until(|| fs::read(mounted.path("own")).is_ok_and(|own| own == b"2"));
+            eventually(|| fs::read(mounted.path("own")).is_ok_and(|own| own == b"2"));
             mounted.watch(&WatchCommand::EndSetUp);
             node.wait().unwrap();
             mounted.tell(DiskCommand::Lose { torn: Torn::Nothing, seed: 1 }).unwrap();

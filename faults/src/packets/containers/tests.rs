@@ -4,13 +4,14 @@ use super::*;
 use crate::network::link::{ClientRule, Heal, Link, LinkRule};
 use crate::packets::frame::{self, ACK, Packet, RST, SYN, Segment};
 use crate::packets::switch::{Ports, Sent, Switch};
+use crate::packets::tests::{PATIENCE, eventually};
 use nix::sys::socket::{SockaddrIn, bind, connect, setsockopt, sockopt};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddrV4, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::AsRawFd;
 use std::os::unix::process::CommandExt;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
@@ -25,7 +26,6 @@ const STORE: Ipv4Addr = Ipv4Addr::new(10, 2, 0, 3);
 const CLIENTS_FRONT: Ipv4Addr = Ipv4Addr::new(10, 1, 0, 253);
 const PROBES_FRONT: Ipv4Addr = Ipv4Addr::new(10, 1, 0, 252);
 const PORT: u16 = 80;
-const PATIENCE: Duration = Duration::from_secs(20);
 
 fn subnets() -> [Subnet; 2] {
     ["10.1.0.0/24", "10.2.0.0/24"].map(|subnet| subnet.parse().unwrap())
@@ -271,14 +271,6 @@ fn call(namespaces: &Namespaces, from: NodeId, to: Ipv4Addr) -> io::Result<TcpSt
     stream.set_write_timeout(Some(PATIENCE))?;
     connect(stream.as_raw_fd(), &SockaddrIn::from(SocketAddrV4::new(to, PORT)))?;
     Ok(stream)
-}
-
-fn eventually(mut is_true: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !is_true() {
-        assert!(Instant::now() < deadline);
-        std::thread::sleep(Duration::from_millis(2));
-    }
 }
 
 #[test]

@@ -5,7 +5,7 @@ use super::*;
 use crate::environment::Network;
 use crate::network::link::Heal;
 use crate::packets::Packets;
-use crate::packets::tests::{PATIENCE, PORT, call, listen, udp};
+use crate::packets::tests::{PATIENCE, PORT, call, eventually, listen, udp};
 use std::io::{ErrorKind, Write};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -87,16 +87,8 @@ fn network(change: fn(Layout) -> Layout) -> Option<(PacketNetwork, Arc<[PacketNe
         PacketNetwork::start_main(&layout, socket(), NetworkPlan::default(), others).unwrap();
     let hears_all =
         |reception: &Reception| reception.silences.iter().all(|(_, silence)| silence.is_some());
-    wait(|| main.receptions().unwrap().iter().all(hears_all));
+    eventually(|| main.receptions().unwrap().iter().all(hears_all));
     Some((main, parts))
-}
-
-fn wait(is_done: impl Fn() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !is_done() {
-        assert!(Instant::now() < deadline);
-        std::thread::sleep(Duration::from_millis(1));
-    }
 }
 
 /// The link leads from the higher part to the lower, so its sender leaves the rules to another part.
@@ -118,7 +110,7 @@ async fn a_cut_between_two_parts_holds_counts_and_resets_as_on_one_machine() {
             main.apply(NetworkPlan::hold([link], Heal::Cut)).await.unwrap().counters[&link];
         assert!(before.forwarded_bytes >= 20_000, "{before:?}");
         callee.write_all(b"held").unwrap();
-        wait(|| main.traffic().links[&link].iter().any(|bucket| bucket.held > 0));
+        eventually(|| main.traffic().links[&link].iter().any(|bucket| bucket.held > 0));
         let grown =
             main.apply(NetworkPlan::default()).await.unwrap().counters[&link].since(&before);
         assert_eq!((grown.forwarded_bytes, main.totals().held > 0), (0, true));
