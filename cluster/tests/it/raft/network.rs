@@ -235,6 +235,14 @@ impl Network {
         of_node.filter_map(|(_, effect)| pick(effect)).collect()
     }
 
+    /// Returns the messages that a node has sent, newest last.
+    pub(crate) fn sent(&self, id: NodeId) -> Vec<Message> {
+        self.effects_of(id, |effect| match effect {
+            Effect::Send(message) => Some(message.clone()),
+            _ => None,
+        })
+    }
+
     fn carry_out(&mut self, id: NodeId, effects: Vec<Effect>) {
         for effect in effects {
             let mut line = describe(id, &effect);

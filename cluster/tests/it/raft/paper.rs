@@ -2,9 +2,10 @@
 //! Algorithm (Extended Version)". Read them side by side with the paper.
 
 use super::network::Network;
+use super::scenarios::receive;
 use cluster::raft::{
-    Body, Effect, Entry, Event, HardState, Message, NodeId, Payload, Position, Recovered,
-    Rejection, Role, Snapshot, Term, Timer,
+    Body, Effect, Entry, Event, HardState, Payload, Position, Recovered, Rejection, Role, Snapshot,
+    Term, Timer,
 };
 use std::sync::Arc;
 
@@ -29,18 +30,6 @@ fn cluster_with(logs: &[&[Term]], term: Term, append_entries: usize) -> Network 
         network.restart(id);
     }
     network
-}
-
-fn receive(network: &mut Network, from: NodeId, to: NodeId, term: Term, body: Body) {
-    network.event(to, Event::Receive(Message { from, to, term, body }));
-    network.sync(to);
-}
-
-fn answers(network: &Network, id: NodeId) -> Vec<Message> {
-    network.effects_of(id, |effect| match effect {
-        Effect::Send(message) => Some(message.clone()),
-        _ => None,
-    })
 }
 
 #[test]
@@ -70,7 +59,7 @@ fn section_5_1_a_stale_request_is_refused_with_the_newer_term() {
     ] {
         let mut network = cluster_with(&[&[1], &[1], &[1]], 5, 100);
         receive(&mut network, 2, 1, 4, body);
-        let answers = answers(&network, 1);
+        let answers = network.sent(1);
         assert_eq!(answers.len(), 1);
         assert_eq!((answers[0].to, answers[0].term), (2, 5));
         assert!(!matches!(
@@ -119,7 +108,7 @@ fn section_5_2_a_node_votes_once_a_term_and_repeats_itself_when_asked_again() {
     network.restart(1);
     receive(&mut network, 4, 1, 1, Body::Vote { last, forced: false });
     receive(&mut network, 2, 1, 1, Body::Vote { last, forced: false });
-    let votes: Vec<_> = answers(&network, 1).into_iter().map(|vote| (vote.to, vote.body)).collect();
+    let votes: Vec<_> = network.sent(1).into_iter().map(|vote| (vote.to, vote.body)).collect();
     let vote = |granted| Body::VoteAnswer { granted };
     assert_eq!(votes, [(2, vote(true)), (3, vote(false)), (4, vote(false)), (2, vote(true))]);
 }
@@ -157,7 +146,7 @@ fn section_5_3_an_append_without_its_base_is_refused_and_changes_nothing() {
     let base = Position { term: 3, index: 3 };
     receive(&mut network, 2, 1, 3, Body::Append { base, entries, commit: 4 });
     assert_eq!((network.terms(1), network.commit(1)), (vec![1, 1, 2], 0));
-    assert!(matches!(answers(&network, 1)[0].body, Body::AppendRejected { base: 3, .. }));
+    assert!(matches!(network.sent(1)[0].body, Body::AppendRejected { base: 3, .. }));
 }
 
 #[test]
@@ -211,7 +200,7 @@ fn section_5_4_1_a_vote_goes_only_to_a_log_at_least_as_up_to_date() {
         let mut network = cluster_with(&[log, &[], &[]], 3, 100);
         receive(&mut network, 2, 1, 3, Body::PreVote { term: 4, last });
         receive(&mut network, 2, 1, 4, Body::Vote { last, forced: false });
-        let bodies: Vec<Body> = answers(&network, 1).into_iter().map(|vote| vote.body).collect();
+        let bodies: Vec<Body> = network.sent(1).into_iter().map(|vote| vote.body).collect();
         let expected = [Body::PreVoteAnswer { term: 4, granted }, Body::VoteAnswer { granted }];
         assert_eq!(bodies, expected, "{last} asks {log:?}");
     }
@@ -329,7 +318,7 @@ fn section_8_a_heartbeat_of_an_earlier_term_confirms_no_read_of_a_later_one() {
     network.elect(2);
     network.elect(1);
     receive(&mut network, 1, 2, 1, Body::Heartbeat { commit: 0, round: 5000 });
-    let answer = answers(&network, 2).pop().unwrap();
+    let answer = network.sent(2).pop().unwrap();
     assert_eq!((answer.term, answer.body), (3, Body::HeartbeatAnswer { round: 0 }));
 
     network.isolate(1);
@@ -363,7 +352,7 @@ fn restored(network: &Network) -> bool {
 #[test]
 fn figure_13_1_a_snapshot_of_an_earlier_term_is_answered_with_the_present_one() {
     let network = figure_13(&[1], 0, 2);
-    let answer = answers(&network, 2).pop().unwrap();
+    let answer = network.sent(2).pop().unwrap();
     assert_eq!((answer.to, answer.term), (1, 3));
     assert!(matches!(answer.body, Body::AppendRejected { .. }) && !restored(&network));
     assert_eq!((network.terms(2), network.commit(2)), (vec![1], 0));
@@ -394,7 +383,7 @@ fn figure_13_8_the_state_machine_is_reset_to_the_snapshot() {
     assert!(restored(&network));
     let applied: Vec<Term> = network.machines[&2].applied.iter().map(|entry| entry.term).collect();
     assert_eq!((applied, network.commit(2)), (vec![1, 2, 2], 3));
-    let answer = answers(&network, 2).pop().unwrap();
+    let answer = network.sent(2).pop().unwrap();
     assert_eq!(answer.body, Body::AppendAccepted { matched: 3 });
 }
 
@@ -418,7 +407,7 @@ fn section_7_each_server_takes_snapshots_on_its_own_and_only_of_what_is_committe
 fn section_7_a_snapshot_that_is_older_than_the_state_is_ignored() {
     let network = figure_13(&[1, 2, 2, 3], 4, 3);
     assert_eq!((network.commit(2), network.terms(2)), (4, vec![1, 2, 2, 3]));
-    let answer = answers(&network, 2).pop().unwrap();
+    let answer = network.sent(2).pop().unwrap();
     assert_eq!((answer.body, restored(&network)), (Body::AppendAccepted { matched: 4 }, false));
 }
 

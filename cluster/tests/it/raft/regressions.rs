@@ -35,14 +35,6 @@ fn campaign(network: &mut Network, id: NodeId) {
     network.timeout(id, Timer::Election);
 }
 
-/// Returns the messages that a node has sent, newest last.
-fn sent(network: &Network, id: NodeId) -> Vec<Message> {
-    network.effects_of(id, |effect| match effect {
-        Effect::Send(message) => Some(message.clone()),
-        _ => None,
-    })
-}
-
 fn heartbeat(network: &mut Network, leader: NodeId) {
     network.timeout(leader, Timer::Heartbeat);
     network.settle();
@@ -151,7 +143,7 @@ fn etcd_13527_a_leader_with_a_stalled_disk_beats_on_and_then_steps_down() {
         network.timeout(1, Timer::Heartbeat);
         network.deliver();
     }
-    let heartbeats = sent(&network, 1).into_iter();
+    let heartbeats = network.sent(1).into_iter();
     let heartbeats = heartbeats.filter(|m| matches!(m.body, Body::Heartbeat { .. })).count();
     assert!(beats > 3 && heartbeats >= 2 * 3, "{beats} {heartbeats}");
     // A node with a stalled disk does not campaign either.
@@ -186,9 +178,9 @@ fn etcd_13913_heartbeats_do_not_wait_for_a_snapshot() {
     let mut network = cluster_with_lagging_node();
     assert_eq!(network.transfers.len(), 1, "a snapshot is on its way, and stays there");
     for _ in 0..20 {
-        let before = sent(&network, 1).len();
+        let before = network.sent(1).len();
         heartbeat(&mut network, 1);
-        let news = sent(&network, 1).split_off(before);
+        let news = network.sent(1).split_off(before);
         for to in [2, 3] {
             let to_it: Vec<_> = news.iter().filter(|message| message.to == to).collect();
             assert!(matches!(to_it[..], [Message { body: Body::Heartbeat { .. }, .. }]));
@@ -205,11 +197,11 @@ fn etcd_13913_heartbeats_do_not_wait_for_a_snapshot() {
 #[test]
 fn camunda_6269_a_node_answers_while_it_receives_a_snapshot() {
     let mut network = cluster_with_lagging_node();
-    let before = sent(&network, 3).len();
+    let before = network.sent(3).len();
     for _ in 0..5 {
         heartbeat(&mut network, 1);
     }
-    let answers = sent(&network, 3).split_off(before);
+    let answers = network.sent(3).split_off(before);
     assert_eq!(answers.len(), 5);
     assert!(answers.iter().all(|m| matches!(m.body, Body::HeartbeatAnswer { .. })));
     assert!(network.end_transfer(1, 3, true));
@@ -263,7 +255,7 @@ fn openraft_1795_entries_follow_the_base_they_are_sent_with() {
     assert!(network.end_transfer(1, 3, true));
     network.settle();
     let mut appends = 0;
-    for message in sent(&network, 1) {
+    for message in network.sent(1) {
         if let Body::Append { base, entries, .. } = message.body {
             appends += 1;
             let indexes = entries.iter().map(|entry| entry.index);
@@ -333,7 +325,7 @@ fn openraft_511_an_append_from_before_the_base_erases_nothing() {
     let base = Position { term: 1, index: 1 };
     receive(&mut network, 1, 2, 1, Body::Append { base, entries: Vec::new(), commit: 0 });
     assert_eq!(network.machines[&2].core().last().index, 4);
-    let answer = sent(&network, 2).pop().map(|message| message.body);
+    let answer = network.sent(2).pop().map(|message| message.body);
     assert!(matches!(answer, Some(Body::AppendAccepted { .. })), "{answer:?}");
 }
 
@@ -430,13 +422,13 @@ fn yugabyte_32875_an_empty_append_acknowledges_nothing_before_it_is_durable() {
     let entry = Entry { term: 1, index: 1, payload: Payload::Noop };
     network.event(2, append(Position::default(), vec![entry.clone()]));
     network.event(2, append(entry.position(), Vec::new()));
-    assert_eq!(sent(&network, 2), []);
+    assert_eq!(network.sent(2), []);
     network.crash(2);
     network.restart(2);
     network.event(2, append(Position::default(), vec![entry.clone()]));
     network.event(2, append(entry.position(), Vec::new()));
     network.sync(2);
-    let answers = sent(&network, 2).into_iter().map(|message| message.body);
+    let answers = network.sent(2).into_iter().map(|message| message.body);
     assert_eq!(answers.last(), Some(Body::AppendAccepted { matched: 1 }));
 }
 
