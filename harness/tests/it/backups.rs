@@ -1,22 +1,14 @@
 //! Tests `harness client backup` and `harness backup` against a single-node cluster.
 
-use crate::command::{Background, Place};
+use crate::command::{Background, Place, single_node};
 use crate::wait::comes_true;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
-/// Starts a node. Returns it with the argument prefix for client commands against it.
-fn node(place: &Place, data: &str) -> (Background, String) {
-    let words = format!("node --id 1 --data {data} --ready-fd 1 --parent-death-signal");
-    let node = Background::start(place, &words);
-    let ready: Value = serde_json::from_str(&node.line()).unwrap();
-    (node, format!("client --timeout 30s --nodes {}", ready["client"].as_str().unwrap()))
-}
-
 #[test]
 fn an_archive_is_ended_by_a_signal_verified_and_restored() {
     let place = Place::new();
-    let (old, client) = node(&place, "data");
+    let (old, client) = single_node(&place, "--data data");
     let revision = |words: &str| -> u64 {
         let answer: Value = serde_json::from_str(&place.harness(words).stdout).unwrap();
         answer["revision"].as_u64().unwrap()
@@ -50,7 +42,7 @@ fn an_archive_is_ended_by_a_signal_verified_and_restored() {
         assert!(left.code == code && is_said, "{words}: {left:?}");
     }
     drop(old);
-    let (_new, client) = node(&place, "new/node-1");
+    let (_new, client) = single_node(&place, "--data new/node-1");
     assert_eq!(place.harness(&format!("{client} get a")).stdout, "2\n");
     assert!(revision(&format!("{client} put b 1 --json")) > 1 << 50);
 }

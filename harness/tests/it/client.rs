@@ -1,23 +1,16 @@
 //! Tests `harness client` against a single-node cluster.
 
-use crate::command::{Background, Place};
+use crate::command::{Background, Place, single_node};
+use crate::skip::has_namespaces;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Starts a node. Returns it with the argument prefix for client commands against it.
-fn node(place: &Place) -> (Background, String) {
-    let node =
-        Background::start(place, "node --id 1 --data data --ready-fd 1 --parent-death-signal");
-    let ready: Value = serde_json::from_str(&node.line()).unwrap();
-    (node, format!("client --timeout 30s --nodes {}", ready["client"].as_str().unwrap()))
-}
-
 #[test]
 fn keys_are_written_read_and_watched() {
     let place = Place::new();
-    let (_node, client) = node(&place);
+    let (_node, client) = single_node(&place, "--data data");
     for (words, code, expected) in [
         ("put a -1", 0, "ok, revision "),
         ("get a", 0, "-1\n"),
@@ -46,7 +39,7 @@ fn keys_are_written_read_and_watched() {
 #[test]
 fn every_answer_and_every_error_is_one_line_of_json() {
     let place = Place::new();
-    let (_node, client) = node(&place);
+    let (_node, client) = single_node(&place, "--data data");
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let add = format!("members add 2 {}", silent.local_addr().unwrap());
     let odd = "##[a]\u{1b}\u{9b}\u{202e}\"";
@@ -115,7 +108,7 @@ async fn relay_until(listener: TcpListener, node: String, marker: String) {
 #[test]
 fn a_change_without_an_answer_is_unknown_and_can_be_repeated() {
     let place = Place::new();
-    let (_node, client) = node(&place);
+    let (_node, client) = single_node(&place, "--data data");
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let learner = silent.local_addr().unwrap().to_string();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -134,7 +127,7 @@ fn a_change_without_an_answer_is_unknown_and_can_be_repeated() {
 #[test]
 fn a_lock_passes_on_and_its_old_token_is_refused() {
     let place = Place::new();
-    let (_node, client) = node(&place);
+    let (_node, client) = single_node(&place, "--data data");
     let lock = || Background::start(&place, &format!("{client} lock door --ttl 10m"));
     let token = |holder: &Background| holder.line().replace("holding door with token ", "");
     let write =
@@ -170,9 +163,8 @@ fn a_silent_cluster_is_named() {
 
 #[test]
 fn the_cluster_runs_from_a_system_file_and_its_failover_is_measured() {
-    use std::io::Write as _;
-    if let Err(reason) = faults::netns::probe() {
-        return writeln!(std::io::stderr().lock(), "skipped: {reason}").unwrap();
+    if !has_namespaces() {
+        return;
     }
     let place = Place::new();
     let text = include_str!("../../../examples/systems/reference.toml")

@@ -8,6 +8,7 @@ use nix::sched::{CloneFlags, unshare};
 use nix::sys::signal::{Signal, kill};
 use nix::sys::stat::Mode;
 use nix::unistd::Pid;
+use serde_json::Value;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
@@ -78,6 +79,23 @@ impl Place {
 
     pub(crate) fn read(&self, name: &str) -> String {
         std::fs::read_to_string(self.directory.path().join(name)).unwrap()
+    }
+
+    pub(crate) fn json(&self, name: &str) -> Value {
+        serde_json::from_str(&self.read(name)).unwrap()
+    }
+
+    /// Reads a JSON file of the latest run.
+    pub(crate) fn latest(&self, name: &str) -> Value {
+        self.json(&format!("results/latest/{name}"))
+    }
+
+    /// Copies files of `examples/systems` into a folder of the directory.
+    pub(crate) fn copy_examples(&self, folder: &str, names: &[&str]) {
+        let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/systems");
+        for name in names {
+            self.file(&format!("{folder}/{name}"), std::fs::read(examples.join(name)).unwrap());
+        }
     }
 
     /// Runs `harness` with `words` as its arguments.
@@ -160,6 +178,11 @@ impl Left {
             stderr: String::from_utf8(output.stderr).unwrap(),
         }
     }
+
+    /// Parses standard output.
+    pub(crate) fn json(&self) -> Value {
+        serde_json::from_str(&self.stdout).unwrap_or_else(|error| panic!("{error}: {self:?}"))
+    }
 }
 
 /// A command in the background. It is killed when the test ends.
@@ -204,6 +227,14 @@ impl Drop for Background {
     }
 }
 
+/// Starts a cluster of one node with these `flags`. Returns it with the start of a client command.
+pub(crate) fn single_node(place: &Place, flags: &str) -> (Background, String) {
+    let words = format!("node --id 1 --ready-fd 1 --parent-death-signal {flags}");
+    let node = Background::start(place, &words);
+    let ready: Value = serde_json::from_str(&node.line()).unwrap();
+    (node, format!("client --timeout 60s --nodes {}", ready["client"].as_str().unwrap()))
+}
+
 /// Tests all `cases` at the same time. This is for runs that mostly wait.
 pub(crate) fn side_by_side<T: Send>(cases: impl IntoIterator<Item = T>, test: impl Fn(T) + Sync) {
     std::thread::scope(|scope| {
@@ -212,6 +243,22 @@ pub(crate) fn side_by_side<T: Send>(cases: impl IntoIterator<Item = T>, test: im
             scope.spawn(move || test(case));
         }
     });
+}
+
+/// Returns the command lines of the processes that mention a folder.
+pub(crate) fn processes_of(folder: &Path) -> Vec<String> {
+    let folder = folder.to_string_lossy().into_owned();
+    let lines = std::fs::read_dir("/proc").unwrap().flatten().filter_map(|entry| {
+        let line = std::fs::read(entry.path().join("cmdline")).ok()?;
+        Some(String::from_utf8_lossy(&line).replace('\0', " "))
+    });
+    lines.filter(|line| line.contains(&folder)).collect()
+}
+
+/// Returns the check of a verdict that has this name.
+pub(crate) fn find_check<'a>(verdict: &'a Value, name: &str) -> &'a Value {
+    let found = verdict["checks"].as_array().unwrap().iter().find(|check| check["name"] == name);
+    found.unwrap_or_else(|| panic!("no check {name}: {verdict:#}"))
 }
 
 /// Returns the code blocks of a page that are in a language.

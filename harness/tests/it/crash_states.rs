@@ -2,8 +2,8 @@
 
 use crate::command::{Place, side_by_side};
 use crate::moments::place;
+use crate::skip::has_program;
 use serde_json::Value;
-use std::io::Write;
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
 const RUN: &str = "run --system store.toml --faults power-loss --clients 2 --rate 100 --time 2m";
@@ -75,8 +75,8 @@ fn the_search_goes_on_behind_a_failure_and_keeps_each_error_once() {
 #[test]
 fn a_built_in_client_judges_states() {
     let Some(place) = place() else { return };
-    if let Err(why) = std::process::Command::new("redis-server").arg("--version").output() {
-        return writeln!(std::io::stderr().lock(), "skipped: no redis-server: {why}").unwrap();
+    if !has_program("redis-server") {
+        return;
     }
     place.file("store.toml", include_str!("../../../examples/init/redis.toml"));
     let states = || place.read_so_far("results/latest/states.jsonl");

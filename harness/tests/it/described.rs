@@ -1,11 +1,11 @@
 //! Tests systems that are described in a file: the examples, the example in the documentation, and short real runs.
 
-use crate::command::{Place, side_by_side};
+use crate::command::{Place, find_check, processes_of, side_by_side};
+use crate::skip::{has_namespaces, has_program};
 use crate::wait::comes_true;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
 fn root() -> PathBuf {
@@ -15,14 +15,7 @@ fn root() -> PathBuf {
 /// Returns a directory with a copy of the examples. Its path identifies their processes. If the smallest example cannot
 /// run, prints why and returns `None`.
 pub(crate) fn place_to_run() -> Option<Place> {
-    let has_python = std::process::Command::new("python3").arg("--version").output();
-    let reason = match (has_python, faults::netns::probe()) {
-        (Err(why), _) => format!("no python3: {why}"),
-        (_, Err(why)) => why,
-        (Ok(_), Ok(())) => return Some(with_examples()),
-    };
-    writeln!(std::io::stderr().lock(), "skipped: {reason}").unwrap();
-    None
+    (has_program("python3") && has_namespaces()).then(with_examples)
 }
 
 fn with_examples() -> Place {
@@ -37,12 +30,7 @@ fn with_examples() -> Place {
 
 /// Returns the command lines of processes that mention the path of this directory.
 pub(crate) fn left_behind(place: &Place) -> Vec<String> {
-    let path = place.directory.path().to_str().unwrap();
-    let lines = fs::read_dir("/proc").unwrap().filter_map(Result::ok).map(|entry| {
-        let line = fs::read(entry.path().join("cmdline")).unwrap_or_default();
-        String::from_utf8_lossy(&line).replace('\0', " ")
-    });
-    lines.filter(|line| line.contains(path)).collect()
+    processes_of(place.directory.path())
 }
 
 /// States a `sometimes` assertion that holds once the history meets a condition.
@@ -67,11 +55,6 @@ threading.Thread(target=await_work, daemon=True).start()
 /// Makes a run with `--min-time` go on until `condition` is true, which the program `node` evaluates in Python.
 fn work_until(place: &Place, node: &str, condition: &str) {
     place.file(node, AWAIT_WORK.replace("CONDITION", condition) + &place.read(node));
-}
-
-fn check<'a>(verdict: &'a Value, name: &str) -> &'a Value {
-    let checks = verdict["checks"].as_array().unwrap();
-    checks.iter().find(|check| check["name"] == name).unwrap_or_else(|| panic!("{verdict}"))
 }
 
 #[test]
@@ -101,9 +84,8 @@ fn the_examples_can_be_read() {
 /// Without network namespaces, the system file decides whether its nodes can run.
 #[test]
 fn nodes_share_a_network_if_their_file_says_that_they_can() {
-    let has_python = std::process::Command::new("python3").arg("--version").output();
-    if let Err(why) = has_python {
-        return writeln!(std::io::stderr().lock(), "skipped: no python3: {why}").unwrap();
+    if !has_program("python3") {
+        return;
     }
     let place = with_examples();
     let words =
@@ -111,8 +93,8 @@ fn nodes_share_a_network_if_their_file_says_that_they_can() {
     let left = place.valid_by("results", || place.harness_without_namespaces(words));
     assert!(left.stderr.contains("not confined"), "{}", left.stderr);
     assert!(left_behind(&place).is_empty(), "{:?}", left_behind(&place));
-    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
-    assert_eq!(check(&verdict, "linearizable")["verdict"], "valid", "{verdict:#}");
+    let verdict = place.latest("verdict.json");
+    assert_eq!(find_check(&verdict, "linearizable")["verdict"], "valid", "{verdict:#}");
 
     let unshared = place.read("tiny.toml").replace("shared_network = true", "");
     place.file("unshared.toml", unshared);
@@ -159,9 +141,9 @@ fn the_page_shows_the_example_as_it_is() {
 fn a_file_alone_runs_transactions_on_a_single_server() {
     let Some(place) = place_to_run() else { return };
     place.valid("run --system sqlite.toml --consistency serializable --clients 3 --rate 60 --min-time 2s --seed 1 -- journal=wal");
-    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
-    assert_eq!(check(&verdict, "isolation")["verdict"], "valid", "{verdict:#}");
-    assert!(check(&verdict, "crashes")["by_fault"].as_u64() > Some(0), "{verdict:#}");
+    let verdict = place.latest("verdict.json");
+    assert_eq!(find_check(&verdict, "isolation")["verdict"], "valid", "{verdict:#}");
+    assert!(find_check(&verdict, "crashes")["by_fault"].as_u64() > Some(0), "{verdict:#}");
     assert!(place.read("results/latest/history.jsonl").contains(r#""consistency":"serializable""#));
 }
 
@@ -172,9 +154,9 @@ fn a_system_of_a_file_is_run_broken_and_judged() {
     place.valid(
         "run --system tiny.toml --nodes 3 --clients 4 --rate 60 --min-time 5s --seed 1 --faults partition,kill",
     );
-    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
+    let verdict = place.latest("verdict.json");
     for name in ["linearizable", "crashes", "clients"] {
-        assert_eq!(check(&verdict, name)["verdict"], "valid", "{verdict}");
+        assert_eq!(find_check(&verdict, name)["verdict"], "valid", "{verdict}");
     }
     let ok: u64 =
         verdict["counts"].as_object().unwrap().values().map(|f| f["ok"].as_u64().unwrap()).sum();
@@ -182,7 +164,7 @@ fn a_system_of_a_file_is_run_broken_and_judged() {
     let receipts = place.read("results/latest/faults.jsonl");
     assert!(receipts.contains("\"effective\":true"), "{receipts}");
     assert_eq!(left_behind(&place), Vec::<String>::new());
-    let plan: Value = serde_json::from_str(&place.read("results/latest/plan.json")).unwrap();
+    let plan = place.latest("plan.json");
     assert_eq!(plan["system"], "tiny.toml");
     // A replay uses the original file only if the current directory has none.
     let run = fs::canonicalize(place.directory.path().join("results/latest")).unwrap();
@@ -203,7 +185,7 @@ fn a_system_of_a_file_is_run_broken_and_judged() {
     fs::remove_file(place.directory.path().join("tiny.toml")).unwrap();
     let again = place.harness("check results/latest --json");
     let again: Value = serde_json::from_str(&again.stdout).unwrap();
-    assert_eq!(check(&again, "clients"), check(&verdict, "clients"));
+    assert_eq!(find_check(&again, "clients"), find_check(&verdict, "clients"));
 }
 
 /// The probe of each node prints a digest that depends on the node.
@@ -218,8 +200,8 @@ fn nodes_with_different_digests_have_diverged() {
         "run --system diverged.toml --nodes 2 --clients 4 --rate 60 --min-time 1s --faults none";
     let left = place.harness(words);
     assert_eq!(left.code, 1, "{} {}", left.stdout, left.stderr);
-    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
-    let replicas = check(&verdict, "replicas");
+    let verdict = place.latest("verdict.json");
+    let replicas = find_check(&verdict, "replicas");
     let message = "n2 has applied the same entries as n1 (up to index 7), but holds other data";
     assert_eq!(replicas["message"], message);
 }
@@ -245,15 +227,15 @@ fn a_store_that_can_only_get_and_set_is_asked_for_nothing_else_and_is_valid() {
     );
     let omitted = "Omitting cas: system `get-set` has no such operation";
     assert!(left.stderr.contains(omitted), "{}", left.stderr);
-    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
+    let verdict = place.latest("verdict.json");
     for name in ["linearizable", "clients", "power"] {
-        assert_eq!(check(&verdict, name)["verdict"], "valid", "{verdict:#}");
+        assert_eq!(find_check(&verdict, name)["verdict"], "valid", "{verdict:#}");
     }
-    assert_eq!(check(&verdict, "power")["warnings"], Value::Null, "{verdict:#}");
+    assert_eq!(find_check(&verdict, "power")["warnings"], Value::Null, "{verdict:#}");
     let invoked = invoked(&place);
     assert_eq!(invoked.keys().collect::<Vec<_>>(), ["read", "write"]);
     assert!(invoked["write"] > 20, "{invoked:?}");
-    let plan: Value = serde_json::from_str(&place.read("results/latest/plan.json")).unwrap();
+    let plan = place.latest("plan.json");
     assert_eq!(plan["operations"], serde_json::json!(["read", "write"]));
     let header = place.read("results/latest/history.jsonl").lines().next().unwrap().to_owned();
     let header: Value = serde_json::from_str(&header).unwrap();
@@ -262,7 +244,7 @@ fn a_store_that_can_only_get_and_set_is_asked_for_nothing_else_and_is_valid() {
     fs::remove_file(place.directory.path().join("get-set.toml")).unwrap();
     let again = place.harness("check results/latest --json");
     let again: Value = serde_json::from_str(&again.stdout).unwrap();
-    assert_eq!(check(&again, "power"), check(&verdict, "power"));
+    assert_eq!(find_check(&again, "power"), find_check(&verdict, "power"));
 }
 
 /// The client notes each of its starts, leaves every fifth outcome unknown, and names n1 wherever it is pinned.
@@ -305,15 +287,15 @@ fn clients_that_write_nonsense_are_found_and_nothing_wedges() {
         "run --system bad.toml --nodes 3 --clients 3 --rate 60 --min-time 1s --attempt 20s --seed 1 --faults none",
     );
     assert_eq!(left.code, 2, "{} {}", left.stdout, left.stderr);
-    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
-    assert_eq!(check(&verdict, "linearizable")["verdict"], "valid");
-    let clients = check(&verdict, "clients");
+    let verdict = place.latest("verdict.json");
+    assert_eq!(find_check(&verdict, "linearizable")["verdict"], "valid");
+    let clients = find_check(&verdict, "clients");
     assert_eq!(clients["verdict"], "unknown");
     assert!(clients["message"].as_str().unwrap().contains("it wrote `oops`, which is not JSON"));
     assert!(left.stdout.contains("it wrote `oops`"), "{}", left.stdout);
     let again = place.harness("check results/latest --json");
     let again: Value = serde_json::from_str(&again.stdout).unwrap();
-    assert_eq!(check(&again, "clients"), clients);
+    assert_eq!(find_check(&again, "clients"), clients);
     assert_eq!(left_behind(&place), Vec::<String>::new());
 }
 
@@ -375,7 +357,7 @@ fn nodes_that_reach_each_other_past_the_proxies_make_the_run_an_error_and_nothin
     for part in ["past the proxies", "n1 (process ", "n2 (process ", "10.77.0.1:7000", "hint: "] {
         assert!(left.stderr.contains(part), "{part}: {}", left.stderr);
     }
-    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
+    let verdict = place.latest("verdict.json");
     assert_eq!(
         (&verdict["verdict"], &verdict["counts"]),
         (&"error".into(), &serde_json::json!({}))
@@ -523,8 +505,8 @@ fn a_broker_that_delivers_twice_keeps_only_its_own_promise() {
         and len(got := [one for one in ok('dequeue') if one[1]]) > len(set(got))";
     work_until(&place, "broker_node.py", has_both);
     place.valid("run --system broker.toml --nodes 3 --clients 6 --rate 100 --min-time 5s --seed 1 --faults partition --fail-fast");
-    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
-    let delivery = check(&verdict, "delivery");
+    let verdict = place.latest("verdict.json");
+    let delivery = find_check(&verdict, "delivery");
     assert!(delivery["lost"] == 0 && delivery["redelivered"].as_u64() > Some(0), "{delivery}");
     let left = place.harness("check results/latest --consistency exactly-once");
     assert_eq!(left.code, 1, "{}", left.stdout);

@@ -52,7 +52,7 @@ fn a_cluster_that_loses_power_and_syncs_loses_nothing() {
     }
     survive(&place, "fault = 'bit-flip', target = 'n2', after = '500ms'");
     survive(&place, "fault = 'disk-error'");
-    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
+    let verdict = place.latest("verdict.json");
     let crashes = verdict["checks"].as_array().unwrap().iter().find(|c| c["name"] == "crashes");
     let permitted = &crashes.unwrap()["permitted"];
     // A node may stop by itself after a failed sync.

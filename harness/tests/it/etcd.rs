@@ -1,12 +1,11 @@
 //! Tests short runs of unmodified etcd. They are skipped if etcd is not installed.
 
-use crate::command::{Left, Place, side_by_side};
+use crate::command::{Left, Place, find_check, side_by_side};
+use crate::skip::has_program;
 use crate::wait::comes_true;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
-use std::io::Write;
-use std::process::{Command, Stdio};
 
 const RUN: &str = "run --system etcd --nodes 3 --min-time 3s --rate 200 --seed 5";
 /// A drawn partition may hold only idle links. This one outlasts an election timeout while all members run.
@@ -15,24 +14,6 @@ const SCHEDULE: &str = "entry = [
     { at = '3500ms', fault = 'pause', target = 'follower', for = '1s' },
     { at = '5s', fault = 'kill', target = 'follower', for = '500ms' },
 ]";
-
-/// Returns whether etcd is installed. If not, prints that the test is skipped.
-fn there_is_etcd() -> bool {
-    let Err(error) = Command::new("etcd").arg("--version").stdout(Stdio::null()).status() else {
-        return true;
-    };
-    writeln!(std::io::stderr().lock(), "skipped: etcd: {error}").unwrap();
-    false
-}
-
-fn value(place: &Place, file: &str) -> Value {
-    serde_json::from_str(&place.read(&format!("results/latest/{file}"))).unwrap()
-}
-
-fn check<'a>(verdict: &'a Value, name: &str) -> &'a Value {
-    let checks = verdict["checks"].as_array().unwrap();
-    checks.iter().find(|check| check["name"] == name).unwrap_or_else(|| panic!("{verdict:#}"))
-}
 
 #[test]
 fn without_etcd_the_run_is_refused_with_what_to_install() {
@@ -43,24 +24,24 @@ fn without_etcd_the_run_is_refused_with_what_to_install() {
     assert!(stderr.contains("apt-get install etcd-server"), "{stderr}");
     assert!(!place.directory.path().join("results").exists());
     let bad = place.harness("run --system etcd --bin etcd --election 300ms");
-    let refused = if there_is_etcd() { "at least 5 heartbeats" } else { "" };
+    let refused = if has_program("etcd") { "at least 5 heartbeats" } else { "" };
     assert!(bad.code == 254 && bad.stderr.contains(refused), "{}", bad.stderr);
 }
 
 /// `harness check` reads the revisions from disk, and detects one that was edited to be lower than an earlier one.
 #[test]
 fn etcd_survives_and_its_revisions_are_judged_from_disk() {
-    if !there_is_etcd() {
+    if !has_program("etcd") {
         return;
     }
     let place = Place::new();
     place.valid(&format!("{RUN} --faults kill,pause,partition"));
-    let verdict = value(&place, "verdict.json");
-    let plan = value(&place, "plan.json");
+    let verdict = place.latest("verdict.json");
+    let plan = place.latest("plan.json");
     for name in ["linearizable", "crashes", "revisions", "replicas"] {
-        assert_eq!(check(&verdict, name)["verdict"], "valid", "{verdict:#}");
+        assert_eq!(find_check(&verdict, name)["verdict"], "valid", "{verdict:#}");
     }
-    assert!(check(&verdict, "revisions")["answers"].as_u64() > Some(100), "{verdict:#}");
+    assert!(find_check(&verdict, "revisions")["answers"].as_u64() > Some(100), "{verdict:#}");
     assert!(plan["version"].as_str().unwrap().starts_with("3."), "{plan}");
     assert_eq!((&plan["pre_vote"], &plan["election"]), (&Value::Bool(true), &"1s".into()));
     assert!(place.read("results/latest/nodes/n1/log").contains("\"pre-vote\":true"), "{plan}");
@@ -78,7 +59,7 @@ fn etcd_survives_and_its_revisions_are_judged_from_disk() {
 
 #[test]
 fn etcd_serves_transactions_ranges_locks_and_watches() {
-    if !there_is_etcd() {
+    if !has_program("etcd") {
         return;
     }
     // A lock must change hands, which takes longer.
@@ -88,13 +69,13 @@ fn etcd_serves_transactions_ranges_locks_and_watches() {
             "run --system etcd --workload {workload} --nodes 1 --heartbeat 20ms --election 100ms \
              --faults none --min-time {seconds}s --clients 4 --keys 2 --attempt 20s --seed 1"
         ));
-        assert_eq!(check(&value(&place, "verdict.json"), "revisions")["verdict"], "valid");
+        assert_eq!(find_check(&place.latest("verdict.json"), "revisions")["verdict"], "valid");
     });
 }
 
 #[test]
 fn other_spellings_mean_the_same_to_etcd() {
-    if !there_is_etcd() {
+    if !has_program("etcd") {
         return;
     }
     let place = Place::new();
@@ -107,14 +88,14 @@ fn other_spellings_mean_the_same_to_etcd() {
     );
     let has_failure_branch = place.read("results/latest/nodes/n1/log").contains("result:LESS");
     assert!(has_failure_branch);
-    assert_eq!(check(&value(&place, "verdict.json"), "revisions")["verdict"], "valid");
+    assert_eq!(find_check(&place.latest("verdict.json"), "revisions")["verdict"], "valid");
     let history = place.read("results/latest/history.jsonl");
     assert!(!history.contains("other-error") && !history.contains("malformed"));
 }
 
 #[test]
 fn watches_are_decided_although_etcd_compacts_its_history() {
-    if !there_is_etcd() {
+    if !has_program("etcd") {
         return;
     }
     let place = Place::new();
@@ -129,13 +110,13 @@ fn watches_are_decided_although_etcd_compacts_its_history() {
 
 #[test]
 fn members_are_compared_after_their_maintenance() {
-    if !there_is_etcd() {
+    if !has_program("etcd") {
         return;
     }
     let place = Place::new();
     place.valid("run --system etcd --nodes 3 --faults compact,defragment,backup --min-time 2s --attempt 20s --seed 1");
-    let verdict = value(&place, "verdict.json");
-    let message = check(&verdict, "replicas")["message"].to_string();
+    let verdict = place.latest("verdict.json");
+    let message = find_check(&verdict, "replicas")["message"].to_string();
     assert!(message.contains("3 nodes hold the same state"), "{message}");
     let log = place.read("results/latest/nodes/n1/log");
     assert!(log.contains("compact tree index"), "{log}");
@@ -144,17 +125,17 @@ fn members_are_compared_after_their_maintenance() {
 /// Without network namespaces the members share a network, and the proxies have to identify their callers.
 #[test]
 fn etcd_survives_where_namespaces_are_forbidden() {
-    if !there_is_etcd() {
+    if !has_program("etcd") {
         return;
     }
     let place = Place::new();
     place.file("my.toml", SCHEDULE);
     let words = format!("{RUN} --schedule my.toml");
     let left = place.valid_by("results", || place.harness_without_namespaces(&words));
-    let verdict = value(&place, "verdict.json");
-    let plan = value(&place, "plan.json");
+    let verdict = place.latest("verdict.json");
+    let plan = place.latest("plan.json");
     for name in ["linearizable", "crashes", "revisions", "replicas"] {
-        assert_eq!(check(&verdict, name)["verdict"], "valid", "{verdict:#}");
+        assert_eq!(find_check(&verdict, name)["verdict"], "valid", "{verdict:#}");
     }
     let why = plan["shared_network"].as_str().unwrap();
     assert!(why.contains(" is not possible here ("), "{why}");
@@ -162,7 +143,7 @@ fn etcd_survives_where_namespaces_are_forbidden() {
     assert!(left.stderr.contains(&told), "{}", left.stderr);
     assert!(place.read("results/latest/report.html").contains("shared by the nodes: "));
     // All callers of a member share one proxy, and the member listens at another address.
-    let deployment = value(&place, "deployment.json");
+    let deployment = place.latest("deployment.json");
     let of = |node: &str| deployment["nodes"][node]["peer_proxies"]["n3"].clone();
     assert!(
         of("n1") == of("n2") && of("n1").as_str().unwrap().ends_with(".3:2380"),
@@ -185,7 +166,7 @@ fn etcd_survives_where_namespaces_are_forbidden() {
 
 #[test]
 fn a_member_that_ends_by_itself_is_found_and_another_version_is_told() {
-    if !there_is_etcd() {
+    if !has_program("etcd") {
         return;
     }
     let place = Place::new();
@@ -197,14 +178,14 @@ fn a_member_that_ends_by_itself_is_found_and_another_version_is_told() {
         let run = scope.spawn(|| place.harness(words));
         let has_answer = || place.read_so_far("results/latest/history.jsonl").contains("\"ok\"");
         assert!(comes_true(|| has_answer() || run.is_finished()) && !run.is_finished());
-        let pid = value(&place, "deployment.json")["nodes"]["n2"]["pid"].as_i64().unwrap();
+        let pid = place.latest("deployment.json")["nodes"]["n2"]["pid"].as_i64().unwrap();
         kill(Pid::from_raw(i32::try_from(pid).unwrap()), Signal::SIGKILL).unwrap();
         run.join().unwrap()
     });
     assert_eq!(left.code, 1, "{} {}", left.stdout, left.stderr);
-    let verdict = value(&place, "verdict.json");
-    let plan = value(&place, "plan.json");
-    let crashes = check(&verdict, "crashes");
+    let verdict = place.latest("verdict.json");
+    let plan = place.latest("plan.json");
+    let crashes = find_check(&verdict, "crashes");
     assert_eq!(crashes["verdict"], "invalid");
     let said = crashes["message"].as_str().unwrap();
     assert!(said.starts_with("n2 ended by itself at ") && said.contains("(SIGKILL): {"), "{said}");
@@ -217,13 +198,13 @@ fn a_member_that_ends_by_itself_is_found_and_another_version_is_told() {
     let warning = plan["warning"].as_str().unwrap();
     assert!(warning.starts_with("etcd 9.8.7 is not a version whose errors were reviewed"));
     assert!(left.stderr.contains(warning), "{}", left.stderr);
-    let told = check(&verdict, "linearizable")["warnings"].as_array().unwrap();
+    let told = find_check(&verdict, "linearizable")["warnings"].as_array().unwrap();
     assert!(told.contains(&plan["warning"]), "{verdict:#}");
 }
 
 #[test]
 fn the_leader_of_etcd_is_replaced_by_a_new_member() {
-    if !there_is_etcd() {
+    if !has_program("etcd") {
         return;
     }
     let place = Place::new();

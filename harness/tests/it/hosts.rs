@@ -43,10 +43,6 @@ fn valid(place: &Place, words: &str) -> Left {
     place.valid_by("results", || run(place, words))
 }
 
-fn json(place: &Place, file: &str) -> Value {
-    serde_json::from_str(&place.read(&format!("results/latest/{file}"))).unwrap()
-}
-
 fn files(root: &Path, folder: &Path) -> BTreeSet<PathBuf> {
     let paths = std::fs::read_dir(root.join(folder)).into_iter().flatten().flatten();
     let paths = paths.map(|entry| folder.join(entry.file_name()));
@@ -89,7 +85,7 @@ files.conf = "{node} in {folder}"
         |all: BTreeSet<PathBuf>| Vec::from_iter(all.into_iter().filter(|path| !is_optional(path)));
     let checks = || {
         Vec::from_iter(
-            json(&place, "verdict.json")["checks"]
+            place.latest("verdict.json")["checks"]
                 .as_array()
                 .unwrap()
                 .iter()
@@ -108,12 +104,12 @@ files.conf = "{node} in {folder}"
     );
     assert!(place.read("results/latest/nodes/n2/log").starts_with("prepared on b\n"));
     assert!(place.read("results/latest/faults.jsonl").contains("\"effective\":true"));
-    assert!(json(&place, "network.json")["packets"]["held"].as_u64() > Some(0));
+    assert!(place.latest("network.json")["packets"]["held"].as_u64() > Some(0));
 
-    assert_eq!(json(&place, "deployment.json")["version"], "1.0-a");
+    assert_eq!(place.latest("deployment.json")["version"], "1.0-a");
     let left = valid(&place, "run --replay results/latest --hosts c");
     assert!(!left.stderr.contains("1.0-a"), "{left:?}");
-    assert_eq!(json(&place, "deployment.json")["version"], "1.0-c");
+    assert_eq!(place.latest("deployment.json")["version"], "1.0-c");
     await_clean_hosts(&place);
 }
 
@@ -153,7 +149,7 @@ fn a_failure_brings_back_data_and_messages_on_the_clock_of_the_run() {
             .any(|path| path.starts_with("nodes/n2/data") && path.iter().count() > 3)
     );
     assert!(place.read("results/latest/messages.jsonl").contains(r#""from":2"#));
-    let b = &json(&place, "deployment.json")["hosts"][1];
+    let b = &place.latest("deployment.json")["hosts"][1];
     let wrong =
         b["steady_clock_ahead_ns"].as_i64().unwrap() - i64::from(can_shift) * 5_000_000_000_000;
     assert!(wrong.abs() <= b["clock_error_ns"].as_i64().unwrap(), "{b}");
@@ -183,7 +179,7 @@ fn timeouts_grow_with_the_distance_of_a_host() {
     assert!(left.code == 254 && left.stderr.contains(refusal), "{left:?}");
 
     valid(&place, &format!("{words} --hosts far"));
-    let plan = json(&place, "plan.json");
+    let plan = place.latest("plan.json");
     let time = |name: &str| harness::values::duration::parse(plan[name].as_str().unwrap()).unwrap();
     assert!(time("election") >= Duration::from_millis(600), "{plan}");
     assert!(time("attempt") >= Duration::from_millis(1_500), "{plan}");
@@ -240,7 +236,7 @@ fn a_lost_host_is_an_error_and_nothing_is_judged() {
     kill(agent, Signal::SIGKILL).unwrap();
     let left = Left::of(harness.wait_with_output().unwrap());
     assert!(left.code == 255 && left.stderr.contains("the host b was lost"), "{left:?}");
-    assert_eq!(json(&place, "verdict.json")["checks"].as_array().unwrap().len(), 1);
+    assert_eq!(place.latest("verdict.json")["checks"].as_array().unwrap().len(), 1);
     let again = place.harness("check results/latest");
     assert!(again.code == 255 && format!("{again:?}").contains("the host b was lost"), "{again:?}");
     await_clean_hosts(&place);

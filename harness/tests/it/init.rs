@@ -2,7 +2,7 @@
 
 use crate::command::{Place, side_by_side};
 use crate::described::place_to_run;
-use serde_json::Value;
+use crate::skip::has_program;
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::Path;
@@ -26,7 +26,7 @@ fn assert_performs_every_function(place: &Place) {
         "run --system new/system.toml --faults none --clients 3 --rate 200 --min-time 500ms --seed 1",
     );
     assert_eq!(left.code, 0, "{} {}", left.stdout, left.stderr);
-    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
+    let verdict = place.latest("verdict.json");
     for f in ["read", "write", "cas"] {
         assert!(verdict["counts"][f]["ok"].as_u64() > Some(0), "{verdict}");
     }
@@ -105,8 +105,8 @@ fn the_proof_of_a_wrong_description_shows_the_exchanges() {
 #[test]
 fn the_javascript_client_runs() {
     let Some(place) = place_to_run() else { return };
-    if let Err(why) = std::process::Command::new("node").arg("--version").output() {
-        return writeln!(std::io::stderr().lock(), "skipped: no node: {why}").unwrap();
+    if !has_program("node") {
+        return;
     }
     assert_eq!(place.harness("init new --client javascript").code, 0);
     assert_runs(&place);

@@ -1,11 +1,8 @@
 //! Tests the life of nodes that a file describes, with the example `tiny` behind the habits of real servers.
 
-use crate::command::{Left, Place, side_by_side};
-use crate::skip::{has_disks, has_root};
-use serde_json::Value;
-use std::io::Write;
+use crate::command::{Left, Place, find_check, side_by_side};
+use crate::skip::{has_clocks, has_disks, has_namespaces, has_program, has_root};
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
 
 /// Starts a node of `tiny`, as the end of a shell script.
 const SERVE: &str =
@@ -18,17 +15,12 @@ const RUN: &str = "run --system system/my.toml --clients 2";
 /// Writes a system of three nodes whose file has these further `keys`. Only its owner may enter the folder of the run.
 /// If the system cannot run here, prints why and returns `None`.
 pub(crate) fn place_with(keys: &str) -> Option<Place> {
-    let python = std::process::Command::new("python3").arg("--version").output();
-    if let Err(why) = python.map_err(|why| why.to_string()).and(faults::netns::probe()) {
-        writeln!(std::io::stderr().lock(), "skipped: {why}").unwrap();
+    if !has_program("python3") || !has_namespaces() {
         return None;
     }
     let place = Place::new();
     std::fs::set_permissions(place.directory.path(), PermissionsExt::from_mode(0o700)).unwrap();
-    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/systems");
-    for name in ["tiny_node.py", "tiny_client.py"] {
-        place.file(&format!("system/{name}"), std::fs::read(examples.join(name)).unwrap());
-    }
+    place.copy_examples("system", &["tiny_node.py", "tiny_client.py"]);
     let client = "client = ['python3', '{here}/tiny_client.py']\n";
     let client = if keys.contains("client =") { "" } else { client };
     let head = "name = 'a'\nabout = 'b'\nnodes = 3\nports.client = 7001\n";
@@ -45,12 +37,6 @@ fn run(keys: &str, words: &str) -> Option<(Place, Left)> {
     let place = place_with(keys)?;
     let left = place.harness(&format!("{RUN} --rate 40 {words}"));
     Some((place, left))
-}
-
-fn check(place: &Place, name: &str) -> Value {
-    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
-    let mut checks = verdict["checks"].as_array().unwrap().iter();
-    checks.find(|check| check["name"] == name).unwrap_or_else(|| panic!("{verdict}")).clone()
 }
 
 /// A kind that serves no clients, and a key that passes from it through `setup` and the shared folder. The store's probe
@@ -81,8 +67,9 @@ fn each_kind_has_its_own_leader_and_only_some_serve() {
         ["n1", "n5"].iter().all(|node| receipts.contains(&format!(r#""nodes":["{node}"]"#))),
         "{receipts}"
     );
+    let verdict = place.latest("verdict.json");
     for name in ["recovery", "replicas"] {
-        let check = check(&place, name);
+        let check = find_check(&verdict, name);
         assert_eq!(check["verdict"], "valid", "{check}");
     }
 }
@@ -138,7 +125,7 @@ fn preparation_and_files_reach_a_simulated_disk() {
     };
     // The harness has synced its files and n2 writes none, so the power loss finds nothing to lose.
     assert_eq!(left.code, 2, "{} {}", left.stdout, left.stderr);
-    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
+    let verdict = place.latest("verdict.json");
     let losses = &verdict["coverage"]["faults"]["power-loss"];
     assert!(losses["injected"] == 1 && losses["effective"] == 0, "{verdict:#}");
     let logs =
@@ -209,8 +196,8 @@ restart = "echo again; echo \"thread 'a' panicked at b\"; SERVE""#;
 
 #[test]
 fn a_node_restarts_with_its_wrong_clock_and_can_be_paused() {
-    if let Err(why) = faults::Capability::Clock.check_prerequisites() {
-        return crate::skip::say(&format!("skipped: {why}"));
+    if !has_clocks() {
+        return;
     }
     let keys = "clock_skew = 'any'\nstart = 'date +%s >> $HARNESS_HERE/$HARNESS_NODE; SERVE'";
     let Some(place) = place_with(keys) else { return };
@@ -218,7 +205,7 @@ fn a_node_restarts_with_its_wrong_clock_and_can_be_paused() {
     let pause = KILL.replace("kill", "pause").replace("300ms", "100ms");
     place.file("my.toml", format!("{clock}{pause}{}", KILL.replace("300ms", "600ms")));
     let left = place.harness(&format!("{RUN} --rate 40 --min-time 1s --schedule my.toml"));
-    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
+    let verdict = place.latest("verdict.json");
     assert_eq!(verdict["coverage"]["faults"]["pause"]["effective"], 1, "{left:?}");
     let starts: Vec<i64> = place.read("system/n2").lines().flat_map(str::parse).collect();
     assert!(starts[1] < starts[0] - 80_000, "{starts:?}");
@@ -242,7 +229,7 @@ ready = "test -e $HARNESS_SHARED/up"
 fn kinds_start_in_order_and_a_node_that_exits_on_purpose_is_started_again() {
     let Some(place) = place_with(SERVICES) else { return };
     place.valid(&format!("{RUN} --rate 40 --schedule kill.toml --min-time 3s"));
-    assert_eq!(check(&place, "crashes")["restarts"], 2);
+    assert_eq!(find_check(&place.latest("verdict.json"), "crashes")["restarts"], 2);
 }
 
 #[test]
@@ -250,7 +237,8 @@ fn a_node_that_never_stays_up_does_not_pass() {
     // The first exit comes after the work.
     let keys = "start = 'SERVE'\nrestart = '(SERVE) & sleep 3; exit 3'\nrestart_on = 'failure'\nrecovery_limit = '3s'";
     let Some((place, _)) = run(keys, "--schedule kill.toml --time 1500ms") else { return };
-    let crashes = check(&place, "crashes");
+    let verdict = place.latest("verdict.json");
+    let crashes = find_check(&verdict, "crashes");
     assert!(crashes["message"].as_str().unwrap().starts_with("n2 did not"), "{crashes}");
     assert_ne!(crashes["verdict"], "valid");
 }

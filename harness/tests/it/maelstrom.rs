@@ -3,7 +3,7 @@
 //! Each node is this test binary, re-executed by a script. The test framework writes to standard output, which a
 //! Maelstrom node must keep clean, so the script gives the node another descriptor for its messages.
 
-use crate::command::{Left, Place, side_by_side};
+use crate::command::{Left, Place, find_check, side_by_side};
 use crate::wait::{PATIENCE, comes_true};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
@@ -63,15 +63,6 @@ fn node(place: &Place, name: &str) {
     script(place, name, &text);
 }
 
-fn verdict(place: &Place) -> Value {
-    serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap()
-}
-
-fn check<'a>(verdict: &'a Value, name: &str) -> &'a Value {
-    let found = verdict["checks"].as_array().unwrap().iter().find(|check| check["name"] == name);
-    found.unwrap_or_else(|| panic!("no check {name}: {verdict:#}"))
-}
-
 fn processes_of(folder: &Path) -> Vec<String> {
     let folder = folder.display().to_string();
     let lines = std::fs::read_dir("/proc").unwrap().flatten().filter_map(|entry| {
@@ -100,7 +91,7 @@ fn transactions_and_logs_run_under_their_maelstrom_names() {
             "run --system maelstrom --bin primary --nodes 2 --clients 6 --faults none --min-time 1s --attempt 20s --workload {words}"
         ));
         assert_eq!(left.code, code, "{} {}", left.stdout, left.stderr);
-        assert_eq!(check(&verdict(&place), "protocol")["verdict"], "valid");
+        assert_eq!(find_check(&place.latest("verdict.json"), "protocol")["verdict"], "valid");
         assert_processes_stay_with_their_nodes(&place);
     });
 }
@@ -134,11 +125,11 @@ fn a_correct_node_survives_partitions_and_pauses() {
     let words = "run --system maelstrom --bin lin_kv --workload register --nodes 3 \
                  --faults partition,pause --min-time 2s --seed 3";
     let left = place.valid(words);
-    let verdict = verdict(&place);
+    let verdict = place.latest("verdict.json");
     for (name, said) in
         [("linearizable", "valid"), ("crashes", "valid"), ("protocol", "valid"), ("power", "valid")]
     {
-        assert_eq!(check(&verdict, name)["verdict"], said, "{verdict:#}");
+        assert_eq!(find_check(&verdict, name)["verdict"], said, "{verdict:#}");
     }
     let names = "n1 is n0 in the program";
     assert!(left.stderr.contains(names), "{}", left.stderr);
@@ -149,7 +140,7 @@ fn a_correct_node_survives_partitions_and_pauses() {
     // Judging the files again gives the same result.
     let again = place.harness("check --json results/latest");
     let again: Value = serde_json::from_str(&again.stdout).unwrap();
-    assert_eq!(check(&again, "protocol"), check(&verdict, "protocol"));
+    assert_eq!(find_check(&again, "protocol"), find_check(&verdict, "protocol"));
 }
 
 #[test]
@@ -159,17 +150,17 @@ fn a_stale_read_is_found_and_a_stray_line_is_quoted_and_the_run_goes_on() {
     let words = "run --system maelstrom --bin lin_kv --workload register --nodes 3 \
                  --faults none --min-time 2s --seed 3 -- --stale --stray";
     let left = place.harness(words);
-    let verdict = verdict(&place);
+    let verdict = place.latest("verdict.json");
     assert_eq!(left.code, 1, "{}: {verdict:#}", left.stderr);
-    assert_eq!(check(&verdict, "linearizable")["verdict"], "invalid", "{verdict:#}");
-    let protocol = check(&verdict, "protocol");
+    assert_eq!(find_check(&verdict, "linearizable")["verdict"], "invalid", "{verdict:#}");
+    let protocol = find_check(&verdict, "protocol");
     assert_eq!(protocol["verdict"], "invalid", "{verdict:#}");
     let message = protocol["message"].as_str().unwrap();
     assert!(message.contains("it is not a JSON object: `debug: 10 messages written`"), "{message}");
     assert!(protocol["broken"].as_u64() > Some(3), "{message}");
     // The harness kept reading after the first invalid line, so every node answered the final reads.
     for name in ["crashes", "coverage", "power"] {
-        assert_eq!(check(&verdict, name)["verdict"], "valid", "{verdict:#}");
+        assert_eq!(find_check(&verdict, name)["verdict"], "valid", "{verdict:#}");
     }
     let proof = place.harness("check results/latest/counterexample.jsonl");
     assert_eq!(proof.code, 1, "{}", proof.stdout);
@@ -184,9 +175,9 @@ fn a_stale_read_is_found_and_a_stray_line_is_quoted_and_the_run_goes_on() {
 fn run(place: &Place, workload: &str, words: &str) -> (i32, Value) {
     let words = format!("run --system maelstrom --workload {workload} --nodes 3 --seed 5 {words}");
     let left = place.harness(&words);
-    let verdict = verdict(place);
+    let verdict = place.latest("verdict.json");
     for name in ["crashes", "protocol", "power", "coverage"] {
-        assert_eq!(check(&verdict, name)["verdict"], "valid", "{workload}: {verdict:#}");
+        assert_eq!(find_check(&verdict, name)["verdict"], "valid", "{workload}: {verdict:#}");
     }
     // Judging the files again gives the same result, whatever the verdict is.
     let again = place.harness("check --json results/latest");
@@ -244,8 +235,8 @@ fn nodes_that_do_what_maelstrom_asks_are_right_in_every_workload() {
         let (code, own) =
             run(&place, workload, &format!("--bin {bin} --rate 100 --faults {faults}"));
         assert_eq!((code, own["verdict"].as_str()), (0, Some("valid")), "{workload}: {own:#}");
-        let verdict = verdict(&place);
-        let figures = check(&verdict, "messages");
+        let verdict = place.latest("verdict.json");
+        let figures = find_check(&verdict, "messages");
         let is_gossip = ["broadcast", "pn-counter"].contains(&workload);
         assert_eq!(figures["messages"].as_u64() > Some(0), is_gossip, "{workload}: {figures}");
         assert_eq!(

@@ -1,22 +1,14 @@
 //! Tests strikes on the store of `examples/crash-points`.
 
 use crate::command::{Place, code_blocks};
-use crate::skip::{has_disks, say};
+use crate::skip::{has_disks, has_program};
 use serde_json::Value;
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
 const STORE: &str = "crash-points/store.toml";
 
 pub(crate) fn place() -> Option<Place> {
-    let has_python = std::process::Command::new("python3").arg("-V").output().is_ok();
-    if !has_python {
-        say("skipped: there is no python3");
-    }
-    (has_python && has_disks()).then(Place::new)
-}
-
-fn json(place: &Place, file: &str) -> Value {
-    serde_json::from_str(&place.read(file)).unwrap()
+    (has_program("python3") && has_disks()).then(Place::new)
 }
 
 #[test]
@@ -37,10 +29,10 @@ fn a_torn_record_is_found_remembered_and_replayed() {
         assert!(left.code == 1 && verdict.contains("JSONDecodeError"), "{left:?}");
     };
     find(&format!("{walk} --fail-fast --until-failure -- mistake=torn-record-is-fatal"));
-    let found = json(&place, "results/latest/moments.json");
+    let found = place.latest("moments.json");
     let has_struck = place.read("results/latest/faults.jsonl").contains(r#""strike":{"#);
     find("run --replay results/latest --fail-fast");
-    let shared = json(&place, "results/moments.json");
+    let shared = place.json("results/moments.json");
     let catalog = shared["systems"].as_object().unwrap().values().next().unwrap();
     assert!(catalog["during write log"]["seen"].as_u64() > Some(0), "{shared}");
     let is_remembered = catalog
@@ -51,7 +43,7 @@ fn a_torn_record_is_found_remembered_and_replayed() {
     let count = |file: &Value| file["strikes"].as_array().map_or(0, Vec::len);
     // A power loss may tear a record before any strike, or while a recorded strike waits for its moment.
     assert!(!has_struck || (is_remembered && count(&found) > 0), "{found}\n{shared}");
-    assert_eq!(count(&json(&place, "results/latest/plan.json")), count(&found), "{found}");
+    assert_eq!(count(&place.latest("plan.json")), count(&found), "{found}");
 }
 
 #[test]

@@ -5,9 +5,8 @@
 
 use crate::deployment::{Cluster, eventually, paths, read, start, write};
 use crate::folder::Folder;
-use crate::skip::{has_root, say};
+use crate::skip::{has_namespaces, has_root, say};
 use crate::wait::{PATIENCE, comes_true};
-use faults::netns::probe;
 use faults::{Capability, Heal, Link, NetworkPlan};
 use harness::deploy::Settings;
 use harness::deployment::supervisor::evidence;
@@ -20,7 +19,7 @@ use history::NodeId;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::collections::BTreeSet;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
@@ -130,13 +129,6 @@ fn deploy_as(system: &'static Housed, nodes: u16, shared_network: bool) -> Clust
     Cluster { deployment: deployment.unwrap(), _folder: folder }
 }
 
-/// Returns whether network namespaces are unavailable. If so, prints why the test is skipped.
-fn is_missing() -> bool {
-    let Err(why) = probe() else { return false };
-    writeln!(std::io::stderr().lock(), "skipped: {why}").unwrap();
-    true
-}
-
 fn network(process: &str) -> String {
     let link = std::fs::read_link(format!("/proc/{process}/ns/net")).unwrap();
     link.to_str().unwrap().to_owned()
@@ -153,7 +145,7 @@ fn networks(cluster: &Cluster) -> BTreeSet<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_in_namespaces_is_cut_and_asked_past_the_cut() {
-    if is_missing() {
+    if !has_namespaces() {
         return;
     }
     let cluster = tokio::task::spawn_blocking(|| deploy(false)).await.unwrap();
@@ -262,7 +254,7 @@ fn somebody_who_is_not_root_has_a_cluster_in_namespaces() {
 /// A kill returns only when the node's ports are closed, and a restart needs them.
 #[test]
 fn a_kill_also_ends_a_daemon_that_has_left_its_node() {
-    if is_missing() {
+    if !has_namespaces() {
         return;
     }
     let cluster = deploy_as(&Housed { escaping: true }, 1, false);
@@ -272,7 +264,7 @@ fn a_kill_also_ends_a_daemon_that_has_left_its_node() {
 
 #[test]
 fn nothing_is_left_of_a_harness_that_is_killed() {
-    if is_missing() {
+    if !has_namespaces() {
         return;
     }
     let folder = Folder::new();

@@ -10,10 +10,6 @@ use std::process::{Command, Stdio};
 /// The flags of a run that fails within moments, without any fault.
 const FAILING: &str = "--bug follower-read --nodes 3 --keys 1 --time 60s --fail-fast";
 
-fn document(left: &Left) -> Value {
-    serde_json::from_str(&left.stdout).unwrap_or_else(|_| panic!("{left:?}"))
-}
-
 #[test]
 fn a_killed_shard_resumes_and_is_merged_with_the_other() {
     let place = Place::new();
@@ -34,14 +30,11 @@ fn a_killed_shard_resumes_and_is_merged_with_the_other() {
     assert!(has_run);
     let partial = place.harness("merge shards --json");
     assert_eq!(partial.code, 2, "{partial:?}");
-    assert_eq!(
-        document(&partial)["gaps"],
-        json!(["shard 1/2 did not finish", "shard 2/2 is missing"])
-    );
+    assert_eq!(partial.json()["gaps"], json!(["shard 1/2 did not finish", "shard 2/2 is missing"]));
 
     assert!(place.harness(shard).stderr.contains("Resuming after"));
     place.harness("nightly plan.toml --shard 0/2 --jobs 3 --results shards/b");
-    let night = document(&place.harness("merge shards --json"));
+    let night = place.harness("merge shards --json").json();
     assert_eq!((&night["gaps"], &night["earlier"]), (&json!([]), &json!([])));
     let runs = night["combinations"][0]["runs"].as_array().unwrap();
     let seeds: Vec<&str> = runs.iter().map(|run| run["seed"].as_str().unwrap()).collect();
@@ -65,7 +58,7 @@ fn what_cannot_run_is_said_first_and_the_budget_ends_the_night() {
     place.file("plan.toml", plan("partition"));
     let left = place.harness("nightly plan.toml --json");
     assert!(left.stderr.split_once("Running").unwrap().0.contains("cannot run"), "{left:?}");
-    assert_eq!((left.code, &document(&left)["not_run"]), (2, &json!(17)));
+    assert_eq!((left.code, &left.json()["not_run"]), (2, &json!(17)));
 }
 
 #[test]
@@ -74,7 +67,7 @@ fn a_hunt_runs_the_correct_cluster_beside_the_bug() {
     let left =
         place.harness("hunt --bugs snapshot-regress --faults none --time 1s --seeds 1 --json");
     assert_eq!(left.code, 2, "no run without faults finds this bug: {left:?}");
-    let rows = &document(&left)["rows"];
+    let rows = &left.json()["rows"];
     for (row, bug) in [(&rows[0], json!("snapshot-regress")), (&rows[1], Value::Null)] {
         assert_eq!((&row["bug"], &row["runs"], &row["invalid"]), (&bug, &json!(1), &json!(0)));
     }
@@ -95,7 +88,7 @@ fn the_command_that_shrink_prints_fails_again() {
     assert_eq!(place.harness("shrink results/latest --budget 1s").code, 2);
     assert!(start.elapsed() < PATIENCE, "{:?}", start.elapsed());
     place.file("tiny_node.py", node);
-    let shrunk = document(&place.harness("shrink results/latest --budget 20s --jobs 4 --json"));
+    let shrunk = place.harness("shrink results/latest --budget 20s --jobs 4 --json").json();
     assert_eq!(shrunk["faults"], 0);
     assert!(place.read("results/latest/shrunk.md").contains("No fault is needed"));
     let again = place.harness(shrunk["command"].as_str().unwrap().trim_start_matches("harness "));
@@ -112,7 +105,7 @@ fn a_schedule_must_name_an_existing_node_and_its_pass_is_proved() {
     place.file("s.toml", schedule("n4"));
     assert!(place.harness(run).stderr.contains("there is no n4"));
     place.file("s.toml", schedule("n2"));
-    let verdict = document(&place.valid(&format!("{run} --min-time 1s --prove --json")));
+    let verdict = place.valid(&format!("{run} --min-time 1s --prove --json")).json();
     let planted =
         verdict["checks"].as_array().unwrap().iter().find(|check| check["name"] == "planted");
     assert!(planted.unwrap()["caught"].as_u64() > Some(0), "{planted:?}");

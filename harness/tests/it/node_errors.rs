@@ -1,20 +1,15 @@
 //! Tests how a run reports a node that exits before it is ready.
 
 use crate::command::{Left, Place};
-use std::io::Write;
-use std::path::Path;
+use crate::skip::has_program;
 
 /// Runs the example `tiny` with `change` applied to its file, on a shared network. If Python is missing, prints a skip notice and returns
 /// `None`.
 fn run(place: &Place, change: [&str; 2], words: &str) -> Option<Left> {
-    if let Err(why) = std::process::Command::new("python3").arg("--version").output() {
-        writeln!(std::io::stderr().lock(), "skipped: no python3: {why}").unwrap();
+    if !has_program("python3") {
         return None;
     }
-    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/systems");
-    for name in ["tiny.toml", "tiny_node.py", "tiny_client.py"] {
-        place.file(name, std::fs::read(examples.join(name)).unwrap());
-    }
+    place.copy_examples(".", &["tiny.toml", "tiny_node.py", "tiny_client.py"]);
     let file = place.read("tiny.toml");
     assert!(file.contains(change[0]), "{file}");
     place.file("changed.toml", file.replacen(change[0], change[1], 1));

@@ -5,7 +5,6 @@ use crate::described::place_to_run;
 use crate::known::histories;
 use crate::wait::comes_true;
 use nix::sys::signal::Signal;
-use serde_json::Value;
 use std::path::Path;
 
 const RUN: &str =
@@ -34,10 +33,6 @@ fn booking() -> Option<Place> {
     let place = place_to_run()?;
     assert!(place.harness("init new --example model").stdout.contains("--model ./model.py"));
     Some(place)
-}
-
-fn verdict(place: &Place) -> Value {
-    serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap()
 }
 
 #[track_caller]
@@ -91,7 +86,7 @@ fn a_wrong_model_is_no_violation() {
         &place.read("new/model.py").replace("[(False, state)]", "[(None, state)]"),
     );
     assert_ends(&place.harness(&format!("{RUN} --time 2m")), 255, "either may be wrong");
-    let verdict = verdict(&place);
+    let verdict = place.latest("verdict.json");
     assert_eq!([&verdict["verdict"], &verdict["checks"][0]["verdict"]], ["error", "unknown"]);
     assert!(place.read("results/latest/history.jsonl").contains("solo-k1"));
 }

@@ -3,14 +3,9 @@
 use crate::command::Place;
 use crate::described::{left_behind, place_to_run};
 use crate::skip::{has_disks, has_root};
-use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::net::TcpListener;
-
-fn json(place: &Place, file: &str) -> Value {
-    serde_json::from_str(&place.read(&format!("results/latest/{file}"))).unwrap()
-}
 
 #[test]
 fn a_store_that_talks_by_udp_and_host_names_is_disturbed_and_cut() {
@@ -32,7 +27,7 @@ fn a_store_that_talks_by_udp_and_host_names_is_disturbed_and_cut() {
     );
     let receipts = place.read("results/latest/faults.jsonl");
     assert_eq!(receipts.matches("\"effective\":true").count(), 4, "{receipts}");
-    let packets = &json(&place, "network.json")["packets"];
+    let packets = &place.latest("network.json")["packets"];
     assert!(packets["held"].as_u64() > Some(0) && packets["turned_back"] == 0, "{packets}");
     assert_eq!(left_behind(&place), Vec::<String>::new());
     assert!(place.read("results/latest/report.html").contains(r#""from":"n1","held":["#));

@@ -1,7 +1,6 @@
 //! Tests the usage errors of `--system postgres`, and one short run. The run is skipped if PostgreSQL is not installed.
 
 use crate::command::Place;
-use serde_json::Value;
 use std::fs::{Permissions, set_permissions};
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
@@ -42,7 +41,7 @@ fn read_committed_survives_a_kill_and_is_not_serializable() {
         return writeln!(std::io::stderr().lock(), "skipped: {}", left.stderr).unwrap();
     }
     assert_eq!(left.code, 0, "{} {}", left.stdout, left.stderr);
-    let plan: Value = serde_json::from_str(&place.read("results/latest/plan.json")).unwrap();
+    let plan = place.latest("plan.json");
     assert_eq!([&plan["isolation"], &plan["consistency"]], ["read-committed"; 2]);
     let stricter = place.harness("check results/latest/history.jsonl --consistency serializable");
     assert_eq!(stricter.code, 1, "{}", stricter.stdout);

@@ -1,7 +1,6 @@
 //! Tests whole runs with the user's own programs and assertions. The programs are shell scripts.
 
 use crate::command::Place;
-use serde_json::Value;
 
 /// Defines `state TYPE CONDITION MESSAGE`, which truncates the file of assertions as some SDKs do.
 const PRELUDE: &str = r#"#!/bin/sh
@@ -16,7 +15,7 @@ fn script(place: &Place, name: &str, body: &str) {
 
 /// Returns the name and the verdict of each check.
 fn verdicts(place: &Place) -> String {
-    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
+    let verdict = place.latest("verdict.json");
     let checks = verdict["checks"].as_array().unwrap().iter();
     Vec::from_iter(
         checks.map(|check| format!("{} {}", check["name"], check["verdict"]).replace('"', "")),

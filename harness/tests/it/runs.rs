@@ -2,7 +2,9 @@
 //! and no process that names this folder may be left at the end. A run that a test ends by a signal is planned for
 //! longer than the test waits.
 
+use crate::command::processes_of;
 use crate::folder::Folder;
+use crate::skip::has_clocks;
 use crate::valid::expect_valid;
 use crate::wait::comes_true;
 use nix::sys::signal::{SIGINT, SIGTERM, Signal, kill};
@@ -115,15 +117,6 @@ impl Place {
 
 fn holds(file: &Path, text: &str) -> bool {
     fs::read_to_string(file).is_ok_and(|content| content.contains(text))
-}
-
-fn processes_of(folder: &Path) -> Vec<String> {
-    let folder = folder.to_string_lossy().into_owned();
-    let lines = fs::read_dir("/proc").unwrap().flatten().filter_map(|entry| {
-        let line = fs::read(entry.path().join("cmdline")).ok()?;
-        Some(String::from_utf8_lossy(&line).replace('\0', " "))
-    });
-    lines.filter(|line| line.contains(&folder)).collect()
 }
 
 #[test]
@@ -308,15 +301,6 @@ fn a_killed_harness_leaves_no_process_and_a_folder_that_can_be_judged() {
     let judged = check.arg("check").arg(place.folder()).stdout(Stdio::null()).status().unwrap();
     assert_eq!(judged.code(), Some(2), "nothing wrong was seen, and too little was");
     assert_eq!(place.verdict_of("linearizable"), "valid");
-}
-
-/// Returns whether this machine allows clock faults. If not, reports that the test is skipped.
-fn has_clocks() -> bool {
-    let Err(why) = faults::Capability::Clock.check_prerequisites() else { return true };
-    // The test runner hides what `eprintln` prints.
-    std::io::Write::write_all(&mut std::io::stderr(), format!("skipped: {why}\n").as_bytes())
-        .unwrap();
-    false
 }
 
 #[test]

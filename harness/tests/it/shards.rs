@@ -1,20 +1,12 @@
 //! Tests `harness client shards` and `harness run --shards` with real nodes.
 
-use crate::command::{Background, Place};
+use crate::command::{Place, single_node};
 use serde_json::{Value, json};
-
-/// Starts a cluster of one node. Returns it with the start of a client command.
-fn node(place: &Place, flags: &str) -> (Background, String) {
-    let words = format!("node --id 1 --data data --ready-fd 1 --parent-death-signal {flags}");
-    let node = Background::start(place, words.trim_end());
-    let ready: Value = serde_json::from_str(&node.line()).unwrap();
-    (node, format!("client --timeout 60s --nodes {}", ready["client"].as_str().unwrap()))
-}
 
 #[test]
 fn an_operator_splits_a_shard_and_adds_a_node() {
     let place = Place::new();
-    let (_node, client) = node(&place, "--shards 2");
+    let (_node, client) = single_node(&place, "--data data --shards 2");
     let run = |words: &str| place.harness(&format!("{client} {words}"));
     assert_eq!(run("shards").code, 0, "it waits for the first leaders");
     let watch = run("watch");

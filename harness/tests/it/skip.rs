@@ -21,6 +21,23 @@ pub(crate) fn has_root(why: &str) -> bool {
     is_root
 }
 
+/// Returns whether a program is installed. If not, reports that the test is skipped.
+pub(crate) fn has_program(name: &str) -> bool {
+    let version = std::process::Command::new(name).arg("--version").output();
+    version.inspect_err(|why| say(&format!("skipped: no {name}: {why}"))).is_ok()
+}
+
+/// Returns whether network namespaces are available. If not, reports that the test is skipped.
+pub(crate) fn has_namespaces() -> bool {
+    faults::netns::probe().inspect_err(|why| say(&format!("skipped: {why}"))).is_ok()
+}
+
+/// Returns whether this machine allows clock faults. If not, reports that the test is skipped.
+pub(crate) fn has_clocks() -> bool {
+    let prerequisites = faults::Capability::Clock.check_prerequisites();
+    prerequisites.inspect_err(|why| say(&format!("skipped: {why}"))).is_ok()
+}
+
 /// Returns whether disks can be mounted here. If not, reports that the test is skipped.
 pub(crate) fn has_disks() -> bool {
     // Some distributions let only root open `/dev/fuse`.

@@ -1,7 +1,7 @@
 //! Tests `harness check` on transactions: its output, which promised level decides the verdict, and published
 //! histories.
 
-use crate::command::{Left, Place};
+use crate::command::Place;
 use crate::known::histories;
 use crate::recorded::{RUN, killed};
 use serde_json::{Value, json};
@@ -16,10 +16,6 @@ const WRITE_SKEW: &str = r#"{"history":1,"workload":"append"}
 {"index":4,"time":7000000,"process":2,"type":"invoke","f":"txn","value":[["r","x",null],["r","y",null]],"node":"n1"}
 {"index":5,"time":8000000,"process":2,"type":"ok","f":"txn","value":[["r","x",[2]],["r","y",[1]]],"node":"n1"}
 "#;
-
-fn document(left: &Left) -> Value {
-    serde_json::from_str(&left.stdout).unwrap_or_else(|error| panic!("{error}: {left:?}"))
-}
 
 #[test]
 fn the_levels_and_the_cycle_are_shown() {
@@ -64,7 +60,7 @@ fn every_kind_of_anomaly_is_explained_in_plain_words() {
         place.file("h.jsonl", history_of(words[1], lines));
         let command = ["check", "h.jsonl"].iter().chain(&words[2..]).copied();
         let command = command.collect::<Vec<_>>().join(" ");
-        let document = document(&place.harness(&format!("{command} --json")));
+        let document = place.harness(&format!("{command} --json")).json();
         let violations = document["checks"][0]["violations"].as_array().expect(case);
         let name = format!("known as {},", words[0]);
         let number = violations
@@ -119,13 +115,13 @@ fn a_counterexample_holds_only_the_transactions_of_the_cycle() {
     let place = killed(WRITE_SKEW);
     let left = place.harness(&format!("check {RUN} --consistency serializable --json"));
     assert_eq!(left.code, 1, "{left:?}");
-    let whole = document(&left);
+    let whole = left.json();
     let file = place.read(&format!("{RUN}/counterexample.jsonl"));
     assert_eq!(file.lines().count(), 5, "two transactions of three: {file}");
     let again = place.harness(&format!("check {RUN}/counterexample.jsonl --json"));
     assert_eq!(again.code, 1, "{again:?}");
     let whole = &whole["checks"][0];
-    let again = &document(&again)["checks"][0];
+    let again = &again.json()["checks"][0];
     assert_eq!(again["promise"], "serializable");
     for part in ["sentences", "cycle"] {
         assert_eq!(again["violations"][0][part], whole["violations"][0][part]);
@@ -214,17 +210,14 @@ fn a_lost_commit_is_a_violation_in_a_run_and_a_warning_in_a_file() {
     }
     let left = place.harness(&format!("check {RUN}/history.jsonl --json"));
     assert_eq!(left.code, 0, "{left:?}");
-    assert!(
-        document(&left)["checks"][0]["warnings"].to_string().contains("seems lost"),
-        "{left:?}"
-    );
+    assert!(left.json()["checks"][0]["warnings"].to_string().contains("seems lost"), "{left:?}");
 }
 
 #[test]
 fn a_run_whose_final_reads_prove_nothing_neither_accuses_nor_passes() {
     let unhealed = r#"{"index":0,"time":0,"process":"nemesis","type":"info","f":"partition","value":{"id":1,"phase":"start"}}"#;
     for place in [forgetful_run(&[1, 2], ""), forgetful_run(&[1, 2, 3], &format!("{unhealed}\n"))] {
-        let check = &document(&place.harness(&format!("check {RUN} --json")))["checks"][0];
+        let check = &place.harness(&format!("check {RUN} --json")).json()["checks"][0];
         assert_eq!(check["verdict"], "unknown", "{check}");
     }
 }
@@ -250,7 +243,7 @@ fn writers_of_postgres_with_replicas_are_judged_at_the_level_of_the_primary() {
             plan[field] = value.into();
         }
         place.file(&path, plan.to_string());
-        let check = &document(&place.harness(&format!("check {RUN} --json{flags}")))["checks"][0];
+        let check = &place.harness(&format!("check {RUN} --json{flags}")).json()["checks"][0];
         assert_eq!(check["verdict"], verdict, "{isolation}{flags}: {check}");
     }
 }
@@ -343,7 +336,7 @@ fn published_histories_get_their_verdicts() {
     for row in rows.lines().skip(1).map(fields) {
         let file = folder.join(&row[0]);
         let left = place.harness(&format!("check {} --json", file.display()));
-        let check = &document(&left)["checks"][0];
+        let check = &left.json()["checks"][0];
         let levels = check["levels"].as_array().unwrap_or_else(|| panic!("{}: {check}", row[0]));
         let verdict = |level: &str| {
             let found = levels.iter().find(|found| found["level"] == level).unwrap();

@@ -1,30 +1,18 @@
 //! Tests upgrades of real processes, with the example `formats`.
 
-use crate::command::{Left, Place};
-use crate::skip::say;
-use serde_json::Value;
-use std::path::Path;
+use crate::command::{Left, Place, find_check};
+use crate::skip::has_program;
 
 const RUN: &str = "run --system formats.toml --upgrade-to format=2 --clients 2 --rate 200";
 
 /// Copies the example. If it cannot run here, prints why and returns `None`.
 fn place() -> Option<Place> {
-    if let Err(why) = std::process::Command::new("python3").arg("--version").output() {
-        say(&format!("skipped: python3: {why}"));
+    if !has_program("python3") {
         return None;
     }
     let place = Place::new();
-    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/systems");
-    for name in ["formats.toml", "formats_node.py", "tiny_client.py"] {
-        place.file(name, std::fs::read(examples.join(name)).unwrap());
-    }
+    place.copy_examples(".", &["formats.toml", "formats_node.py", "tiny_client.py"]);
     Some(place)
-}
-
-fn check(place: &Place, name: &str) -> Value {
-    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
-    let mut checks = verdict["checks"].as_array().unwrap().iter();
-    checks.find(|check| check["name"] == name).unwrap_or_else(|| panic!("{verdict}")).clone()
 }
 
 fn assert_invalid(left: &Left) {
@@ -35,7 +23,7 @@ fn assert_invalid(left: &Left) {
 fn a_node_that_refuses_its_old_files_is_a_violation_that_names_the_upgrade() {
     let Some(place) = place() else { return };
     assert_invalid(&place.harness(&format!("{RUN} --min-time 2s --faults upgrade --fail-fast")));
-    let message = check(&place, "crashes")["message"].to_string();
+    let message = find_check(&place.latest("verdict.json"), "crashes")["message"].to_string();
     assert!(message.contains("after its upgrade from format 1 to format 2, n1 ended"), "{message}");
     assert!(message.contains("the file has format 1"), "{message}");
 }

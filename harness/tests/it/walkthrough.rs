@@ -3,8 +3,7 @@
 //! The run that fails is played as the page shows it. The valid runs are shortened.
 
 use crate::command::{Left, Place, code_blocks};
-use std::io::Write;
-use std::process::Command;
+use crate::skip::{has_namespaces, has_program};
 
 const PAGE: &str = include_str!("../../../docs/start/walkthrough.md");
 const STORE: &str = include_str!("../../../examples/walkthrough/store.py");
@@ -24,10 +23,7 @@ fn fixed_store() -> String {
 
 /// Returns a directory with the example. If the example cannot run, prints why and returns `None`.
 fn place_with(store: &str) -> Option<Place> {
-    let python = Command::new("python3").arg("--version").output();
-    let python = python.map_err(|why| format!("no python3: {why}"));
-    if let Err(reason) = python.and_then(|_| faults::netns::probe()) {
-        writeln!(std::io::stderr().lock(), "skipped: {reason}").unwrap();
+    if !has_program("python3") || !has_namespaces() {
         return None;
     }
     let place = Place::new();
