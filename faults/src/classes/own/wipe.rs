@@ -5,6 +5,7 @@
 //! `membership` runs `remove` before the kill, `add` before the start, and `join` after it.
 
 use super::{OwnClass, Player, statement};
+use crate::classes::disks::kill_all;
 use crate::environment::{CommandStep, ObservedProcess};
 use crate::error::EnvironmentError;
 use crate::fault::Evidence;
@@ -35,19 +36,10 @@ impl Player<'_> {
         let before = if entry.how["lingers"] == true { entry.duration } else { Duration::ZERO };
         self.context.sleep(before).await;
         if self.changes_members() {
-            seen["gone"] = json!(self.kill_removed().await);
+            seen["gone"] = json!(kill_all(self.context).await);
         }
         self.context.sleep(entry.duration.saturating_sub(before)).await;
         Ok(())
-    }
-
-    /// Kills the removed nodes that have not ended by themselves.
-    async fn kill_removed(&self) -> Vec<ObservedProcess> {
-        let mut gone = Vec::new();
-        for &node in self.context.nodes {
-            gone.extend(self.context.environment.kill(node).await.ok());
-        }
-        gone
     }
 
     /// Brings the nodes back one by one, and waits until each has caught up.
@@ -60,7 +52,7 @@ impl Player<'_> {
         // A failed removal may have taken effect. If it cannot be completed either, the nodes keep their data.
         let mut are_taken_out = was_injected;
         if !was_injected && self.changes_members() && self.take_out().await.is_ok() {
-            self.kill_removed().await;
+            kill_all(self.context).await;
             are_taken_out = true;
         }
         let mut reasons = Vec::new();
