@@ -176,16 +176,10 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
-    use crate::kv::{Action, Command};
     use crate::node::reply::{Query, ReplyTo};
 
     fn request(kind: RequestKind, deadline: Instant) -> PendingRequest {
         PendingRequest { kind, deadline, reply: ReplyTo::Call(oneshot::channel().0) }
-    }
-
-    fn command() -> RequestKind {
-        let action = Action::OpenSession;
-        RequestKind::Command(Command { session: 0, sequence: 0, acknowledged: 0, action })
     }
 
     #[test]
@@ -194,8 +188,8 @@ mod tests {
         let later = now + Duration::from_secs(1);
         let mut pending = PendingRequests::default();
         let read = pending.add(request(RequestKind::Read(Query::Key(Bytes::new())), now));
-        let first = pending.add(request(command(), later));
-        let second = pending.add(request(command(), later));
+        let first = pending.add(request(RequestKind::open_session(), later));
+        let second = pending.add(request(RequestKind::open_session(), later));
         pending.appended(first, Position { term: 1, index: 5 });
         pending.appended(second, Position { term: 2, index: 5 });
         assert_eq!(pending.next_deadline(), Some(now));
@@ -213,7 +207,7 @@ mod tests {
         let now = Instant::now();
         let mut pending = PendingRequests::default();
         pending.add(request(RequestKind::Read(Query::Key(Bytes::new())), now));
-        let tag = pending.add(request(command(), now));
+        let tag = pending.add(request(RequestKind::open_session(), now));
         pending.appended(tag, Position { term: 1, index: 1 });
         assert_eq!(pending.take_proposals().len(), 1);
         assert!(pending.take_applied(1).is_none());
@@ -224,9 +218,9 @@ mod tests {
     fn a_tag_of_a_task_that_is_over_names_no_other() {
         let now = Instant::now();
         let mut pending = PendingRequests::default();
-        let old = pending.add(request(command(), now));
+        let old = pending.add(request(RequestKind::open_session(), now));
         assert!(pending.take(old).is_some());
-        let new = pending.add(request(command(), now + Duration::from_secs(1)));
+        let new = pending.add(request(RequestKind::open_session(), now + Duration::from_secs(1)));
         assert_eq!(
             PendingRequests::slot(old),
             PendingRequests::slot(new),
@@ -242,10 +236,10 @@ mod tests {
     fn what_is_kept_is_bounded_by_what_waits() {
         let deadline = Instant::now() + Duration::from_secs(9);
         let mut pending = PendingRequests::default();
-        let stays = pending.add(request(command(), deadline));
+        let stays = pending.add(request(RequestKind::open_session(), deadline));
         pending.appended(stays, Position { term: 1, index: 1 });
         for index in 2..10_000 {
-            let tag = pending.add(request(command(), deadline));
+            let tag = pending.add(request(RequestKind::open_session(), deadline));
             pending.appended(tag, Position { term: 1, index });
             assert!(pending.take(tag).is_some());
         }
