@@ -152,7 +152,9 @@ pub(super) fn explain_by_stale_reads(
         place.is_ok_and(|place| only_reads(&all[place], &["read"]))
     };
     for (found, violation) in occurrences.iter_mut().zip(violations) {
-        let needs_read = violation.operations.iter().any(|row| is_read(row.operation));
+        // A proof that is not minimal may hold reads that it does not need.
+        let needs_read =
+            violation.exact && violation.operations.iter().any(|row| is_read(row.operation));
         found.is_explained =
             needs_read && found.failure.signature.kind == FailureKind::ILLEGAL_ORDER;
     }
