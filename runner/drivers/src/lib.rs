@@ -5,7 +5,7 @@
 //! | `registry` | the lists of systems and protocols, and the choice of a system by name or file |
 //! | `reference`, `etcd`, `postgres`, `maelstrom` | one built-in system each |
 //! | `standard` | the clients of Redis, HTTP and gRPC |
-//! | `dialer` | the connections of the gRPC clients of `reference` and `etcd` |
+//! | `grpc` | the connections of the gRPC clients of `reference` and `etcd` |
 //! | `spelling`, `offer`, `ballast` | how several clients vary their requests |
 //!
 //! To add a built-in system, write a folder here and add a line to `registry`. Nothing here starts a node, and only
@@ -20,8 +20,8 @@
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
 
 pub mod ballast;
-mod dialer;
 pub mod etcd;
+mod grpc;
 pub mod maelstrom;
 mod offer;
 #[cfg(feature = "postgres")]

@@ -3,7 +3,7 @@
 //! etcd gives each new member a random ID, and all lives of a node have the same address. The life is therefore a part
 //! of the member's name. A member has no name before its first start; it is then the life that was added last.
 
-use super::api::{self, MemberListRequest, StatusRequest, Stub, within};
+use super::api::{MemberListRequest, StatusRequest, Stub, within};
 use super::probe::node_at;
 use faults::Member;
 use history::NodeId;
@@ -12,9 +12,8 @@ use prost::Message;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
-use systems::{Administrator, AdministratorView, Change};
+use systems::{Administrator, AdministratorView, Change, Connector};
 use tonic::Status;
-use tonic::codegen::http::uri::PathAndQuery;
 use workloads::BoxFuture;
 
 const LIST: &str = "/etcdserverpb.Cluster/MemberList";
@@ -25,7 +24,7 @@ const MOVE_LEADER: &str = "/etcdserverpb.Maintenance/MoveLeader";
 /// Separates the node from the number of its life in a member's name.
 const LIFE: &str = "-life";
 
-/// Like [`api::MemberListResponse`], but also says which members are learners.
+/// Like [`super::api::MemberListResponse`], but also says which members are learners.
 #[derive(Clone, PartialEq, Eq, Message)]
 struct MemberList {
     #[prost(message, repeated, tag = "2")]
@@ -114,7 +113,7 @@ impl EtcdAdministrator {
             self.added.lock().insert(member.node, member.life);
             let request =
                 AddRequest { peer_urls: vec![format!("http://{address}")], is_learner: true };
-            return stub.call(PathAndQuery::from_static(ADD), request).await;
+            return stub.call(ADD, request).await;
         }
         let is_to_change = |listed: &&ListedMember| match (&change, self.member(listed)) {
             (Change::Promote(meant) | Change::Remove(meant), Some(member)) => member == *meant,
@@ -127,12 +126,16 @@ impl EtcdAdministrator {
         let id = list(&mut stub).await?.iter().find(is_to_change).map(|listed| listed.id);
         let id = id.ok_or_else(|| Status::not_found("the leader does not list the member"))?;
         let path = if matches!(change, Change::Promote(_)) { PROMOTE } else { REMOVE };
-        stub.call(PathAndQuery::from_static(path), MemberRequest { id }).await
+        stub.call(path, MemberRequest { id }).await
     }
 }
 
+fn stub_of(address: SocketAddr, limit: Duration) -> Stub {
+    Stub::lazy(&Connector::default(), address, None, limit)
+}
+
 async fn list(stub: &mut Stub) -> Result<Vec<ListedMember>, Status> {
-    let list: MemberList = stub.call(PathAndQuery::from_static(LIST), MemberListRequest {}).await?;
+    let list: MemberList = stub.call(LIST, MemberListRequest {}).await?;
     Ok(list.members)
 }
 
@@ -145,7 +148,7 @@ impl Administrator for EtcdAdministrator {
         Box::pin(async move {
             // The connection is put back only after a success, so a failed connection is not used again.
             let known = self.stubs.lock().remove(&address);
-            let stub = known.unwrap_or_else(|| Stub::new(api::channel(address, limit)));
+            let stub = known.unwrap_or_else(|| stub_of(address, limit));
             let view = within(limit, self.read_view(stub.clone())).await?;
             self.stubs.lock().insert(address, stub);
             Ok(view)
@@ -158,7 +161,7 @@ impl Administrator for EtcdAdministrator {
         change: Change,
         limit: Duration,
     ) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(within(limit, self.request(Stub::new(api::channel(address, limit)), change)))
+        Box::pin(within(limit, self.request(stub_of(address, limit), change)))
     }
 
     fn transfer(
@@ -168,12 +171,12 @@ impl Administrator for EtcdAdministrator {
         limit: Duration,
     ) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(within(limit, async move {
-            let mut stub = Stub::new(api::channel(address, limit));
+            let mut stub = stub_of(address, limit);
             let listed =
                 list(&mut stub).await?.into_iter().find(|member| self.member(member) == Some(to));
             let id =
                 listed.ok_or_else(|| Status::not_found("the leader does not list the member"))?.id;
-            stub.call(PathAndQuery::from_static(MOVE_LEADER), MemberRequest { id }).await
+            stub.call(MOVE_LEADER, MemberRequest { id }).await
         }))
     }
 

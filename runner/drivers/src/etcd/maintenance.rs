@@ -6,7 +6,6 @@ use prost::Message;
 use std::time::Duration;
 use systems::Choice;
 use tonic::Status;
-use tonic::codegen::http::uri::PathAndQuery;
 
 const COMPACT: &str = "compact";
 const BACKUP: &str = "backup";
@@ -31,7 +30,7 @@ pub(super) async fn perform(mut stub: Stub, class: &str, random: Random) -> Resu
         BACKUP => back_up(stub, random).await,
         // The remaining class is defragmentation.
         _ => {
-            let path = PathAndQuery::from_static("/etcdserverpb.Maintenance/Defragment");
+            let path = "/etcdserverpb.Maintenance/Defragment";
             stub.call(path, ()).await.map(|()| "rewrote its database file".to_owned())
         }
     }
@@ -57,7 +56,7 @@ async fn compact(mut stub: Stub, mut random: Random) -> Result<String, Status> {
     // The draw favours the extremes: keeping no old revision, or all of them.
     let kept_revisions = random.extreme(u64::try_from(newest - oldest).unwrap_or(0));
     let revision = newest.saturating_sub_unsigned(kept_revisions);
-    let path = PathAndQuery::from_static("/etcdserverpb.KV/Compact");
+    let path = "/etcdserverpb.KV/Compact";
     let compacted = limited(stub.call(path, CompactionRequest { revision })).await;
     compacted.map(|()| format!("compacted up to revision {revision} of {newest}"))
 }

@@ -15,7 +15,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use systems::{Connector, NodeStatus, Probe, ReplicaState, Role};
 use tonic::Status;
-use tonic::transport::Channel;
 use workloads::BoxFuture;
 
 /// During the work, members are compared at the multiples of this revision.
@@ -79,7 +78,7 @@ pub(super) fn node_at(url: &str) -> Option<NodeId> {
 #[derive(Debug)]
 pub struct EtcdProbe {
     address: SocketAddr,
-    channel: Option<Channel>,
+    stub: Option<Stub>,
     members: Members,
     login: Option<Arc<Login>>,
     connector: Connector,
@@ -93,7 +92,7 @@ impl EtcdProbe {
     pub fn new(address: SocketAddr) -> Self {
         Self {
             address,
-            channel: None,
+            stub: None,
             members: Members::default(),
             login: None,
             connector: Connector::default(),
@@ -102,16 +101,13 @@ impl EtcdProbe {
     }
 
     fn stub(&mut self, limit: Duration) -> Stub {
-        let channel = self
-            .channel
-            .get_or_insert_with(|| api::channel_over(&self.connector, self.address, limit));
-        Stub::new(channel.clone()).with_login(self.login.clone())
+        let stub = self.stub.take().unwrap_or_else(|| self.new_stub(limit));
+        self.stub.insert(stub).clone()
     }
 
     /// Returns a stub with a connection of its own.
     fn new_stub(&self, limit: Duration) -> Stub {
-        Stub::new(api::channel_over(&self.connector, self.address, limit))
-            .with_login(self.login.clone())
+        Stub::lazy(&self.connector, self.address, self.login.clone(), limit)
     }
 
     pub(super) fn with_access(self, connector: Connector, login: Option<Arc<Login>>) -> Self {
@@ -134,7 +130,7 @@ impl Probe for EtcdProbe {
                 Ok(Err(status)) => format!("{:?}: {}", status.code(), status.message()),
                 Err(_) => format!("no answer in {limit:?}"),
             };
-            self.channel = None;
+            self.stub = None;
             Err(error)
         })
     }

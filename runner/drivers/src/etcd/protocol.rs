@@ -70,7 +70,7 @@ async fn log_in(
     nodes: BTreeMap<NodeId, SocketAddr>,
 ) -> Result<(), SetUpError> {
     let Some((node, address)) = nodes.first_key_value() else { return Ok(()) };
-    let mut stub = api::Stub::new(api::channel_over(&protocol.connector, *address, LOGIN_LIMIT));
+    let mut stub = api::Stub::lazy(&protocol.connector, *address, None, LOGIN_LIMIT);
     let read = api::RangeRequest { key: b"login".to_vec(), range_end: Vec::new() };
     let admitted = match &protocol.login {
         Some(login) => api::within(LOGIN_LIMIT, login.renew(&mut stub)).await.map(drop),

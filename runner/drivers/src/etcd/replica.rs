@@ -14,7 +14,6 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use systems::ReplicaState;
 use tonic::Status;
-use tonic::codegen::http::uri::PathAndQuery;
 
 /// How many keys the digest `data` covers. No more are read during the work.
 pub(super) const KEYS: usize = 2_000;
@@ -74,8 +73,7 @@ pub(super) async fn at(
         revision,
         serializable: true,
     };
-    let read: StoredKeys =
-        stub.call(PathAndQuery::from_static("/etcdserverpb.KV/Range"), request).await?;
+    let read: StoredKeys = stub.call("/etcdserverpb.KV/Range", request).await?;
     Ok(digest(revision.unsigned_abs(), &read.keys, limit))
 }
 

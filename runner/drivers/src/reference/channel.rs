@@ -1,14 +1,12 @@
-//! gRPC channels that cannot hang for longer than one attempt.
+//! gRPC channels for streams and rare calls, which cannot hang for longer than one attempt.
 //!
 //! tonic's own request timeout does not include the wait for a connection, tonic reconnects without
 //! a pause, and without keepalive a silent peer is never noticed. Therefore connecting has a
 //! timeout, idle connections are pinged, and callers wrap every call in a timeout. After an error
 //! or a timeout, callers create a new channel.
 
-use crate::dialer::Dialer;
 use std::net::SocketAddr;
 use std::time::Duration;
-use systems::connector::Connector;
 use tonic::transport::{Channel, Endpoint};
 
 /// The interval between pings, and the timeout for their answers.
@@ -22,5 +20,5 @@ pub(super) fn lazy(address: SocketAddr, connect_limit: Duration) -> Channel {
         .http2_keep_alive_interval(KEEPALIVE)
         .keep_alive_timeout(KEEPALIVE)
         .keep_alive_while_idle(true)
-        .connect_with_connector_lazy(Dialer(Connector::default(), address))
+        .connect_lazy()
 }

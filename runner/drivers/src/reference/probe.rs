@@ -1,24 +1,25 @@
 //! Reads a node's status and the digests of its state over its admin service.
 
 use super::administrator::decode_id;
-use super::channel;
-use cluster::proto::admin_client::AdminClient;
+use crate::grpc::UnaryConnection;
 use cluster::proto::{self, ReadStateRequest, ReadStateResponse, StatusRequest, StatusResponse};
 use history::NodeId;
+use prost::Message;
 use records::Counters;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
-use systems::{NodeStatus, Probe, RaftState, ReplicaState, Role};
-use tonic::transport::Channel;
-use tonic::{Response, Status};
+use systems::{Connector, NodeStatus, Probe, RaftState, ReplicaState, Role};
 use workloads::BoxFuture;
+
+const STATUS: &str = "/cluster.v1.Admin/Status";
+const READ_STATE: &str = "/cluster.v1.Admin/ReadState";
 
 /// Reads the status of one node. The connection is reused until a request fails.
 #[derive(Debug)]
 pub struct ReferenceProbe {
     address: SocketAddr,
-    channel: Option<Channel>,
+    connection: Option<UnaryConnection>,
     raft_state: Option<RaftState>,
 }
 
@@ -26,27 +27,25 @@ impl ReferenceProbe {
     /// Creates a probe of the node behind `address`. It connects on its first use.
     #[must_use]
     pub fn new(address: SocketAddr) -> Self {
-        Self { address, channel: None, raft_state: None }
+        Self { address, connection: None, raft_state: None }
     }
 
     /// Makes one call. After an error or a timeout, the next call uses a new connection.
-    async fn call<T, F>(
+    async fn call<T: Message + Default>(
         &mut self,
+        path: &'static str,
+        request: impl Message,
         limit: Duration,
-        call: impl FnOnce(AdminClient<Channel>) -> F,
-    ) -> Result<T, String>
-    where
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
-        let address = self.address;
-        let channel = self.channel.get_or_insert_with(|| channel::lazy(address, limit));
-        let answer = tokio::time::timeout(limit, call(AdminClient::new(channel.clone()))).await;
-        let error = match answer {
-            Ok(Ok(answer)) => return Ok(answer.into_inner()),
+    ) -> Result<T, String> {
+        let open = || UnaryConnection::new(Connector::default(), self.address);
+        let call =
+            self.connection.get_or_insert_with(open).call(path, tonic::Request::new(request));
+        let error = match tokio::time::timeout(limit, call).await {
+            Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(status)) => format!("{:?}: {}", status.code(), status.message()),
             Err(_) => format!("no answer in {limit:?}"),
         };
-        self.channel = None;
+        self.connection = None;
         Err(error)
     }
 }
@@ -54,19 +53,17 @@ impl ReferenceProbe {
 impl Probe for ReferenceProbe {
     fn status<'a>(&'a mut self, limit: Duration) -> BoxFuture<'a, Result<NodeStatus, String>> {
         Box::pin(async move {
-            let call = |mut client: AdminClient<Channel>| async move {
-                client.status(StatusRequest {}).await
-            };
-            let response = self.call(limit, call).await?;
+            let response = self.call(STATUS, StatusRequest {}, limit).await?;
             self.raft_state = raft_state(&response);
             of_response(&response)
         })
     }
 
     fn version(&mut self, limit: Duration) -> BoxFuture<'_, Result<Option<String>, String>> {
-        let call =
-            |mut client: AdminClient<Channel>| async move { client.status(StatusRequest {}).await };
-        Box::pin(async move { Ok(Some(self.call(limit, call).await?.version)) })
+        Box::pin(async move {
+            let response: StatusResponse = self.call(STATUS, StatusRequest {}, limit).await?;
+            Ok(Some(response.version))
+        })
     }
 
     fn raft_state(&self) -> Option<&RaftState> {
@@ -86,10 +83,8 @@ impl Probe for ReferenceProbe {
         limit: Duration,
     ) -> BoxFuture<'a, Result<Option<ReplicaState>, String>> {
         Box::pin(async move {
-            let call = |mut client: AdminClient<Channel>| async move {
-                client.read_state(ReadStateRequest { at: index }).await
-            };
-            Ok(Some(replica_state(self.call(limit, call).await?)))
+            let response = self.call(READ_STATE, ReadStateRequest { at: index }, limit).await?;
+            Ok(Some(replica_state(response)))
         })
     }
 }

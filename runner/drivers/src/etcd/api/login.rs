@@ -3,7 +3,6 @@
 use super::Stub;
 use parking_lot::Mutex;
 use prost::Message;
-use tonic::codegen::http::uri::PathAndQuery;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Request, Status};
 
@@ -57,7 +56,7 @@ impl Login {
         &self,
         stub: &mut Stub,
     ) -> Result<AsciiMetadataValue, Status> {
-        let path = PathAndQuery::from_static("/etcdserverpb.Auth/Authenticate");
+        let path = "/etcdserverpb.Auth/Authenticate";
         let request = Request::new(self.request.clone());
         let AuthenticateResponse { token } = stub.send(path, request).await?;
         let token = token.parse().map_err(|_| Status::internal("the token is not ASCII"))?;

@@ -17,24 +17,26 @@ pub use lease::*;
 pub(super) use login::Login;
 pub use watch::*;
 
+use crate::grpc::{self, ANSWER_LIMIT_BYTES, UnaryConnection};
+use hyper_util::rt::TokioIo;
 use prost::Message;
 use recording::exchanges;
 use std::fmt::Debug;
+use std::io;
 use std::marker::PhantomData;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
-use systems::Connector;
+use systems::connector::{Connector, Stream};
 use tokio::sync::mpsc;
 use tonic::client::Grpc;
 use tonic::codec::{DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::codegen::http::uri::{PathAndQuery, Uri};
 use tonic::codegen::tokio_stream::{self, StreamExt, wrappers::ReceiverStream};
+use tonic::codegen::{BoxFuture, Service};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status, Streaming};
-
-/// The size of the largest answer, which holds all keys of a store.
-const ANSWER_LIMIT_BYTES: usize = 256 << 20;
 
 /// Asks a member for its status.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -123,20 +125,32 @@ pub fn channel(address: SocketAddr, connect_limit: Duration) -> Channel {
 }
 
 /// Like [`channel`], with the connections of `connector`.
-pub(super) fn channel_over(
-    connector: &Connector,
-    address: SocketAddr,
-    connect_limit: Duration,
-) -> Channel {
-    let host = connector.host(address);
-    let uri = |scheme: &str| -> Uri {
-        format!("{scheme}://{host}").parse().expect("an address or a DNS name is a valid authority")
-    };
-    // etcd takes the user from a client's certificate only if the requests say `https`.
-    Endpoint::from(uri("http"))
-        .origin(uri(if connector.has_tls() { "https" } else { "http" }))
+fn channel_over(connector: &Connector, address: SocketAddr, connect_limit: Duration) -> Channel {
+    // The connector does the handshake of TLS, so tonic must not see `https` in the endpoint.
+    Endpoint::from_shared(format!("http://{address}"))
+        .expect("a socket address is a valid authority")
+        .origin(grpc::origin(connector, address))
         .connect_timeout(connect_limit)
-        .connect_with_connector_lazy(crate::dialer::Dialer(connector.clone(), address))
+        .connect_with_connector_lazy(Dialer(connector.clone(), address))
+}
+
+/// Connects a channel to this address.
+struct Dialer(Connector, SocketAddr);
+
+impl Service<Uri> for Dialer {
+    type Response = TokioIo<Stream>;
+    type Error = io::Error;
+    type Future = BoxFuture<Self::Response, io::Error>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, _: Uri) -> Self::Future {
+        let connector = self.0.clone();
+        let address = self.1;
+        Box::pin(async move { connector.connect(address).await.map(TokioIo::new) })
+    }
 }
 
 /// Waits for an answer, for at most `limit`.
@@ -154,6 +168,8 @@ pub(super) async fn within<T>(
 #[derive(Clone, Debug)]
 pub struct Stub {
     grpc: Grpc<Channel>,
+    /// Carries the calls without streams. Without it, they share the channel.
+    unary: Option<UnaryConnection>,
     login: Option<Arc<Login>>,
 }
 
@@ -166,7 +182,7 @@ macro_rules! calls {
             /// An error of the member or of the transport.
             pub async fn $name(&mut self, request: $request) -> Result<$response, Status> {
                 exchanges::sent(|| readable(&request));
-                noted(self.call(PathAndQuery::from_static($path), request).await)
+                noted(self.call($path, request).await)
             })*
         }
     };
@@ -201,12 +217,24 @@ impl Stub {
     /// Creates a client that calls over `channel`.
     #[must_use]
     pub fn new(channel: Channel) -> Self {
-        Self { grpc: Grpc::new(channel).max_decoding_message_size(ANSWER_LIMIT_BYTES), login: None }
+        let grpc = Grpc::new(channel).max_decoding_message_size(ANSWER_LIMIT_BYTES);
+        Self { grpc, unary: None, login: None }
     }
 
-    /// Makes all calls as this user.
-    pub(super) fn with_login(self, login: Option<Arc<Login>>) -> Self {
-        Self { login, ..self }
+    /// Creates a client that connects on its first call. It makes all calls as the user of `login`.
+    pub(super) fn lazy(
+        connector: &Connector,
+        address: SocketAddr,
+        login: Option<Arc<Login>>,
+        connect_limit: Duration,
+    ) -> Self {
+        let unary = Some(UnaryConnection::new(connector.clone(), address));
+        Self { unary, login, ..Self::new(channel_over(connector, address, connect_limit)) }
+    }
+
+    /// Makes all calls use the connection of the streams, so that an answer shows that they are alive.
+    pub(super) fn with_one_connection(self) -> Self {
+        Self { unary: None, ..self }
     }
 
     /// Adds the user's token to a message, if there is a user.
@@ -278,7 +306,7 @@ impl Stub {
             .into_inner())
     }
 
-    pub(super) async fn call<A, B>(&mut self, path: PathAndQuery, request: A) -> Result<B, Status>
+    pub(super) async fn call<A, B>(&mut self, path: &'static str, request: A) -> Result<B, Status>
     where
         A: Message + 'static,
         B: Message + Default + 'static,
@@ -288,11 +316,15 @@ impl Stub {
         answer.inspect_err(|error| self.login.iter().for_each(|login| login.note(error)))
     }
 
-    async fn send<A, B>(&mut self, path: PathAndQuery, request: Request<A>) -> Result<B, Status>
+    async fn send<A, B>(&mut self, path: &'static str, request: Request<A>) -> Result<B, Status>
     where
         A: Message + 'static,
         B: Message + Default + 'static,
     {
+        if let Some(unary) = &self.unary {
+            return unary.call(path, request).await;
+        }
+        let path = PathAndQuery::from_static(path);
         let ready = self.grpc.ready().await;
         ready.map_err(|error| Status::unavailable(error.to_string()))?;
         let codec = Codec::<A, B>::default();

@@ -39,7 +39,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use systems::{ClientSettings, Connector, Route};
 use tokio::time::{Instant, sleep_until, timeout};
-use tonic::transport::Channel;
 use workloads::api::{OFFER, READ, REQUEST};
 use workloads::{
     BoxFuture, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation, Store,
@@ -100,7 +99,7 @@ pub struct EtcdClient {
     members: Members,
     login: Option<Arc<Login>>,
     connector: Connector,
-    channels: BTreeMap<NodeId, Channel>,
+    stubs: BTreeMap<NodeId, Stub>,
     asked: Option<NodeId>,
     revisions: Option<Arc<RevisionLog>>,
     /// When the current operation must end.
@@ -135,7 +134,7 @@ impl EtcdClient {
             members: Members::default(),
             login: None,
             connector: Connector::default(),
-            channels: BTreeMap::new(),
+            stubs: BTreeMap::new(),
             asked: None,
             revisions,
             deadline: Instant::now(),
@@ -160,7 +159,7 @@ impl EtcdClient {
 
     /// Returns further steps for a write. None are wasted on a client whose last attempt has failed.
     fn take_ballast(&self) -> Vec<RequestOp> {
-        let is_served = self.asked.is_some_and(|node| self.channels.contains_key(&node));
+        let is_served = self.asked.is_some_and(|node| self.stubs.contains_key(&node));
         if self.varies_requests && is_served {
             super::ballast::steps(ballast::take())
         } else {
@@ -248,7 +247,7 @@ impl EtcdClient {
     /// is pinned.
     fn select_next(&mut self, is_timeout: bool) {
         if let Some(node) = self.asked {
-            self.channels.remove(&node);
+            self.stubs.remove(&node);
         }
         if self.pinned {
             return;
@@ -270,9 +269,8 @@ impl EtcdClient {
     /// Returns the next member to ask and a stub for it, over an existing or a new connection.
     fn stub(&mut self) -> Option<(NodeId, Stub)> {
         let (node, address) = self.nodes.get(self.target).copied()?;
-        let open = || api::channel_over(&self.connector, address, self.attempt);
-        let channel = self.channels.entry(node).or_insert_with(open);
-        Some((node, Stub::new(channel.clone()).with_login(self.login.clone())))
+        let open = || Stub::lazy(&self.connector, address, self.login.clone(), self.attempt);
+        Some((node, self.stubs.entry(node).or_insert_with(open).clone()))
     }
 }
 

@@ -10,10 +10,8 @@ use super::super::api::{
 use super::messages::{Entries, Grant, Lease, LeaseQuery, Put, Txn, TxnOperation};
 use super::{AttemptResult, SeenRevision};
 use crate::offer::{Pool, Row, request, requests};
-use prost::Message;
 use serde_json::{Value, json};
 use tonic::Status;
-use tonic::codegen::http::uri::PathAndQuery;
 
 const GRANT: &str = "lease=$(etcdctl lease grant 400000000 | cut -d' ' -f2)";
 const LEASE_SECONDS: u64 = 400_000_000;
@@ -78,13 +76,19 @@ pub(super) async fn send(mut stub: Stub, object: &str, request: &Value) -> Attem
     let id = lease_of(object);
     let args = &request["args"];
     let answer: Result<PutResponse, Status> = match request["name"].as_str().unwrap_or_default() {
-        "put" => call(stub, "KV/Put", step(object, &args["put"]).put.unwrap_or_default()).await,
-        "del" => {
-            call(stub, "KV/DeleteRange", step(object, &args["del"]).delete.unwrap_or_default())
+        "put" => {
+            stub.call("/etcdserverpb.KV/Put", step(object, &args["put"]).put.unwrap_or_default())
                 .await
         }
-        "drop" => call(stub, "KV/DeleteRange", range_of(object)).await,
-        "txn" => call(stub, "KV/Txn", txn(object, args)).await,
+        "del" => {
+            stub.call(
+                "/etcdserverpb.KV/DeleteRange",
+                step(object, &args["del"]).delete.unwrap_or_default(),
+            )
+            .await
+        }
+        "drop" => stub.call("/etcdserverpb.KV/DeleteRange", range_of(object)).await,
+        "txn" => stub.call("/etcdserverpb.KV/Txn", txn(object, args)).await,
         // The revision in an answer about a lease may be stale.
         name => change_lease(stub, name, id).await.map(|()| PutResponse::default()),
     };
@@ -105,7 +109,9 @@ async fn change_lease(stub: &mut Stub, name: &str, id: u64) -> Result<(), Status
     match name {
         "keep-alive" => stub.lease_keep_alive(LeaseRequest { id }).await.map(drop),
         "revoke" => stub.lease_revoke(LeaseRequest { id }).await.map(drop),
-        _ => call(stub, "Lease/LeaseGrant", Grant { seconds: LEASE_SECONDS, id }).await,
+        _ => {
+            stub.call("/etcdserverpb.Lease/LeaseGrant", Grant { seconds: LEASE_SECONDS, id }).await
+        }
     }
 }
 
@@ -114,13 +120,14 @@ pub(super) async fn read(mut stub: Stub, object: &str) -> AttemptResult<Value> {
     let id = lease_of(object);
     let RangeRequest { key, range_end } = range_of(object);
     let local = LocalRangeRequest { key, range_end, serializable: true, ..Default::default() };
-    let Entries { entries } = call(&mut stub, "KV/Range", local).await?;
+    let Entries { entries } = stub.call("/etcdserverpb.KV/Range", local).await?;
     // With the leader's lease, a member that lags would seem to have the object.
     if entries.is_empty() {
         return Ok((Value::Null, None));
     }
-    let mut lease: Lease =
-        call(&mut stub, "Lease/LeaseTimeToLive", LeaseQuery { id, lists_keys: true }).await?;
+    let mut lease: Lease = stub
+        .call("/etcdserverpb.Lease/LeaseTimeToLive", LeaseQuery { id, lists_keys: true })
+        .await?;
     lease.keys.sort();
     let leased = entries.iter().filter(|entry| entry.lease == id).map(|entry| &entry.key);
     let state = json!({
@@ -129,15 +136,6 @@ pub(super) async fn read(mut stub: Stub, object: &str) -> AttemptResult<Value> {
         "must_agree": { "leased_keys": { "range": Vec::from_iter(leased), "lease": lease.keys } },
     });
     Ok((state, None))
-}
-
-async fn call<A, B>(stub: &mut Stub, method: &str, request: A) -> Result<B, Status>
-where
-    A: Message + 'static,
-    B: Message + Default + 'static,
-{
-    let path = PathAndQuery::try_from(format!("/etcdserverpb.{method}"));
-    stub.call(path.expect("the name of a method is a valid path"), request).await
 }
 
 /// The name of an object has only letters and digits, so it is a number in base 36.

@@ -11,7 +11,6 @@ use super::{swap, text};
 use crate::spelling;
 use prost::Message;
 use recording::exchanges;
-use tonic::codegen::http::uri::PathAndQuery;
 use workloads::KvOperation;
 
 /// The operator `LESS` of a comparison.
@@ -115,7 +114,7 @@ impl Spelling {
         operation: &KvOperation,
     ) -> Result<Answer, AttemptError> {
         exchanges::sent(|| format!("Txn of {operation:?}, {self:?}"));
-        let path = PathAndQuery::from_static("/etcdserverpb.KV/Txn");
+        let path = "/etcdserverpb.KV/Txn";
         let result = noted(stub.call(path, self.transaction(operation)).await)?;
         self.answer(operation, result).unwrap_or_else(|| {
             Err(AttemptError::new(PROTOCOL, "a transaction without the result of its step"))

@@ -39,11 +39,12 @@ pub(super) struct OpenWatch {
 
 impl OpenWatch {
     pub(super) async fn open(
-        mut stub: Stub,
+        stub: Stub,
         node: NodeId,
         prefix: &str,
         from: u64,
     ) -> Result<Self, AttemptError> {
+        let mut stub = stub.with_one_connection();
         let key = prefix.into();
         let range_end = prefix_end(prefix);
         let create = Some(WatchCreateRequest { key, range_end, start_revision: from });

@@ -23,22 +23,26 @@ use super::attempt_log::{AttemptLog, OperationState};
 use super::channel;
 use super::probe::node_id;
 use super::shards::keys;
+use crate::grpc::UnaryConnection;
 use bytes::Bytes;
 use cluster::proto::kv_client::KvClient as Stub;
 use cluster::proto::request::Operation;
 use cluster::proto::{self, Consistency, OpenSessionRequest, Request};
 use history::NodeId;
+use prost::Message;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 use systems::retry_timer::{RetryTimer, SHORTEST_ATTEMPT};
-use systems::{ClientSettings, Route};
+use systems::{ClientSettings, Connector, Route};
 use tokio::time::Instant;
-use tonic::transport::Channel;
 use watch::OpenWatch;
 use workloads::{
     BoxFuture, ClientError, ErrorClass, KvAnswer, KvClient, KvOperation, Store, WatchBatch,
 };
+
+const EXECUTE: &str = "/cluster.v1.Kv/Execute";
+const OPEN_SESSION: &str = "/cluster.v1.Kv/OpenSession";
 
 /// How long to ignore leader hints to a node after an attempt on it times out.
 const TIMEOUT_COOLDOWN: Duration = Duration::from_secs(1);
@@ -59,7 +63,7 @@ pub struct ReferenceClient {
     pinned: bool,
     /// The index of the node that last timed out, and until when to ignore leader hints to it.
     timed_out: Option<(usize, Instant)>,
-    channels: BTreeMap<NodeId, Channel>,
+    connections: BTreeMap<NodeId, UnaryConnection>,
     session: Option<Session>,
     asked: Option<NodeId>,
     /// When the current operation must end.
@@ -82,7 +86,7 @@ impl ReferenceClient {
         let (pinned, target) = match settings.route {
             Route::Leader => (false, settings.first % nodes.len().max(1)),
             Route::Node(node) => {
-                // An unknown node gets an index past the end, which `stub` reports as an error.
+                // An unknown node gets an index past the end, which `ask_target` reports as an error.
                 (true, nodes.iter().position(|(known, _)| *known == node).unwrap_or(nodes.len()))
             }
         };
@@ -99,7 +103,7 @@ impl ReferenceClient {
             target,
             pinned,
             timed_out: None,
-            channels: BTreeMap::new(),
+            connections: BTreeMap::new(),
             session: None,
             asked: None,
             deadline: Instant::now(),
@@ -142,7 +146,7 @@ impl ReferenceClient {
             guaranteed_time = None;
             let limit = if may_retry { left.min(self.attempt) } else { left };
             request.deadline_ms = milliseconds(limit);
-            let attempt = self.execute(request.clone(), limit).await.and_then(&convert);
+            let attempt = self.send(EXECUTE, request.clone(), limit).await.and_then(&convert);
             let error = attempt.as_ref().err().cloned();
             if let OperationState::Over(outcome) = attempt_log.record(attempt) {
                 if error.is_some_and(|error| error.row == answer::SESSION_EXPIRED) {
@@ -170,11 +174,12 @@ impl ReferenceClient {
     /// ignore it, even if another group holds the keys by then. Real retries seldom span a handover.
     fn repeat_later(&mut self, request: Request) {
         let limit = self.attempt;
-        let Ok(mut stub) = self.stub(limit) else { return };
+        let Ok(connection) = self.connection().cloned() else { return };
         tokio::spawn(async move {
             tokio::time::sleep(limit).await;
             // The answer belongs to no operation. A second effect shows in later reads.
-            let _ = tokio::time::timeout(limit, stub.execute(request)).await;
+            let call = connection.call::<proto::Response>(EXECUTE, tonic::Request::new(request));
+            let _ = tokio::time::timeout(limit, call).await;
         });
     }
 
@@ -211,22 +216,23 @@ impl ReferenceClient {
         use proto::open_session_response::Outcome;
         let request =
             OpenSessionRequest { deadline_ms: milliseconds(limit), forward: self.forward };
-        let mut stub = self.stub(limit)?;
-        let answer = tokio::time::timeout(limit, stub.open_session(request)).await;
-        match self.response_or_disconnect(answer)?.outcome {
+        let response: proto::OpenSessionResponse = self.send(OPEN_SESSION, request, limit).await?;
+        match response.outcome {
             Some(Outcome::Session(id)) if id != 0 => Ok(id),
             Some(Outcome::Error(error)) => Err(answer::of_error(error)),
             _ => Err(AttemptError::new(PROTOCOL, "neither a session nor an error")),
         }
     }
 
-    async fn execute(
+    /// Makes one call to the node to ask.
+    async fn send<T: Message + Default>(
         &mut self,
-        request: Request,
+        path: &'static str,
+        request: impl Message,
         limit: Duration,
-    ) -> Result<proto::Response, AttemptError> {
-        let mut stub = self.stub(limit)?;
-        let answer = tokio::time::timeout(limit, stub.execute(request)).await;
+    ) -> Result<T, AttemptError> {
+        let call = self.connection()?.call(path, tonic::Request::new(request));
+        let answer = tokio::time::timeout(limit, call).await;
         self.response_or_disconnect(answer)
     }
 
@@ -259,14 +265,15 @@ impl ReferenceClient {
         let mut watch = match self.watch.take() {
             Some(open) if open.prefix == prefix && open.from == from => open,
             _ => {
-                let mut stub = self.stub(limit)?;
+                let (_, address) = self.ask_target()?;
+                let mut stub = Stub::new(channel::lazy(address, limit));
                 let opened =
                     tokio::time::timeout(limit, stub.watch(OpenWatch::request(prefix, from))).await;
                 OpenWatch {
                     node: self.asked,
                     prefix: prefix.to_owned(),
                     from,
-                    stream: self.response_or_disconnect(opened)?,
+                    stream: self.response_or_disconnect(opened)?.into_inner(),
                 }
             }
         };
@@ -276,28 +283,34 @@ impl ReferenceClient {
         Ok(batch)
     }
 
-    /// Returns a stub for the node to ask, over an existing or a new connection.
-    fn stub(&mut self, limit: Duration) -> Result<Stub<Channel>, AttemptError> {
+    /// Returns the node to ask with its address, and notes that it was asked.
+    fn ask_target(&mut self) -> Result<(NodeId, SocketAddr), AttemptError> {
         let Some((node, address)) = self.nodes.get(self.target).copied() else {
             return Err(AttemptError::new(answer::MALFORMED, "there is no such node"));
         };
         self.asked = Some(node);
-        let channel = self.channels.entry(node).or_insert_with(|| channel::lazy(address, limit));
-        Ok(Stub::new(channel.clone()))
+        Ok((node, address))
+    }
+
+    /// Returns an existing or a new connection to the node to ask.
+    fn connection(&mut self) -> Result<&UnaryConnection, AttemptError> {
+        let (node, address) = self.ask_target()?;
+        let open = || UnaryConnection::new(Connector::default(), address);
+        Ok(self.connections.entry(node).or_insert_with(open))
     }
 
     /// Returns the node's response. If there is none, drops the connection and returns the error.
     fn response_or_disconnect<T>(
         &mut self,
-        answer: Result<Result<tonic::Response<T>, tonic::Status>, tokio::time::error::Elapsed>,
+        answer: Result<Result<T, tonic::Status>, tokio::time::error::Elapsed>,
     ) -> Result<T, AttemptError> {
         let error = match answer {
-            Ok(Ok(response)) => return Ok(response.into_inner()),
+            Ok(Ok(response)) => return Ok(response),
             Ok(Err(status)) => answer::of_status(&status),
             Err(_) => AttemptError::new(TIMEOUT, "no answer in time"),
         };
         if let Some(node) = self.asked {
-            self.channels.remove(&node);
+            self.connections.remove(&node);
         }
         Err(error)
     }
