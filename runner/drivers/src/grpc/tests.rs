@@ -1,3 +1,5 @@
+//! Tests of unary calls against a scripted server.
+
 use super::*;
 use tokio::net::TcpListener;
 use tonic::codegen::http::{HeaderMap, Response};
