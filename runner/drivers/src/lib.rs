@@ -7,6 +7,7 @@
 //! | `standard` | the clients of Redis, HTTP and gRPC |
 //! | `grpc` | the connections of the gRPC clients of `reference` and `etcd` |
 //! | `spelling`, `offer`, `ballast` | how several clients vary their requests |
+//! | `targets` | which node a client asks next |
 //!
 //! To add a built-in system, write a folder here and add a line to `registry`. Nothing here starts a node, and only
 //! `reference` uses the crate `cluster`.
@@ -31,6 +32,7 @@ pub mod reference;
 mod registry;
 pub mod spelling;
 mod standard;
+mod targets;
 
 pub use registry::{all, built_in, catalog, load, select};
 

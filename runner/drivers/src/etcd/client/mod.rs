@@ -28,32 +28,25 @@ use super::api::{
 };
 use super::probe::{Hosts, Members};
 use crate::ballast;
+use crate::targets::Targets;
 use history::NodeId;
 use recording::recorder::RevisionLog;
 use records::Revision;
 use serde_json::Value;
 use spellings::Spelling;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use systems::{ClientSettings, Connector, Route};
-use tokio::time::{Instant, sleep_until, timeout};
+use systems::retry_timer::RetryTimer;
+use systems::{ClientSettings, Connector};
+use tokio::time::{Instant, timeout};
 use workloads::api::{OFFER, READ, REQUEST};
 use workloads::{
     BoxFuture, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation, Store,
 };
 
-/// The initial backoff between attempts. It doubles each time.
-const FIRST_PAUSE: Duration = Duration::from_millis(20);
-/// The maximum backoff between attempts.
-const LONGEST_PAUSE: Duration = Duration::from_millis(160);
 /// How long to wait for a member to name the leader, unless a fifth of an attempt is longer.
 const LOCATE_LIMIT: Duration = Duration::from_millis(100);
-/// How long to avoid a member after an attempt on it times out, even if it is named as the leader.
-const TIMEOUT_COOLDOWN: Duration = Duration::from_secs(1);
-/// The minimum timeout of an attempt. If less time is left, the operation ends.
-const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
 
 /// When a failed attempt may be retried.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -83,19 +76,14 @@ impl SeenRevision {
 
 /// A client of etcd; see the [module](self).
 pub struct EtcdClient {
-    nodes: Vec<(NodeId, SocketAddr)>,
+    targets: Targets,
     attempt: Duration,
     /// Whether to retry a write after a definite error.
     retries_writes: bool,
     /// Whether the server is known to be etcd with its usual limits. Only then are ballast and other spellings sent.
     varies_requests: bool,
-    /// Index in `nodes` of the member to ask next.
-    target: usize,
-    pinned: bool,
-    /// Whether a member reported that `target` is the leader, and no attempt has failed since.
+    /// Whether a member reported that the current target is the leader, and no attempt has failed since.
     located: bool,
-    /// The index of the member that last timed out, and the end of its cooldown.
-    timed_out: Option<(usize, Instant)>,
     members: Members,
     login: Option<Arc<Login>>,
     connector: Connector,
@@ -114,23 +102,12 @@ impl EtcdClient {
     /// `revisions`, if given.
     #[must_use]
     pub fn new(settings: &ClientSettings, revisions: Option<Arc<RevisionLog>>) -> Self {
-        let nodes: Vec<_> = settings.addresses.iter().map(|(node, at)| (*node, *at)).collect();
-        let (pinned, target) = match settings.route {
-            Route::Leader => (false, settings.first % nodes.len().max(1)),
-            Route::Node(node) => {
-                // An unknown node gets an index past the end, so that every attempt fails.
-                (true, nodes.iter().position(|(known, _)| *known == node).unwrap_or(nodes.len()))
-            }
-        };
         Self {
-            nodes,
+            targets: Targets::new(settings),
             attempt: settings.attempt,
             retries_writes: true,
             varies_requests: false,
-            target,
-            pinned,
             located: false,
-            timed_out: None,
             members: Members::default(),
             login: None,
             connector: Connector::default(),
@@ -173,17 +150,12 @@ impl EtcdClient {
         repeat: Repeat,
         mut send: impl FnMut(NodeId, Stub) -> F,
     ) -> Result<T, ClientError> {
-        let deadline = self.deadline;
         let mut error_to_report = None::<AttemptError>;
-        let mut pause = FIRST_PAUSE;
-        let time_left = || {
-            let left = deadline.saturating_duration_since(Instant::now());
-            (left >= SHORTEST_ATTEMPT).then_some(left)
-        };
-        while let Some(left) = time_left() {
+        let mut retry_timer = RetryTimer::until(self.deadline);
+        while let Some(left) = retry_timer.left() {
             let locate_limit = LOCATE_LIMIT.max(self.attempt / 5);
             self.locate(left.min(locate_limit)).await;
-            let Some(left) = time_left() else { break };
+            let Some(left) = retry_timer.left() else { break };
             let error = match self.attempt(&mut send, left.min(self.attempt)).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
@@ -199,8 +171,7 @@ impl EtcdClient {
             }
             // A timeout has already taken time, so only other errors back off.
             if !is_timeout {
-                sleep_until((Instant::now() + pause).min(deadline)).await;
-                pause = (pause * 2).min(LONGEST_PAUSE);
+                retry_timer.pause().await;
             }
         }
         Err(final_error(error_to_report))
@@ -230,17 +201,13 @@ impl EtcdClient {
     /// Asks a member who the leader is, and targets the leader unless it is in its timeout
     /// cooldown.
     async fn locate(&mut self, limit: Duration) {
-        if self.pinned || self.located {
+        if self.targets.is_pinned || self.located {
             return;
         }
         let Some((_, mut stub)) = self.stub() else { return };
         let leader = timeout(limit, self.members.leader(&mut stub)).await;
         let Ok(Ok(Some(leader))) = leader else { return };
-        let position = self.nodes.iter().position(|(node, _)| *node == leader);
-        if let Some(position) = position.filter(|position| !self.is_cooling_down(*position)) {
-            self.target = position;
-            self.located = true;
-        }
+        self.located = self.targets.select(leader);
     }
 
     /// Drops the connection after a failed attempt, and selects the next member unless the client
@@ -249,26 +216,19 @@ impl EtcdClient {
         if let Some(node) = self.asked {
             self.stubs.remove(&node);
         }
-        if self.pinned {
+        if self.targets.is_pinned {
             return;
         }
         if is_timeout {
-            self.timed_out = Some((self.target, Instant::now() + TIMEOUT_COOLDOWN));
+            self.targets.start_cooldown();
         }
-        let count = self.nodes.len().max(1);
-        let next = (self.target + 1) % count;
-        self.target = if self.is_cooling_down(next) { (next + 1) % count } else { next };
+        self.targets.advance();
         self.located = false;
-    }
-
-    fn is_cooling_down(&self, position: usize) -> bool {
-        self.timed_out
-            .is_some_and(|(timed_out, until)| timed_out == position && Instant::now() < until)
     }
 
     /// Returns the next member to ask and a stub for it, over an existing or a new connection.
     fn stub(&mut self) -> Option<(NodeId, Stub)> {
-        let (node, address) = self.nodes.get(self.target).copied()?;
+        let (node, address) = self.targets.current()?;
         let open = || Stub::lazy(&self.connector, address, self.login.clone(), self.attempt);
         Some((node, self.stubs.entry(node).or_insert_with(open).clone()))
     }

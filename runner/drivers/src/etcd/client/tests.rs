@@ -13,6 +13,7 @@ use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io::{BufReader, Seek};
 use std::task::{Context, Poll};
+use systems::Route;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture as Answering, Service};

@@ -8,12 +8,13 @@
 use super::answer::{self, CONNECTION, NOT_EXPRESSIBLE, PROTOCOL, TIMEOUT, UNREACHED};
 use super::connection::Connection;
 use super::requests::{self, RequestFormat, WITH_TOPOLOGY};
+use crate::targets::Targets;
 use history::NodeId;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
-use systems::{ClientSettings, Route};
+use systems::ClientSettings;
 use tokio::time::{Instant, timeout_at};
 use workloads::{BoxFuture, ClientError, Invocation, KvAnswer, KvClient, KvOperation};
 
@@ -25,10 +26,8 @@ static REQUESTS: AtomicU64 = AtomicU64::new(1);
 /// A client of Maelstrom nodes; see the [module](self).
 #[derive(Debug)]
 pub struct MaelstromClient {
-    nodes: Vec<(NodeId, SocketAddr)>,
-    /// Index in `nodes` of the node to ask.
-    target: usize,
-    pinned: bool,
+    /// Maelstrom nodes do not report a leader, so a client that is not pinned may ask any node.
+    targets: Targets,
     attempt: Duration,
     workload: &'static str,
     connection: Option<Connection>,
@@ -39,17 +38,10 @@ impl MaelstromClient {
     /// Creates a client without a connection.
     #[must_use]
     pub fn new(settings: &ClientSettings) -> Self {
-        let nodes: Vec<_> = settings.addresses.iter().map(|(node, at)| (*node, *at)).collect();
-        let place = |wanted| nodes.iter().position(|(node, _)| *node == wanted);
-        let (pinned, target) = match settings.route {
-            // Maelstrom nodes do not report a leader, so the client may start with any node.
-            Route::Leader => (false, settings.first % nodes.len().max(1)),
-            // An unknown node gets an index past the end, which `exchange` reports as an error.
-            Route::Node(node) => (true, place(node).unwrap_or(nodes.len())),
-        };
+        let targets = Targets::new(settings);
         let attempt = settings.attempt;
         let workload = settings.workload;
-        Self { nodes, target, pinned, attempt, workload, connection: None, asked: None }
+        Self { targets, attempt, workload, connection: None, asked: None }
     }
 
     /// Sends a request and returns the body of the answer.
@@ -59,7 +51,7 @@ impl MaelstromClient {
         time_limit: Duration,
     ) -> Result<Value, ClientError> {
         let end = Instant::now() + time_limit.min(self.attempt);
-        let Some((node, address)) = self.nodes.get(self.target).copied() else {
+        let Some((node, address)) = self.targets.current() else {
             return Err(UNREACHED.error("there is no such node"));
         };
         self.asked = Some(node);
@@ -98,8 +90,8 @@ impl MaelstromClient {
 
     /// Selects another node after an error, unless the client is pinned.
     fn move_on<T>(&mut self, answer: Result<T, ClientError>) -> Result<T, ClientError> {
-        if answer.is_err() && !self.pinned {
-            self.target = (self.target + 1) % self.nodes.len().max(1);
+        if answer.is_err() && !self.targets.is_pinned {
+            self.targets.advance();
             self.connection = None;
         }
         answer

@@ -1,6 +1,7 @@
 //! Tests of the client against a scripted bridge.
 
 use super::*;
+use systems::Route;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use workloads::ErrorClass::{Definite, Indefinite};

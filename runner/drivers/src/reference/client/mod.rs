@@ -24,6 +24,7 @@ use super::channel;
 use super::probe::node_id;
 use super::shards::keys;
 use crate::grpc::UnaryConnection;
+use crate::targets::Targets;
 use bytes::Bytes;
 use cluster::proto::kv_client::KvClient as Stub;
 use cluster::proto::request::Operation;
@@ -34,7 +35,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 use systems::retry_timer::{RetryTimer, SHORTEST_ATTEMPT};
-use systems::{ClientSettings, Connector, Route};
+use systems::{ClientSettings, Connector};
 use tokio::time::Instant;
 use watch::OpenWatch;
 use workloads::{
@@ -44,13 +45,10 @@ use workloads::{
 const EXECUTE: &str = "/cluster.v1.Kv/Execute";
 const OPEN_SESSION: &str = "/cluster.v1.Kv/OpenSession";
 
-/// How long to ignore leader hints to a node after an attempt on it times out.
-const TIMEOUT_COOLDOWN: Duration = Duration::from_secs(1);
-
 /// A client of the reference cluster; see the [module](self).
 #[derive(Debug)]
 pub struct ReferenceClient {
-    nodes: Vec<(NodeId, SocketAddr)>,
+    targets: Targets,
     forward: bool,
     /// Whether the client spreads its keys over shards, and repeats acknowledged writes.
     has_shards: bool,
@@ -58,11 +56,6 @@ pub struct ReferenceClient {
     attempt: Duration,
     /// Whether to retry a write after a failed attempt.
     retries_writes: bool,
-    /// Index in `nodes` of the node to ask.
-    target: usize,
-    pinned: bool,
-    /// The index of the node that last timed out, and until when to ignore leader hints to it.
-    timed_out: Option<(usize, Instant)>,
     connections: BTreeMap<NodeId, UnaryConnection>,
     session: Option<Session>,
     asked: Option<NodeId>,
@@ -82,17 +75,10 @@ impl ReferenceClient {
     /// Creates a client without a session or a connection.
     #[must_use]
     pub fn new(settings: &ClientSettings) -> Self {
-        let nodes: Vec<_> = settings.addresses.iter().map(|(node, at)| (*node, *at)).collect();
-        let (pinned, target) = match settings.route {
-            Route::Leader => (false, settings.first % nodes.len().max(1)),
-            Route::Node(node) => {
-                // An unknown node gets an index past the end, which `ask_target` reports as an error.
-                (true, nodes.iter().position(|(known, _)| *known == node).unwrap_or(nodes.len()))
-            }
-        };
+        let targets = Targets::new(settings);
         Self {
-            nodes,
-            forward: pinned,
+            forward: targets.is_pinned,
+            targets,
             has_shards: false,
             consistency: match settings.lease_reads {
                 true => Consistency::Lease,
@@ -100,9 +86,6 @@ impl ReferenceClient {
             },
             attempt: settings.attempt,
             retries_writes: true,
-            target,
-            pinned,
-            timed_out: None,
             connections: BTreeMap::new(),
             session: None,
             asked: None,
@@ -285,7 +268,7 @@ impl ReferenceClient {
 
     /// Returns the node to ask with its address, and notes that it was asked.
     fn ask_target(&mut self) -> Result<(NodeId, SocketAddr), AttemptError> {
-        let Some((node, address)) = self.nodes.get(self.target).copied() else {
+        let Some((node, address)) = self.targets.current() else {
             return Err(AttemptError::new(answer::MALFORMED, "there is no such node"));
         };
         self.asked = Some(node);
@@ -315,18 +298,6 @@ impl ReferenceClient {
         Err(error)
     }
 
-    fn is_cooling_down(&self, position: usize) -> bool {
-        self.timed_out
-            .is_some_and(|(timed_out, until)| timed_out == position && Instant::now() < until)
-    }
-
-    /// Returns the next node in round-robin order, skipping a node that has just timed out.
-    fn next_target(&self) -> usize {
-        let count = self.nodes.len().max(1);
-        let next = (self.target + 1) % count;
-        if self.is_cooling_down(next) { (next + 1) % count } else { next }
-    }
-
     /// Selects the node to ask next, and pauses if necessary.
     async fn recover(&mut self, error: &AttemptError, retry_timer: &mut RetryTimer) {
         let is_hinted = self.choose_target(error);
@@ -340,17 +311,19 @@ impl ReferenceClient {
 
     /// Selects the node to ask next. Returns whether the choice follows a leader hint.
     fn choose_target(&mut self, error: &AttemptError) -> bool {
-        if self.pinned {
+        if self.targets.is_pinned {
             return false;
         }
         if error.row == TIMEOUT {
-            self.timed_out = Some((self.target, Instant::now() + TIMEOUT_COOLDOWN));
+            self.targets.start_cooldown();
         }
-        let hinted = node_id(error.leader)
-            .and_then(|leader| self.nodes.iter().position(|(node, _)| *node == leader))
-            .filter(|position| *position != self.target && !self.is_cooling_down(*position));
-        self.target = hinted.unwrap_or_else(|| self.next_target());
-        hinted.is_some()
+        let current = self.targets.current().map(|(node, _)| node);
+        let hint = node_id(error.leader).filter(|leader| Some(*leader) != current);
+        let is_hinted = hint.is_some_and(|leader| self.targets.select(leader));
+        if !is_hinted {
+            self.targets.advance();
+        }
+        is_hinted
     }
 }
 
