@@ -343,11 +343,14 @@ pub(crate) mod tests {
         read_jsonl(text.as_bytes()).expect("a history")
     }
 
+    /// Returns the options for judging on one thread, within the default limits and without a time limit.
+    pub(crate) fn options() -> JudgeOptions<'static> {
+        JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false }
+    }
+
     /// Judges a history by the workload.
     pub(crate) fn read(workload: &str, lines: &[Line]) -> Result<CheckResult, DecodeError> {
-        let options =
-            JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
-        by_name(workload).expect("it is listed").judge(&history(workload, lines), &options)
+        by_name(workload).expect("it is listed").judge(&history(workload, lines), &options())
     }
 
     /// Judges a history and returns the verdict as text: the message, then the operations and sentences of each
@@ -381,11 +384,9 @@ pub(crate) mod tests {
     /// Judges a history, and returns the verdict with its proofs as one line. Asserts that each
     /// counterexample gives the same violation when it is judged alone.
     fn told(workload: &str, whole: &History) -> String {
-        let options =
-            JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
         let judge = |history: &History| {
             let workload = by_name(workload).expect("it is listed");
-            workload.judge(history, &options).expect("its operations")
+            workload.judge(history, &options()).expect("its operations")
         };
         let judgement = judge(whole);
         for violation in &judgement.violations {

@@ -79,8 +79,7 @@ pub fn counterexample_header(header: &Header, key: Option<&str>, earlier: &Earli
 mod tests {
     use super::*;
     use crate::by_name;
-    use crate::promise::tests::{Line, Line::*, history};
-    use checker::Limits;
+    use crate::promise::tests::{Line, Line::*, history, options};
 
     /// The last read counts as final if it began after the last add had ended.
     #[test]
@@ -88,9 +87,7 @@ mod tests {
         let told = |lines: &[Line]| {
             let mut history = history("g-set", lines);
             history.order = Order::Position;
-            let limits = Limits::default();
-            let options = JudgeOptions { limits, stop: &|| false, threads: 1, certify: false };
-            judge(by_name("g-set").unwrap(), &history, &options).unwrap().ruling
+            judge(by_name("g-set").unwrap(), &history, &options()).unwrap().ruling
         };
         let lines =
             |last| [Ok("add", "1", "1"), Ok("read", "null", "[]"), Ok("read", "null", last)];

@@ -133,18 +133,16 @@ fn micro(value: &Value) -> Result<Micro<Datum>, String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{JudgeOptions, by_name};
-    use checker::{Limits, Verdict};
+    use crate::by_name;
+    use crate::promise::tests::options;
+    use checker::Verdict;
     use history::read_jsonl;
 
     fn verdict(lines: &[&str]) -> Verdict {
         let text = format!("{{\"history\":1,\"workload\":\"append\"}}\n{}\n", lines.join("\n"));
         let history = read_jsonl(text.as_bytes()).expect("a history");
-        let limits = Limits::default();
-        let stop = &|| false;
-        let options = JudgeOptions { limits, stop, threads: 1, certify: false };
         let append = by_name("append").expect("it is listed");
-        append.judge(&history, &options).expect("it makes sense").ruling
+        append.judge(&history, &options()).expect("it makes sense").ruling
     }
 
     #[test]

@@ -90,8 +90,8 @@ pub(crate) fn sum(answer: &Value) -> Result<i128, &'static str> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{JudgeOptions, by_name};
-    use checker::Limits;
+    use crate::by_name;
+    use crate::promise::tests::options;
     use history::read_jsonl;
 
     #[test]
@@ -104,10 +104,7 @@ mod tests {
             "\n",
         );
         let history = read_jsonl(text.as_bytes()).expect("a history");
-        let limits = Limits::default();
-        let stop = &|| false;
-        let options = JudgeOptions { limits, stop, threads: 1, certify: false };
-        let refused = by_name("counter").expect("it is listed").judge(&history, &options);
+        let refused = by_name("counter").expect("it is listed").judge(&history, &options());
         let error = refused.expect_err("it makes no sense").to_string();
         assert!(error.contains("64 bits"), "{error}");
     }

@@ -268,8 +268,9 @@ fn drained<R>(value: &Value, ret: impl Fn(Vec<Datum>) -> R) -> Response<R> {
 
 #[cfg(test)]
 mod tests {
+    use crate::promise::tests::options;
     use crate::{JudgeOptions, by_name};
-    use checker::{CheckResult, Limits, Verdict};
+    use checker::{CheckResult, Verdict};
     use history::{ForeignOptions, Format, read_foreign};
 
     /// Judges events in Jepsen's format, one per line, such as `0 invoke enqueue 1`.
@@ -281,12 +282,10 @@ mod tests {
         };
         let events = events.trim().lines();
         let text: String = events.map(line).collect();
-        let mut options = ForeignOptions::new(Format::Txt);
-        options.workload = Some(workload.to_owned());
-        let history = read_foreign(text.as_bytes(), &options).expect("a history");
-        let limits = Limits::default();
-        let stop = &|| false;
-        let options = JudgeOptions { limits, stop, threads: 1, certify: true };
+        let mut foreign = ForeignOptions::new(Format::Txt);
+        foreign.workload = Some(workload.to_owned());
+        let history = read_foreign(text.as_bytes(), &foreign).expect("a history");
+        let options = JudgeOptions { certify: true, ..options() };
         let workload = by_name(workload).expect("it is listed");
         workload.judge(&history, &options).expect("it makes sense")
     }

@@ -2,7 +2,8 @@
 
 use super::super::{Decoded, call, describe, label};
 use super::*;
-use crate::{JudgeOptions, by_name};
+use crate::by_name;
+use crate::promise::tests::options;
 use checker::Verdict;
 use history::{Header, History, Nanos, NodeId, Order, Process};
 use serde_json::json;
@@ -132,11 +133,9 @@ fn a_null_that_says_nothing_observes_nothing() {
         History::from_events(Header::new("kv"), Vec::new(), Order::Time).expect("empty");
     history.header.initial = json!(1);
     history.operations.push(operation("read", Value::Null, ok(Value::Null)));
-    let options =
-        JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
     for (is_unknown, verdict) in [(true, Verdict::Valid), (false, Verdict::Invalid)] {
         history.null_reads_are_unknown = is_unknown;
-        let judged = by_name("kv").expect("it is listed").judge(&history, &options);
+        let judged = by_name("kv").expect("it is listed").judge(&history, &options());
         assert_eq!(judged.expect("it makes sense").ruling, verdict);
     }
 }
@@ -175,9 +174,7 @@ fn a_key_may_begin_with_a_value_of_its_own() {
 "#
         );
         let history = history::read_jsonl(text.as_bytes()).expect("a history");
-        let options =
-            JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
-        let judged = by_name(workload).expect("it is listed").judge(&history, &options);
+        let judged = by_name(workload).expect("it is listed").judge(&history, &options());
         judged.map(|judgement| judgement.ruling).map_err(|error| error.to_string())
     };
     for (workload, value) in [

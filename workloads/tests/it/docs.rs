@@ -1,8 +1,9 @@
 //! Tests that the examples in `docs/reference/histories.md` can be read and are valid.
 
-use checker::{Limits, Verdict};
+use crate::options;
+use checker::Verdict;
 use history::read_jsonl;
-use workloads::{JudgeOptions, by_name};
+use workloads::by_name;
 
 #[test]
 fn the_histories_of_the_docs_are_legal() {
@@ -14,10 +15,7 @@ fn the_histories_of_the_docs_are_legal() {
         let history = read_jsonl(block.as_bytes()).expect("a history");
         assert!(history.warnings.is_empty(), "{:?}", history.warnings);
         let workload = by_name(&history.header.workload).expect("a workload");
-        let limits = Limits::default();
-        let stop = &|| false;
-        let options = JudgeOptions { limits, stop, threads: 1, certify: false };
-        let judgement = workload.judge(&history, &options).expect("operations of the workload");
+        let judgement = workload.judge(&history, &options()).expect("operations of the workload");
         assert_eq!(judgement.ruling, Verdict::Valid, "{}: {}", workload.name(), judgement.message);
         judged.push(workload.name());
     }

@@ -1,6 +1,7 @@
 //! Tests models that speak the protocol of an outside program, but run in this process.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
+use crate::options;
 use crate::oracle::random::Random;
 use checker::{CheckResult, Halt, Limits, Verdict};
 use history::{ForeignOptions, Format, History, NodeId, read_foreign, read_jsonl};
@@ -49,10 +50,6 @@ fn queue(state: &Value, f: &str, value: &Value) -> Value {
 
 fn of_registers(step: impl FnMut(&Value, &str, &Value) -> Value + Send + 'static) -> ExternalModel {
     model(&json!({"initial": null, "reads": ["read"]}), step)
-}
-
-fn options() -> JudgeOptions<'static> {
-    JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false }
 }
 
 fn judge(workload: &dyn Workload, history: &History) -> CheckResult {

@@ -1,12 +1,13 @@
 //! Tests a workload that is not built in, written with public items only.
 
-use checker::{CheckResult, Limits, Verdict};
+use crate::options;
+use checker::{CheckResult, Verdict};
 use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Process};
 use serde_json::{Value, json};
 use std::collections::HashMap;
 use workloads::{
-    AnswerSource, Argument, Caller, Invocation, JudgeOptions, Linearizable, PlantedViolation,
-    Properties, SequentialSpec, Settings, Spec, Workload,
+    AnswerSource, Argument, Caller, Invocation, Linearizable, PlantedViolation, Properties,
+    SequentialSpec, Settings, Spec, Workload,
 };
 
 /// A register that keeps the largest number.
@@ -48,10 +49,6 @@ static MAXIMUM: Linearizable<Maximum> = Linearizable::new(
     properties.violations = &[PlantedViolation::StaleRead];
     properties
 });
-
-fn options() -> JudgeOptions<'static> {
-    JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false }
-}
 
 /// Runs the workload with one client, on a system that combines the stored and the offered number with `keep`.
 fn run(keep: fn(u64, u64) -> u64) -> History {

@@ -4,7 +4,7 @@
 use super::*;
 use crate::MISMATCH;
 use crate::generator::random::Random;
-use checker::Limits;
+use crate::promise::tests::options;
 use history::{Header, Nanos, Order, Outcome, Process};
 use serde_json::from_str;
 
@@ -44,10 +44,6 @@ fn operation((line, number): (&Line<'_>, u64)) -> Operation {
         outcome,
         unusual: None,
     }
-}
-
-fn options() -> JudgeOptions<'static> {
-    JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false }
 }
 
 fn judge(history: &History) -> (CheckResult, Option<Alternatives>) {

@@ -71,8 +71,8 @@ fn find_missing<'a>(history: &'a History, violation: &Violation) -> Option<Missi
 
 #[cfg(test)]
 mod tests {
-    use crate::{JudgeOptions, by_name, explain};
-    use checker::Limits;
+    use crate::promise::tests::options;
+    use crate::{by_name, explain};
     use history::{ForeignOptions, Format, read_foreign};
 
     #[test]
@@ -83,10 +83,8 @@ mod tests {
         let text = format!("{}1 :invoke :read nil\n1 :ok :read {shown:?}\n", adds.concat());
         let history = read_foreign(text.as_bytes(), &ForeignOptions::new(Format::Txt)).unwrap();
         let set = by_name("set").unwrap();
-        let limits = Limits::default();
-        let options = JudgeOptions { limits, stop: &|| false, threads: 1, certify: false };
-        let mut judgement = set.judge(&history, &options).unwrap();
-        explain(set, &history, &mut judgement, &options);
+        let mut judgement = set.judge(&history, &options()).unwrap();
+        explain(set, &history, &mut judgement, &options());
         assert_eq!(judgement.violations[0].operations, [154, 1000]);
         assert!(judgement.violations[0].sentences[1].ends_with("does not show 77."));
     }

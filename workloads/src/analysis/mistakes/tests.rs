@@ -4,6 +4,7 @@
 use super::*;
 use crate::by_name;
 use crate::generator::random::Random;
+use crate::promise::tests::options;
 use history::{read_jsonl, write_counterexample};
 use std::fmt::Write;
 
@@ -33,11 +34,9 @@ fn rows(workload: &str, rows: &[Row]) -> History {
 }
 
 fn explained(history: &History) -> CheckResult {
-    let options =
-        JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
     let workload = by_name(&history.header.workload).expect("it is listed");
-    let mut judgement = workload.judge(history, &options).expect("its operations");
-    explain(workload, history, &mut judgement, &options);
+    let mut judgement = workload.judge(history, &options()).expect("its operations");
+    explain(workload, history, &mut judgement, &options());
     judgement
 }
 

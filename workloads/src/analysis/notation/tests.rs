@@ -1,14 +1,10 @@
 //! For each workload, answers in another notation, and one wrong answer among usual ones.
 
 use super::{Notation, client_notation, misspelled_mismatches, notation};
-use crate::promise::tests::{Line, Line::*, history};
-use crate::{JudgeOptions, by_name};
-use checker::{Limits, Verdict};
+use crate::by_name;
+use crate::promise::tests::{Line, Line::*, history, options};
+use checker::Verdict;
 use history::Outcome;
-
-fn options() -> JudgeOptions<'static> {
-    JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false }
-}
 
 fn guessed(workload: &str, lines: &[Line]) -> Option<Notation> {
     let mut history = history(workload, lines);

@@ -121,14 +121,12 @@ fn apply(edit: Edit<'_>, history: &mut History) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::promise::tests::{Line, Line::*, history};
+    use crate::promise::tests::{Line, Line::*, history, options};
 
     /// Returns how many violations are planted into a register's history, and how many are caught.
     fn totals(lines: &[Line]) -> (u64, u64) {
-        let limits = checker::Limits::default();
-        let options = JudgeOptions { limits, stop: &|| false, threads: 1, certify: false };
         let register = crate::by_name("register").unwrap();
-        let counts = plant_violations(register, &history("register", lines), &options);
+        let counts = plant_violations(register, &history("register", lines), &options());
         (
             counts.iter().map(|count| count.planted).sum(),
             counts.iter().map(|count| count.caught).sum(),

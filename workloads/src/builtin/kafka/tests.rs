@@ -1,8 +1,8 @@
 //! One small history for each rule of logs.
 
-use crate::promise::tests::{Line, Line::*, history, judge, judge_at};
-use crate::{JudgeOptions, Workload};
-use checker::{Limits, Verdict};
+use crate::Workload;
+use crate::promise::tests::{Line, Line::*, history, judge, judge_at, options};
+use checker::Verdict;
 
 /// Judges `rest` after four sends: two acknowledged, one unknown and one failed.
 #[track_caller]
@@ -161,8 +161,6 @@ fn a_rebalance_excuses_the_order_of_its_logs_but_no_loss() {
 
 #[test]
 fn only_an_uncommitted_read_may_show_a_part_of_a_transaction_of_sends() {
-    let options =
-        JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
     let both = r#"[["send",7,10],["send",8,20]]"#;
     for (send, committed) in [
         (Info("send", both), Verdict::Unknown),
@@ -174,7 +172,7 @@ fn only_an_uncommitted_read_may_show_a_part_of_a_transaction_of_sends() {
         let verdicts =
             ["read-committed", "read-uncommitted", "strong-read-uncommitted"].map(|level| {
                 history.header.consistency = Some(level.to_owned());
-                super::Kafka.judge(&history, &options).unwrap().ruling
+                super::Kafka.judge(&history, &options()).unwrap().ruling
             });
         assert_eq!(verdicts, [committed, Verdict::Valid, Verdict::Valid], "{send:?}");
     }

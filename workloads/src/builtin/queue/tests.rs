@@ -1,14 +1,10 @@
 //! What the verdicts on delivery say. The integration tests compare the verdicts themselves with brute force.
 
-use crate::promise::tests::{Line, Line::*, history};
+use crate::promise::tests::{Line, Line::*, history, options};
 use crate::{JudgeOptions, by_name, under_model};
 use checker::{Limits, Verdict};
 
 const TWO: [Line; 2] = [Ok("enqueue", "1", "1"), Ok("enqueue", "2", "2")];
-
-fn options() -> JudgeOptions<'static> {
-    JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false }
-}
 
 #[test]
 fn each_violation_is_counted_and_explained() {

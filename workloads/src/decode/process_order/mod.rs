@@ -193,7 +193,8 @@ fn with_orders(
 mod tests {
     use crate::JudgeOptions;
     use crate::by_name;
-    use checker::{CheckResult, Limits, Verdict};
+    use crate::promise::tests::options;
+    use checker::{CheckResult, Verdict};
 
     /// Judges operations that all start and end at time 1. Each operation is given as (process, function, key, value).
     fn judge(operations: &[(u64, &str, &str, &str)]) -> CheckResult {
@@ -209,8 +210,7 @@ mod tests {
             }
         }
         let history = history::read_jsonl(text.as_bytes()).expect("a history");
-        let limits = Limits::default();
-        let options = JudgeOptions { limits, stop: &|| false, threads: 1, certify: true };
+        let options = JudgeOptions { certify: true, ..options() };
         by_name("kv").expect("a workload").judge(&history, &options).expect("operations of kv")
     }
 

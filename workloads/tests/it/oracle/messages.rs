@@ -3,10 +3,11 @@
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "the helpers are part of the tests")]
 
 use super::random::Random;
-use checker::{Limits, Verdict};
+use crate::options;
+use checker::Verdict;
 use serde_json::{Value, json};
 use std::collections::HashSet;
-use workloads::{JudgeOptions, by_name};
+use workloads::by_name;
 
 /// An operation of a process of its own.
 #[derive(Clone)]
@@ -72,11 +73,9 @@ fn compare(
 ) {
     let name = header["workload"].as_str().unwrap();
     let Some(seeds) = super::seeds(name) else { return };
-    let options =
-        JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
     let judge = |file: &[u8]| {
         let history = history::read_jsonl(file).unwrap();
-        (by_name(name).unwrap().judge(&history, &options).unwrap(), history)
+        (by_name(name).unwrap().judge(&history, &options()).unwrap(), history)
     };
     let mut seen = [0; 3];
     for seed in seeds {

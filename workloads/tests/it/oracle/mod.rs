@@ -16,10 +16,11 @@ pub(crate) mod random;
 mod record;
 mod search;
 
-use checker::{Limits, Verdict};
+use crate::options;
+use checker::Verdict;
 use random::Random;
 use record::{RecordedHistory, record};
-use workloads::{JudgeOptions, by_name};
+use workloads::by_name;
 
 /// The number of histories per workload if `ORACLE_HISTORIES` is not set.
 const HISTORIES: u64 = 1_000;
@@ -75,11 +76,8 @@ fn compare(workload: &str, record: fn(&mut Random) -> RecordedHistory, truth: Tr
 
 fn verdict(workload: &str, text: &str) -> Result<Verdict, String> {
     let history = history::read_jsonl(text.as_bytes()).map_err(|error| error.to_string())?;
-    let limits = Limits::default();
-    let stop = &|| false;
-    let options = JudgeOptions { limits, stop, threads: 1, certify: false };
     let workload = by_name(workload).expect("a workload");
-    let judgement = workload.judge(&history, &options).map_err(|error| error.to_string())?;
+    let judgement = workload.judge(&history, &options()).map_err(|error| error.to_string())?;
     Ok(judgement.ruling)
 }
 

@@ -2,6 +2,7 @@
 
 mod oracle;
 
+use crate::options;
 use checker::{Limits, Verdict};
 use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Process};
 use serde_json::{Value, json};
@@ -9,10 +10,6 @@ use workloads::{JudgeOptions, TransactionVerdict, Workload};
 
 fn workload() -> &'static dyn Workload {
     workloads::by_name("predicate").expect("listed")
-}
-
-fn options() -> JudgeOptions<'static> {
-    JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false }
 }
 
 /// Each transaction is (process, start, end, outcome, steps with their answers).

@@ -1,8 +1,9 @@
 //! Tests that a workload honours the initial values of single keys, or refuses them.
 
-use checker::{Limits, Verdict};
+use crate::options;
+use checker::Verdict;
 use serde_json::{Value, json};
-use workloads::{JudgeOptions, by_name};
+use workloads::by_name;
 
 /// Judges one successful operation on a key `a` with the given initial value.
 fn verdict(workload: &str, initial: &Value, f: &str, answer: &Value) -> Result<Verdict, String> {
@@ -11,9 +12,7 @@ fn verdict(workload: &str, initial: &Value, f: &str, answer: &Value) -> Result<V
     let header = json!({"history": 2, "workload": workload, "initial_values": {"a": initial}});
     let text = format!("{header}\n{}\n{}\n", event(0, "invoke", &input), event(1, "ok", answer));
     let history = history::read_jsonl(text.as_bytes()).expect("a history");
-    let options =
-        JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
-    let judged = by_name(workload).expect("a workload").judge(&history, &options);
+    let judged = by_name(workload).expect("a workload").judge(&history, &options());
     judged.map(|judgement| judgement.ruling).map_err(|error| error.to_string())
 }
 

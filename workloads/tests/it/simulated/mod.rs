@@ -9,13 +9,14 @@ mod initial_values;
 mod programs;
 mod store;
 
-use checker::{Limits, Verdict};
+use crate::options;
+use checker::Verdict;
 use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Process};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use workloads::{Caller, Completion, Invocation, JudgeOptions, MISMATCH, Settings, Workload};
+use workloads::{Caller, Completion, Invocation, MISMATCH, Settings, Workload};
 
 const WORKERS: usize = 6;
 
@@ -148,9 +149,7 @@ fn simulate(workload: &dyn Workload, seed: u64, operations: usize) -> Vec<Event>
 fn verdict(workload: &dyn Workload, events: Vec<Event>) -> Verdict {
     let header = Header::new(workload.name());
     let history = History::from_events(header, events, Order::Time).expect("well formed");
-    let options =
-        JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
-    workload.judge(&history, &options).expect("every operation is the workload's").ruling
+    workload.judge(&history, &options()).expect("every operation is the workload's").ruling
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! automatically.
 
 use super::store::{Defect, MemoryClient, StoreState};
+use crate::options;
 use checker::{CheckResult, Limits, Verdict};
 use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Process};
 use rand_chacha::ChaCha8Rng;
@@ -10,7 +11,7 @@ use std::cell::RefCell;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Waker};
 use std::time::Duration;
-use workloads::{Caller, Completion, Generator, Invocation, JudgeOptions, Settings, Workload};
+use workloads::{Caller, Completion, Generator, Invocation, Settings, Workload};
 
 const WORKERS: usize = 6;
 const OPERATIONS_PER_WORKER: usize = 150;
@@ -116,9 +117,7 @@ impl SimulatedRun {
     }
 
     fn judge(&self) -> CheckResult {
-        let options =
-            JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
-        self.workload.judge(&self.history(), &options).expect("operations of the workload")
+        self.workload.judge(&self.history(), &options()).expect("operations of the workload")
     }
 
     fn fails_fast(&self) -> bool {
@@ -200,11 +199,9 @@ fn each_defect_is_found_before_the_end_by_the_workloads_for_it() {
 
 #[test]
 fn most_planted_violations_are_caught_in_every_workload() {
-    let options =
-        JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
     for workload in workloads::all().iter().filter(|workload| workload.on_store().is_some()) {
         let history = SimulatedRun::play(*workload, 1, None).history();
-        let counts = workloads::plant_violations(*workload, &history, &options);
+        let counts = workloads::plant_violations(*workload, &history, &options());
         let planted: u64 = counts.iter().map(|kind| kind.planted).sum();
         let caught: u64 = counts.iter().map(|kind| kind.caught).sum();
         // The sum of these counters is only read at the end, where unknown adds explain any small difference.

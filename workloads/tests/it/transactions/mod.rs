@@ -9,10 +9,11 @@ mod proofs;
 mod readers;
 mod recorded;
 
-use checker::{Limits, Verdict};
+use crate::options;
+use checker::Verdict;
 use history::{History, read_jsonl};
 use std::fmt::Write;
-use workloads::{IsolationResult, JudgeOptions, TransactionVerdict, by_name};
+use workloads::{IsolationResult, TransactionVerdict, by_name};
 
 /// A transaction: its process, start and end, its request and its answer.
 type Txn = (u64, u64, u64, &'static str, &'static str);
@@ -44,11 +45,8 @@ fn judge(history: &History) -> IsolationResult {
 }
 
 fn verdict(history: &History) -> TransactionVerdict {
-    let limits = Limits::default();
-    let stop = &|| false;
-    let options = JudgeOptions { limits, stop, threads: 1, certify: false };
     let workload = by_name(&history.header.workload).expect("a workload");
-    workload.judge_transactions(history, &options).expect("transactions").expect("its operations")
+    workload.judge_transactions(history, &options()).expect("transactions").expect("its operations")
 }
 
 /// Returns the verdict on a level in the table of all levels.

@@ -1,9 +1,10 @@
 //! Tests files that leave something open: a guess must neither accuse a correct system nor hide a wrong answer.
 
 use super::{Txn, history, judge, level_verdict, verdict};
-use checker::{Limits, Verdict};
+use crate::options;
+use checker::Verdict;
 use history::History;
-use workloads::{JudgeOptions, by_name};
+use workloads::by_name;
 
 fn serial(workload: &str, header: &str, steps: &[(&'static str, &'static str)]) -> History {
     let txn = |(at, &(asked, answered))| (at, 2 * at, 2 * at + 1, asked, answered);
@@ -23,10 +24,8 @@ fn a_read_may_be_invoked_without_null_but_not_completed() {
             expected
         );
     }
-    let options =
-        JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
     let history = serial("rw-register", "", &[WRITE, (short, short)]);
-    let refusal = by_name("rw-register").unwrap().judge(&history, &options).unwrap_err();
+    let refusal = by_name("rw-register").unwrap().judge(&history, &options()).unwrap_err();
     assert!(refusal.to_string().contains("without a result"), "{refusal}");
 }
 

@@ -2,8 +2,9 @@
 
 use super::recorded::{Recorded, Store};
 use super::{Txn, history, judge};
-use checker::{Limits, Verdict};
-use workloads::{JudgeOptions, by_name};
+use crate::options;
+use checker::Verdict;
+use workloads::by_name;
 
 /// A fractured read: one transaction sees only half of another's writes. The remaining transactions
 /// are unrelated.
@@ -128,9 +129,6 @@ fn two_spellings_of_a_key_or_value_are_named() {
         assert!(text.contains(advice), "{text}");
     }
     let history = with_read(r#"[["r",1,null]]"#, r#"[["r","1",[4]]]"#);
-    let limits = Limits::default();
-    let stop = &|| false;
-    let options = JudgeOptions { limits, stop, threads: 1, certify: false };
-    let refused = by_name("append").expect("a workload").judge(&history, &options);
+    let refused = by_name("append").expect("a workload").judge(&history, &options());
     assert!(refused.is_err_and(|error| error.to_string().contains("record each key in one way")));
 }

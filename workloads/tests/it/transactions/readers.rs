@@ -3,16 +3,14 @@
 
 use super::recorded::{Recorded, Store};
 use super::verdict;
-use checker::{Limits, Verdict};
+use crate::options;
+use checker::Verdict;
 use history::{ForeignOptions, Format, History, read_foreign, read_jsonl};
-use workloads::{JudgeOptions, StreamedTransactions, TransactionVerdict};
+use workloads::{StreamedTransactions, TransactionVerdict};
 
 fn streamed(text: &str, format: Format) -> Option<(TransactionVerdict, History)> {
     let transactions = StreamedTransactions::read(text.as_bytes(), format, None, None)?;
-    let limits = Limits::default();
-    let stop = &|| false;
-    let options = JudgeOptions { limits, stop, threads: 1, certify: false };
-    transactions.verdict(|| Some(text.as_bytes()), &options)
+    transactions.verdict(|| Some(text.as_bytes()), &options())
 }
 
 /// Formats the user-visible parts of a judgement.

@@ -1,6 +1,7 @@
 //! Small histories with the verdict and the words that each model gives them.
 
-use crate::{JudgeOptions, RegisterHistory, TransactionVerdict, alternatives, by_name};
+use crate::promise::tests::options;
+use crate::{RegisterHistory, TransactionVerdict, alternatives, by_name};
 use checker::Verdict::{self, Invalid, Unknown, Valid};
 use checker::registers::Model;
 use history::{Event, Header, History, Order};
@@ -25,10 +26,6 @@ fn history(model: &str, script: &str) -> History {
     }
     let header = Header { consistency: Some(model.to_owned()), ..Header::new("kv") };
     History::from_events(header, events, Order::Time).unwrap()
-}
-
-fn options() -> JudgeOptions<'static> {
-    JudgeOptions { limits: checker::Limits::default(), stop: &|| false, threads: 1, certify: false }
 }
 
 fn judge(history: &History) -> TransactionVerdict {
