@@ -1,10 +1,15 @@
 //! Values for the tests of this crate, and of those that build on it.
 
-use crate::{Catalog, ClientNotes, Finding, NodeSettings, NodeSpec, RepeatSchedule};
+use crate::{
+    Catalog, ClientNotes, ClientSettings, Finding, NodeSettings, NodeSpec, RepeatSchedule, Route,
+};
 use faults::netns;
 use history::NodeId;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
+use workloads::KvOperation;
 
 /// The catalog for files that bring their own client.
 pub const NO_DRIVERS: Catalog = Catalog {
@@ -26,6 +31,29 @@ pub fn spec(node: u16) -> NodeSpec {
         bug_counters: PathBuf::new(),
         settings: NodeSettings::default(),
     }
+}
+
+/// Returns the settings of a client that is pinned to n1. `nodes` has the addresses of n1, n2 and so on.
+pub fn client_settings(
+    workload: &'static str,
+    nodes: &[SocketAddr],
+    attempt: Duration,
+) -> ClientSettings {
+    let route = Route::Node(NodeId(1));
+    let addresses = (1..).map(NodeId).zip(nodes.iter().copied()).collect();
+    ClientSettings { route, addresses, attempt, lease_reads: false, first: 0, workload }
+}
+
+pub fn read() -> KvOperation {
+    KvOperation::Read { key: "k".to_owned() }
+}
+
+pub fn write() -> KvOperation {
+    KvOperation::Write { key: "k".to_owned(), value: 4 }
+}
+
+pub fn cas() -> KvOperation {
+    KvOperation::Cas { key: "k".to_owned(), from: 3, to: 4 }
 }
 
 /// The notes of a run in which the claim holds.

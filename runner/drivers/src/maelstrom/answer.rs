@@ -138,18 +138,7 @@ fn of_error(operation: &KvOperation, body: &Value) -> Result<KvAnswer, ClientErr
 mod tests {
     use super::*;
     use serde_json::json;
-
-    fn read() -> KvOperation {
-        KvOperation::Read { key: "k1".to_owned() }
-    }
-
-    fn write() -> KvOperation {
-        KvOperation::Write { key: "k1".to_owned(), value: 3 }
-    }
-
-    fn cas() -> KvOperation {
-        KvOperation::Cas { key: "k1".to_owned(), from: 3, to: 4 }
-    }
+    use systems::samples::{cas, read, write};
 
     fn error(operation: &KvOperation, number: i64) -> Result<KvAnswer, (ErrorClass, &'static str)> {
         let body = json!({"type": "error", "in_reply_to": 1, "code": number, "text": "why"});

@@ -56,22 +56,18 @@ enum Command {
 fn a_bridge_understands_its_command_line() {
     let system = crate::select(&selection(Some("node"))).expect("a system");
     let command = system.command(&NodeSpec {
-        host: None,
-        node: NodeId(2),
-        incarnation: 0,
-        addresses: None,
         peers: [
             (NodeId(1), ([127, 0, 0, 1], 7001).into()),
             (NodeId(3), ([127, 0, 0, 1], 7003).into()),
         ]
         .into(),
         data: "/tmp/data".into(),
-        bug_counters: "/tmp/marks".into(),
         settings: NodeSettings {
             companion: Some(([127, 0, 0, 1], 7009).into()),
             token: "f00d".to_owned(),
             ..NodeSettings::default()
         },
+        ..systems::samples::spec(2)
     });
     let words = std::iter::once("harness".to_owned()).chain(command.args);
     let Command::Maelstrom(args) = Command::try_parse_from(words).expect("its own flags");

@@ -14,6 +14,7 @@ use std::convert::Infallible;
 use std::io::{BufReader, Seek};
 use std::task::{Context, Poll};
 use systems::Route;
+use systems::samples::{cas, client_settings, read, write};
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture as Answering, Service};
@@ -201,13 +202,10 @@ fn members(route: Route, leader: u64, lines: &[Line]) -> Members3 {
     crate::step_paused_time();
     let script =
         Arc::new(Mutex::new(Script { lines: lines.to_vec().into(), leader, ..Script::default() }));
-    let mut addresses = BTreeMap::new();
+    let mut addresses = Vec::new();
     for member in 1..=3_u64 {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        listener.set_nonblocking(true).unwrap();
-        let node = NodeId(u16::try_from(member).unwrap());
-        addresses.insert(node, listener.local_addr().unwrap());
-        let incoming = TcpIncoming::from(tokio::net::TcpListener::from_std(listener).unwrap());
+        let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into()).unwrap();
+        addresses.push(incoming.local_addr().unwrap());
         let fake = Fake { member, script: Arc::clone(&script) };
         tokio::spawn(
             Server::builder().serve_with_incoming(fake, incoming.with_nodelay(Some(true))),
@@ -217,10 +215,7 @@ fn members(route: Route, leader: u64, lines: &[Line]) -> Members3 {
     let file = tempfile::tempfile().unwrap();
     let revisions = RevisionLog::start(Arc::new(recorder.unwrap()), file.try_clone().unwrap());
     let attempt = Duration::from_millis(300);
-    let lease_reads = false;
-    let first = 0;
-    let workload = "kv";
-    let settings = ClientSettings { route, addresses, attempt, lease_reads, first, workload };
+    let settings = ClientSettings { route, ..client_settings("kv", &addresses, attempt) };
     Members3 { script, settings, revisions: Arc::new(revisions.unwrap()), file }
 }
 
@@ -252,18 +247,6 @@ fn outcome(result: Result<KvAnswer, ClientError>) -> String {
         Err(ClientError { class: ErrorClass::Definite, code, .. }) => format!("fail {code}"),
         Err(ClientError { class: ErrorClass::Indefinite, code, .. }) => format!("info {code}"),
     }
-}
-
-fn read() -> KvOperation {
-    KvOperation::Read { key: "k".to_owned() }
-}
-
-fn write() -> KvOperation {
-    KvOperation::Write { key: "k".to_owned(), value: 4 }
-}
-
-fn cas() -> KvOperation {
-    KvOperation::Cas { key: "k".to_owned(), from: 3, to: 4 }
 }
 
 const ONE: Route = Route::Node(NodeId(1));

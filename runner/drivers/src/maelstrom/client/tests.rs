@@ -1,7 +1,7 @@
 //! Tests of the client against a scripted bridge.
 
 use super::*;
-use systems::Route;
+use systems::samples::client_settings;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use workloads::ErrorClass::{Definite, Indefinite};
@@ -68,14 +68,7 @@ async fn client(script: &'static [Does]) -> MaelstromClient {
             tokio::spawn(play(stream, *does));
         }
     });
-    MaelstromClient::new(&ClientSettings {
-        route: Route::Node(NodeId(1)),
-        addresses: [(NodeId(1), address)].into(),
-        attempt: ATTEMPT,
-        lease_reads: false,
-        first: 0,
-        workload: "register",
-    })
+    MaelstromClient::new(&client_settings("register", &[address], ATTEMPT))
 }
 
 async fn read(

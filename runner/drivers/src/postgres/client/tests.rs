@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use systems::samples::client_settings;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -102,14 +103,8 @@ async fn serve(mut stream: TcpStream, script: Arc<Mutex<Script>>) -> io::Result<
 }
 
 fn client(workload: &'static str, servers: &[&Server], login: Login) -> PostgresClient {
-    let settings = ClientSettings {
-        route: Route::Node(NodeId(1)),
-        addresses: (1..).map(NodeId).zip(servers.iter().map(|server| server.address)).collect(),
-        attempt: PATIENCE,
-        lease_reads: false,
-        first: 0,
-        workload,
-    };
+    let addresses = Vec::from_iter(servers.iter().map(|server| server.address));
+    let settings = client_settings(workload, &addresses, PATIENCE);
     PostgresClient::new(&settings, Isolation::Serializable, login).primary_only()
 }
 

@@ -10,7 +10,7 @@ use cluster::proto::{
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use systems::Route;
+use systems::samples::{client_settings, read, write};
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Status, Streaming};
@@ -65,22 +65,13 @@ impl Kv for ScriptedNode {
 fn client(script: &[Outcome]) -> (ReferenceClient, ScriptedNode) {
     crate::step_paused_time();
     let node = ScriptedNode(Arc::new(Mutex::new(script.to_vec().into())));
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    listener.set_nonblocking(true).unwrap();
-    let addresses = BTreeMap::from([(NodeId(1), listener.local_addr().unwrap())]);
-    let incoming = TcpIncoming::from(tokio::net::TcpListener::from_std(listener).unwrap());
+    let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let address = incoming.local_addr().unwrap();
     tokio::spawn(
         Server::builder()
             .serve_with_incoming(KvServer::new(node.clone()), incoming.with_nodelay(Some(true))),
     );
-    let settings = ClientSettings {
-        route: Route::Node(NodeId(1)),
-        addresses,
-        attempt: Duration::from_millis(300),
-        lease_reads: false,
-        first: 0,
-        workload: "kv",
-    };
+    let settings = client_settings("kv", &[address], Duration::from_millis(300));
     (ReferenceClient::new(&settings), node)
 }
 
@@ -92,14 +83,6 @@ fn refusal() -> Outcome {
 
 fn value(text: &'static str) -> Outcome {
     Outcome::Read(ReadResult { value: Some(text.into()), ..ReadResult::default() })
-}
-
-fn read() -> KvOperation {
-    KvOperation::Read { key: "k".to_owned() }
-}
-
-fn write() -> KvOperation {
-    KvOperation::Write { key: "k".to_owned(), value: 4 }
 }
 
 #[tokio::test(start_paused = true)]

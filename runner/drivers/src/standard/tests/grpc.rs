@@ -1,14 +1,14 @@
 //! Tests the gRPC client with the messages of `store.proto`.
 
 use super::servers::Server;
-use super::{PATIENCE, TestClient, client_settings, load};
+use super::{PATIENCE, TestClient, load};
 use flate2::Compression;
 use flate2::read::{GzEncoder, ZlibEncoder};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::io::Read;
 use std::sync::Arc;
-use systems::samples::spec;
+use systems::samples::{client_settings, spec};
 use systems::{ClientNotes, ClientObservers, Finding, Role};
 
 pub(super) const STORE: &str = concat!(
@@ -71,7 +71,7 @@ impl ClientNotes for Cause {
 async fn outcome(keys: &str, workload: &'static str, f: &'static str, server: &Server) -> String {
     let cause = Arc::new(Cause::default());
     let observers = ClientObservers { notes: cause.clone(), revisions: None };
-    let settings = client_settings(workload, &[server.address]);
+    let settings = client_settings(workload, &[server.address], PATIENCE);
     let client = load(keys, &[]).unwrap().client(&settings, &observers);
     let value = match (workload, f) {
         ("api", _) => json!({"kind": "item", "name": "change", "args": {}}),

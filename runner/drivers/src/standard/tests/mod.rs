@@ -11,13 +11,13 @@ mod servers;
 mod tls;
 mod versions;
 
-use history::NodeId;
 use records::values::exit::Failure;
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::time::Duration;
 use systems::described::ClientKind;
-use systems::{ClientObservers, ClientSettings, Route, Selection, SharedSystem};
+use systems::samples::client_settings;
+use systems::{ClientObservers, Selection, SharedSystem};
 use workloads::{Completion, Invocation, KvClient};
 
 /// A time limit that a busy machine does not reach.
@@ -33,17 +33,6 @@ fn load(keys: &str, words: &[&str]) -> Result<SharedSystem, Failure> {
     crate::load(&selection, ClientKind::Program)
 }
 
-fn client_settings(workload: &'static str, nodes: &[SocketAddr]) -> ClientSettings {
-    ClientSettings {
-        route: Route::Node(NodeId(1)),
-        addresses: (1..).map(NodeId).zip(nodes.iter().copied()).collect(),
-        attempt: PATIENCE,
-        lease_reads: false,
-        first: 0,
-        workload,
-    }
-}
-
 /// A client that is pinned to n1.
 struct TestClient {
     client: Box<dyn KvClient>,
@@ -52,7 +41,7 @@ struct TestClient {
 
 impl TestClient {
     fn new(system: &SharedSystem, workload: &'static str, nodes: &[SocketAddr]) -> Self {
-        let settings = client_settings(workload, nodes);
+        let settings = client_settings(workload, nodes, PATIENCE);
         Self { client: system.client(&settings, &ClientObservers::discarding()), workload }
     }
 

@@ -2,17 +2,18 @@
 
 use super::servers::Server;
 use super::versions::{STORE, answer};
-use super::{TestClient, client_settings, load};
+use super::{PATIENCE, TestClient, load};
 use serde_json::json;
 use std::sync::Arc;
-use systems::samples::Claimed;
+use systems::samples::{Claimed, client_settings};
 use systems::{ClientNotes, ClientObservers, ClientSettings, NoNotes, Route};
 
 /// Creates a client that is not pinned, and has its ids in a header.
 fn client(keys: &str, notes: Arc<dyn ClientNotes>, nodes: &[Server]) -> TestClient {
     let file = format!("{STORE}\n[client.headers]\nIds = '{{client}} {{id}}'\n{keys}");
     let addresses = Vec::from_iter(nodes.iter().map(|node| node.address));
-    let settings = ClientSettings { route: Route::Leader, ..client_settings("kv", &addresses) };
+    let pinned = client_settings("kv", &addresses, PATIENCE);
+    let settings = ClientSettings { route: Route::Leader, ..pinned };
     let observers = ClientObservers { notes, revisions: None };
     TestClient { client: load(&file, &[]).unwrap().client(&settings, &observers), workload: "kv" }
 }

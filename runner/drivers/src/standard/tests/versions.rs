@@ -1,10 +1,11 @@
 //! Tests of a `cas` whose store compares versions.
 
 use super::servers::Server;
-use super::{TestClient, client_settings, load};
+use super::{PATIENCE, TestClient, load};
 use history::Nanos;
 use recording::exchanges::ExchangeLog;
 use serde_json::json;
+use systems::samples::client_settings;
 
 pub(super) const STORE: &str = "[client]\nprotocol = 'http'\nwrite = { method = 'PUT', path = '/' }\n\
     read = { method = 'GET', path = '/', value = '/n', missing = 404 }\n\
@@ -54,7 +55,7 @@ async fn the_versions_of_a_crash_state_do_not_reach_the_live_clients() {
     let system = load(STORE, &[]).unwrap();
     let [node, state] = [1, 7].map(|value| Server::http(&answer(value, 2, "done")));
     let mut live = TestClient::new(&system, "kv", &[node.address]);
-    let settings = client_settings("kv", &[state.address]);
+    let settings = client_settings("kv", &[state.address], PATIENCE);
     let client = system.isolated_client(None, "shared".as_ref(), &settings).unwrap();
     let mut isolated = TestClient { client, workload: "kv" };
     assert_eq!(isolated.perform("read", "k", json!(null)).await, "ok 7");

@@ -1,10 +1,11 @@
 //! Tests with shell scripts as clients: correct ones, and one for each way to break the protocol.
 
 use super::ChildClient;
+use crate::samples::client_settings;
 use crate::{ClientNotes, ClientSettings, Finding, NodeCommand, Route};
 use history::NodeId;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -54,15 +55,9 @@ fn client(line: &str, route: Route) -> (ChildClient, Arc<Notes>) {
     let args = vec!["-c".to_owned(), line.to_owned()];
     let command = NodeCommand { program: PathBuf::from("/bin/sh"), args, env: Vec::new() };
     let notes = Arc::new(Notes::default());
-    let at = |node| (NodeId(node), "127.0.0.1:9".parse().unwrap());
-    let settings = ClientSettings {
-        route,
-        addresses: BTreeMap::from([at(1), at(2)]),
-        attempt: Duration::from_millis(500),
-        lease_reads: false,
-        first: 0,
-        workload: "kv",
-    };
+    let addresses = [SocketAddr::from(([127, 0, 0, 1], 9)); 2];
+    let attempt = Duration::from_millis(500);
+    let settings = ClientSettings { route, ..client_settings("kv", &addresses, attempt) };
     (ChildClient::new(command.into(), &settings, Arc::clone(&notes) as Arc<dyn ClientNotes>), notes)
 }
 
