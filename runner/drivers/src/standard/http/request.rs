@@ -244,19 +244,16 @@ impl RequestTemplate {
         Ok(request)
     }
 
+    fn new(method: Method, path: Template, settings: &ProtocolSettings<'_>) -> Self {
+        let headers = default_headers(settings);
+        let has_ids_in_models = settings.mentions_repeats;
+        Self { method, path, headers, body: None, rpc: None, ids: Vec::new(), has_ids_in_models }
+    }
+
     fn parse_http(table: &ClientKey, settings: &ProtocolSettings<'_>) -> Result<Self, String> {
         let method = parse_method(table)?;
         let path = parse_path(table, settings)?;
-        let headers = default_headers(settings);
-        let mut request = Self {
-            method,
-            path,
-            headers,
-            body: None,
-            rpc: None,
-            ids: Vec::new(),
-            has_ids_in_models: settings.mentions_repeats,
-        };
+        let mut request = Self::new(method, path, settings);
         request.read_body(table, settings)?;
         Ok(request)
     }
@@ -268,16 +265,7 @@ impl RequestTemplate {
     ) -> Result<Self, String> {
         let rpc = protos.method(table.require("method", "\"KV/Put\"")?)?;
         let path = Template::constant(format!("/{}", Protos::wire_name(&rpc)));
-        let headers = default_headers(settings);
-        let mut request = Self {
-            method: Method::POST,
-            path,
-            headers,
-            body: None,
-            rpc: None,
-            ids: Vec::new(),
-            has_ids_in_models: settings.mentions_repeats,
-        };
+        let mut request = Self::new(Method::POST, path, settings);
         request.read_body(table, settings)?;
         let body = request.body.get_or_insert_with(|| Template::constant("{}".to_owned()));
         let sample = body.fill(&|_| Some(fields::PLACEHOLDER.into()))?;
