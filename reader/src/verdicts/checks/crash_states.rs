@@ -280,17 +280,15 @@ mod tests {
     use crate::verdicts::checks::crash_states::*;
     use history::{Nanos, NodeId};
 
+    fn crash_state(moment: Moment, form: usize) -> CrashState {
+        let node = NodeId(1);
+        let survived = String::new();
+        CrashState { node, time: Nanos(1), moment, form, survived, is_first_start: false }
+    }
+
     fn last_check(results: Vec<TrialResult>, has_own_model: bool) -> Check {
         let moment = Moment::DuringWrite("a".to_owned());
-        let survived = String::new();
-        let state = CrashState {
-            node: NodeId(1),
-            time: Nanos(1),
-            moment,
-            form: 0,
-            survived,
-            is_first_start: false,
-        };
+        let state = crash_state(moment, 0);
         let records =
             results.into_iter().map(|result| StateRecord::Trial { state: state.clone(), result });
         let coverage =
@@ -319,15 +317,7 @@ mod tests {
     fn an_exit_on_a_state_of_the_first_start_only_warns() {
         let trial = |is_first_start, result| {
             let moment = Moment::Between(None, "create id".to_owned());
-            let survived = String::new();
-            let state = CrashState {
-                node: NodeId(1),
-                time: Nanos(1),
-                moment,
-                form: 1,
-                survived,
-                is_first_start,
-            };
+            let state = CrashState { is_first_start, ..crash_state(moment, 1) };
             StateRecord::Trial { state, result }
         };
         let records = [
@@ -358,15 +348,7 @@ mod tests {
     fn a_kill_is_suspected_only_if_no_write_was_lost_or_torn() {
         let suspects_kill = |moment: &str, form| {
             let moment = moment.to_owned().try_into().unwrap();
-            let survived = String::new();
-            let state = CrashState {
-                node: NodeId(1),
-                time: Nanos(1),
-                moment,
-                form,
-                survived,
-                is_first_start: false,
-            };
+            let state = crash_state(moment, form);
             let kind = StateFailureKind::Exit;
             let what = String::new();
             let details = Vec::new();

@@ -35,6 +35,14 @@ fn fault(class: &str, start: u64, end: Option<u64>) -> Injection {
     }
 }
 
+fn late_timers() -> Observed {
+    let stall_p99_ms = 900.0;
+    let stall_max_ms = 900.0;
+    let cpu_idle = None;
+    let cpu_steal = None;
+    Observed::Harness { stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal, starved: true }
+}
+
 struct Run {
     /// Each operation with its second, as `function key type detail`. The detail is an error, or the answer of an `ok`.
     operations: Vec<(u64, &'static str)>,
@@ -143,13 +151,7 @@ fn a_key_that_fails_for_the_whole_limit_is_stuck() {
         RecoveryState::Healthy,
         "the final reads may succeed"
     );
-    let stall_p99_ms = 900.0;
-    let stall_max_ms = 900.0;
-    let cpu_idle = None;
-    let cpu_steal = None;
-    let starved =
-        Observed::Harness { stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal, starved: true };
-    assert_eq!(stuck().seen(20, starved).result(), "unknown stuck-key");
+    assert_eq!(stuck().seen(20, late_timers()).result(), "unknown stuck-key");
     let node = NodeId(1);
     let status = records::RecordedStatus::Code(1);
     let cause = ExitCause::Permitted;
@@ -290,12 +292,6 @@ fn the_work_proves_a_delay_only_by_steady_attempts_that_had_to_succeed() {
 
 #[test]
 fn only_the_time_that_the_nodes_lost_is_forgiven() {
-    let stall_p99_ms = 900.0;
-    let stall_max_ms = 900.0;
-    let cpu_idle = None;
-    let cpu_steal = None;
-    let late_timers =
-        Observed::Harness { stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal, starved: true };
     for (lost_ms, until, verdict, state) in [
         (0, 21, "invalid", RecoveryState::Overdue),
         (500, 21, "unknown", RecoveryState::Recovering),
@@ -310,7 +306,7 @@ fn only_the_time_that_the_nodes_lost_is_forgiven() {
             waits: Some((0..until).map(loss).collect()),
             ..Run::new()
         };
-        let run = run.with(10..until, "write a info timeout").seen(20, late_timers.clone());
+        let run = run.with(10..until, "write a info timeout").seen(20, late_timers());
         assert_eq!(
             (run.result(), run.state()),
             (format!("{verdict} not-served"), state),
