@@ -90,21 +90,12 @@ pub(crate) fn sum(answer: &Value) -> Result<i128, &'static str> {
 
 #[cfg(test)]
 mod tests {
-    use crate::by_name;
-    use crate::promise::tests::options;
-    use history::read_jsonl;
+    use crate::promise::tests::{Line, read};
 
     #[test]
     fn sums_that_may_not_fit_are_refused() {
-        let text = concat!(
-            "{\"history\":1,\"workload\":\"counter\"}\n",
-            r#"{"index":0,"time":0,"process":0,"type":"invoke","f":"add","value":9223372036854775807}"#,
-            "\n",
-            r#"{"index":1,"time":1,"process":0,"type":"ok","f":"add","value":9223372036854775807}"#,
-            "\n",
-        );
-        let history = read_jsonl(text.as_bytes()).expect("a history");
-        let refused = by_name("counter").expect("it is listed").judge(&history, &options());
+        let largest = "9223372036854775807";
+        let refused = read("counter", &[Line::Ok("add", largest, largest)]);
         let error = refused.expect_err("it makes no sense").to_string();
         assert!(error.contains("64 bits"), "{error}");
     }
