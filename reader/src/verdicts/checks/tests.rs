@@ -477,15 +477,20 @@ fn rounds_that_stop_early_are_no_pass() {
     let phases = [(0, Phase::Work), (30, Phase::Heal), (31, Phase::Settle)]
         .map(|(at, phase)| seen(at, Observed::Phase { phase }));
     let rounds = [faults::Round { name: "kill".to_owned(), schedule: faults::Schedule::default() }];
-    for (healed, planned, expected) in
-        [(28, 30, Verdict::Valid), (3, 30, Verdict::Unknown), (20, 31, Verdict::Unknown)]
-    {
+    for (healed, planned, recovery_limit, expected) in [
+        (28, 30, 10, Verdict::Valid),
+        (3, 30, 10, Verdict::Unknown),
+        (20, 31, 20, Verdict::Unknown),
+        (28, 31, 10, Verdict::Valid),
+        (28, 31, 2, Verdict::Unknown),
+    ] {
         let history = history(&[]);
         let injections = [kill(1, Some(healed), None)];
         let stall = super::coverage::stalled_rounds(
             &facts(&history, &injections, &phases, &[]),
             &rounds,
             Duration::from_secs(planned),
+            Duration::from_secs(recovery_limit),
         );
         assert_eq!(stall.map_or(Verdict::Valid, |part| part.verdict), expected);
     }

@@ -94,5 +94,5 @@ pub(in crate::verdicts) fn stall(evidence: &Evidence<'_>, plan: &PlanRecord) -> 
     if promises::quiet_until(evidence.statements).is_some_and(follows_all_faults) {
         return None;
     }
-    stalled_rounds(&evidence.facts, &plan.rounds, plan.time)
+    stalled_rounds(&evidence.facts, &plan.rounds, plan.time, plan.recovery_limit)
 }

@@ -243,6 +243,7 @@ pub(super) fn stalled_rounds(
     facts: &Facts<'_>,
     rounds: &[faults::Round],
     planned: Duration,
+    recovery_limit: Duration,
 ) -> Option<Check> {
     let last_heal = facts.last_heal()?;
     let (waiting_since, usual_wait) = match facts.waits {
@@ -267,11 +268,13 @@ pub(super) fn stalled_rounds(
     // A violation or a signal also ends the work early, but then the run does not settle.
     let has_ended_early =
         facts.phase(Phase::Settle).is_some() && time_between(work_start, work_end) < planned;
+    // `retest` may also end the work early, and by chance just after a heal. A stall takes time to notice.
+    let has_given_up = has_ended_early && idle_time >= recovery_limit.min(USUAL_WAIT);
     let healed = waiting_since.as_seconds();
     let text = format!(
         "the cluster was not seen to recover after {healed:.1} s, so no further fault was injected"
     );
-    (is_mostly_idle || has_ended_early).then(|| parts::lack(text))
+    (is_mostly_idle || has_given_up).then(|| parts::lack(text))
 }
 
 /// Names the nodes that were never killed. If the leader is unknown, one of them may be the node that holds the data.
