@@ -32,7 +32,7 @@ async fn only_one_whole_message_with_a_status_succeeds_and_a_closed_connection_i
         (SEVEN, None, Err(Code::Unknown)),
         (&SEVEN[..5], Some("0"), Err(Code::Internal)),
         (&[], Some("0"), Err(Code::Internal)),
-        (&SEVEN.repeat(2), Some("0"), Err(Code::Internal)),
+        (&[0, 0, 0, 0, 2, 8, 7, 8, 9], Some("0"), Err(Code::Internal)),
         (&[1, 0, 0, 0, 2, 8, 7], Some("0"), Err(Code::Internal)),
         (&[0; 5], Some("0"), Ok(0)),
     ] {
