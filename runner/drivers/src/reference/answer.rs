@@ -1,10 +1,11 @@
 //! Classifies a node's errors and missing answers as definite or indefinite, in one table.
 //!
 //! Only a typed error from the node itself can be definite. A bare gRPC status is never definite,
-//! whatever its code, because transports create such codes too: a broken connection or a reset
-//! stream becomes UNAVAILABLE, for example. The client does not distinguish a request that was
-//! never sent from one whose answer was lost. [`super::attempt_log`] decides the outcome of an
-//! *operation* with several attempts.
+//! because the transport creates such statuses too. For example, a broken connection becomes
+//! UNAVAILABLE, and the node may or may not have received the request.
+//!
+//! This table classifies one attempt. If an operation has several attempts, [`super::attempt_log`]
+//! decides its outcome.
 
 use cluster::proto::{self, ErrorCode, Reason};
 use workloads::ErrorClass::{self, Definite, Indefinite};
