@@ -200,6 +200,7 @@ const OWN_WRITERS: &[&str] = &[
     "harness/src/engine/promises/collector.rs",
     "harness/src/exact/emulator.rs",
     // It copies or converts masked records.
+    "records/src/folder/line_file.rs",
     "records/src/files/messages/ring.rs",
     "runner/recording/src/logs/stamper.rs",
     "reader/src/commands/report.rs",

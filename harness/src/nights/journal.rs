@@ -1,7 +1,7 @@
 //! `journal.jsonl`: the plan of a night, and a line for each run that has ended.
 //!
-//! The journal is append-only, and a torn last line is ignored. A night that is killed therefore loses only the runs in
-//! progress. The process that writes a journal holds a lock on it.
+//! The journal is append-only, so a night that is killed loses only the runs in progress. A damaged line may have
+//! held a failure, and therefore counts as a gap. The process that writes a journal holds a lock on it.
 
 use super::plan::{NightPlan, subject};
 use super::record::RunRecord;
@@ -10,7 +10,7 @@ use crate::batch::RunCommand;
 use records::causes::{self, MeasuredCause};
 use records::values::exit::Failure;
 use records::values::seed::Seed;
-use records::{RunFolder, point_latest};
+use records::{LineDamage, LineFile, Record, RunFolder, point_latest};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
@@ -187,34 +187,53 @@ impl NightJournal {
     }
 
     pub(crate) fn read(folder: &Path) -> Result<Self, Failure> {
-        let path = folder.join(JOURNAL);
-        let bytes = fs::read(&path).map_err(|e| e.to_string());
-        let journal = bytes.and_then(|bytes| Self::parse(folder, complete_lines(&bytes)));
-        journal.map_err(|why| Failure::usage(format!("cannot read {}: {why}", path.display())))
+        let (mut journal, damage) = Self::read_whole_lines(folder)?;
+        journal.add_gap_for(&damage);
+        Ok(journal)
     }
 
-    /// Parses a journal. Refuses a run that is not in the plan, or whose folder is not a plain name.
-    fn parse(folder: &Path, bytes: &[u8]) -> Result<Self, String> {
-        let mut input = serde_json::Deserializer::from_slice(bytes);
-        let header = NightHeader::deserialize(&mut input).map_err(|e| e.to_string())?;
-        if header.night != FORMAT {
-            return Err(format!("it has format {}, and this program reads {FORMAT}", header.night));
-        }
-        let mut journal = Self::new(folder.to_owned(), header);
-        for line in input.into_iter() {
-            journal.apply(line.map_err(|e| e.to_string())?);
-        }
-        let combinations = journal.header.plan.combinations.len();
-        let is_foreign = |run: &&RunRecord| {
-            run.id.combination >= combinations
-                || run.folder.contains('/')
-                || run.folder.starts_with('.')
-                || run.findings().any(|finding| finding.released.is_empty())
+    /// Returns what the whole lines say, and which lines were skipped.
+    fn read_whole_lines(folder: &Path) -> Result<(Self, LineDamage), Failure> {
+        let path = folder.join(JOURNAL);
+        let unreadable =
+            |why: &str| Failure::usage(format!("cannot read {}: {why}", path.display()));
+        let mut lines = match LineFile::new(path.clone(), "night", FORMAT).open() {
+            Record::Present(lines) => lines,
+            Record::Absent => return Err(unreadable("there is no such file")),
+            Record::Unreadable(why) => return Err(unreadable(&why)),
         };
-        match journal.runs.iter().find(is_foreign) {
-            Some(run) => Err(format!("the run `{}` is not part of this night", run.folder)),
-            None => Ok(journal),
+        // The header holds the plan, without which the other lines mean nothing.
+        let Some(header) = lines.header() else {
+            let problem = lines.damage().problem().unwrap_or_else(|| "is empty".to_owned());
+            return Err(unreadable(&format!("it {problem}")));
+        };
+
+        let mut journal = Self::new(folder.to_owned(), header);
+        while let Some(line) = lines.next_value() {
+            match line {
+                JournalLine::Run(run) => match run.upgraded() {
+                    run if journal.can_have(&run) => journal.runs.push(run),
+                    run => {
+                        lines.reject(&format!("the run `{}` is not part of this night", run.folder))
+                    }
+                },
+                line => journal.apply(line),
+            }
         }
+        Ok((journal, lines.damage().clone()))
+    }
+
+    /// Returns whether a run is in the plan, and its folder is a plain name.
+    fn can_have(&self, run: &RunRecord) -> bool {
+        run.id.combination < self.header.plan.combinations.len()
+            && !run.folder.contains('/')
+            && !run.folder.starts_with('.')
+            && run.findings().all(|finding| !finding.released.is_empty())
+    }
+
+    fn add_gap_for(&mut self, damage: &LineDamage) {
+        let gap = |problem| format!("a run may be missing, because {JOURNAL} {problem}");
+        self.gaps.extend(damage.problem().map(gap));
     }
 
     fn apply(&mut self, line: JournalLine) {
@@ -251,10 +270,6 @@ pub(crate) fn subfolders(folder: &Path) -> Vec<PathBuf> {
     paths
 }
 
-fn complete_lines(bytes: &[u8]) -> &[u8] {
-    &bytes[..bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1)]
-}
-
 /// A journal that this process has locked.
 pub(crate) struct JournalWriter {
     pub(crate) journal: NightJournal,
@@ -277,14 +292,17 @@ impl JournalWriter {
     /// Continues the journal in `folder` after its last complete line.
     pub(crate) fn resume(folder: &Path) -> Result<Self, Failure> {
         let file = lock(folder)?;
-        let bytes = fs::read(folder.join(JOURNAL));
-        bytes
-            .and_then(|bytes| file.set_len(complete_lines(&bytes).len() as u64))
-            .map_err(unwritable(folder))?;
+        let (mut journal, mut damage) = NightJournal::read_whole_lines(folder)?;
+        // The run of a torn line is played again, so it leaves no gap.
+        if let Some(torn) = damage.torn.take() {
+            file.set_len(torn.offset).map_err(unwritable(folder))?;
+        }
+        journal.add_gap_for(&damage);
+
         if let (Some(results), Some(name)) = (folder.parent(), folder.file_name()) {
             point_latest(results, &name.to_string_lossy())?;
         }
-        Ok(Self { journal: NightJournal::read(folder)?, file })
+        Ok(Self { journal, file })
     }
 
     pub(crate) fn append(&mut self, line: JournalLine) -> Result<(), Failure> {
@@ -323,5 +341,30 @@ pub(crate) fn unwritable(folder: &Path) -> impl Fn(io::Error) -> Failure {
     move |error| {
         Failure::environment(format!("cannot write to {}: {error}", folder.display()))
             .hint("`--results DIR` puts nights elsewhere")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HEADER: &str = r#"{"night":1,"started":"2026-01-01T02:00:00.000Z","seed":"1","shard":{"number":1,"count":1},"programs":[],"plan":{"name":"plan","budget":null,"combinations":[]}}"#;
+
+    #[test]
+    fn a_damaged_line_is_a_gap_and_a_torn_one_is_until_the_night_resumes() {
+        let results = tempfile::tempdir().unwrap();
+        let folder = results.path().join("night");
+        fs::create_dir(&folder).unwrap();
+        fs::write(folder.join(JOURNAL), format!("{HEADER}\n{{\"run\0\n\"end\"\n{{\"ru")).unwrap();
+        let gap = |journal: NightJournal| Vec::from_iter(journal.gaps).concat();
+
+        let journal = NightJournal::read(&folder).unwrap();
+        assert!(journal.has_ended, "the line after the damage counts");
+        let before = gap(journal);
+        assert!(before.contains("line 2") && before.contains("line 4"), "{before}");
+
+        let resumed = gap(JournalWriter::resume(&folder).unwrap().journal);
+        assert!(resumed.contains("line 2") && !resumed.contains("line 4"), "{resumed}");
+        assert_eq!(gap(NightJournal::read(&folder).unwrap()), resumed);
     }
 }

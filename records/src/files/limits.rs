@@ -1,13 +1,12 @@
 //! `limits.jsonl`: the limits of the harness that a run has touched. The file begins with the first of them.
 
+use crate::LineFile;
 use crate::disks::DiskNote;
 use crate::values::secrets::masked;
 use faults::disk::Limitation;
 use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};
-use std::fs::File;
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io;
 use std::path::Path;
 
 pub const FORMAT: u32 = 1;
@@ -46,14 +45,8 @@ impl LimitNote {
 
     /// Appends this note with one write, so that a killed run keeps it.
     pub fn append_to(&self, path: &Path) -> io::Result<()> {
-        let flags = nix::libc::O_NOFOLLOW;
-        let mut file = File::options().append(true).create(true).custom_flags(flags).open(path)?;
         let note = Self { detail: masked(&self.detail), ..*self };
-        let mut text = serde_json::to_string(&note)? + "\n";
-        if file.metadata()?.len() == 0 {
-            text = format!("{{\"limits\":{FORMAT}}}\n{text}");
-        }
-        file.write_all(text.as_bytes())
+        LineFile::new(path.to_owned(), "limits", FORMAT).append_unmasked(&note)
     }
 }
 

@@ -2,8 +2,7 @@
 //!
 //! The first line is the header `{"shards":1}`. The nodes are polled, so a brief leader or map may be missing.
 
-use crate::record::read_json_lines;
-use crate::{Record, RunFolder};
+use crate::{LineDamage, LineFile, Record, RunFolder};
 use faults::{Shard, ShardMap};
 use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};
@@ -70,8 +69,8 @@ pub struct ReplicaReport {
 }
 
 /// Reads the file of a run.
-pub fn read(folder: &RunFolder) -> Record<Vec<ShardRecord>> {
-    read_json_lines(&folder.shards(), "shards", ShardsHeader::CURRENT.shards)
+pub fn read(folder: &RunFolder) -> Record<(Vec<ShardRecord>, LineDamage)> {
+    LineFile::new(folder.shards(), "shards", ShardsHeader::CURRENT.shards).read()
 }
 
 /// What was seen of one group during a run.
@@ -226,7 +225,7 @@ mod tests {
 "#;
         let read_version = |version: u32| {
             std::fs::write(folder.shards(), format!("{{\"shards\":{version}}}{lines}")).unwrap();
-            read(&folder).map(|records| records.len())
+            read(&folder).map(|(records, _)| records.len())
         };
         assert_eq!(read_version(1), Record::Present(4));
         assert_eq!(

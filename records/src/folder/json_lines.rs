@@ -7,6 +7,8 @@
 //! the clients saw.
 
 use super::ResultsError;
+use super::line_file::parse;
+use super::line_reader::LineReader;
 use super::writing::start_file;
 use crate::values::secrets::Secrets;
 use parking_lot::Mutex;
@@ -86,34 +88,27 @@ impl std::panic::RefUnwindSafe for JsonLines {}
 /// Returns `None` if not even the header is complete.
 ///
 /// # Errors
-/// When the file cannot be read or a complete line is malformed. The error names the line.
+/// When the file cannot be read or a complete line is malformed or longer than 64 MiB. The error names the line.
 pub fn read_lines<H: DeserializeOwned, T: DeserializeOwned>(
     file: impl BufRead,
 ) -> Result<Option<(H, Vec<T>)>, String> {
+    let mut lines = LineReader::new(file);
+    let Some(header) = next_value(&mut lines)? else { return Ok(None) };
+
     let mut values = Vec::new();
-    let header = visit_lines(file, |value| values.push(value))?;
-    Ok(header.map(|header| (header, values)))
+    while let Some(value) = next_value(&mut lines)? {
+        values.push(value);
+    }
+    Ok(Some((header, values)))
 }
 
-/// Like [`read_lines`], but passes each value to `visit`, and keeps only the header.
-pub(super) fn visit_lines<H: DeserializeOwned, T: DeserializeOwned>(
-    mut file: impl BufRead,
-    mut visit: impl FnMut(T),
-) -> Result<Option<H>, String> {
-    let mut header = None;
-    let mut line = Vec::new();
-    for number in 1_u64.. {
-        line.clear();
-        file.read_until(b'\n', &mut line).map_err(|e| e.to_string())?;
-        if line.last() != Some(&b'\n') {
-            break;
+fn next_value<T: DeserializeOwned>(
+    lines: &mut LineReader<impl BufRead>,
+) -> Result<Option<T>, String> {
+    match lines.next_line().map_err(|error| error.to_string())? {
+        Some(line) if line.has_newline => {
+            parse(line).map(Some).map_err(|why| format!("line {}: {why}", line.number))
         }
-        let with_line_number = |e: serde_json::Error| format!("line {number}: {e}");
-        if number == 1 {
-            header = Some(serde_json::from_slice(&line).map_err(with_line_number)?);
-        } else {
-            visit(serde_json::from_slice(&line).map_err(with_line_number)?);
-        }
+        _ => Ok(None),
     }
-    Ok(header)
 }

@@ -1,9 +1,12 @@
 //! Creates, finds and fills run folders.
 //!
-//! `writing` writes whole documents, and `json_lines` writes and reads the files that grow by lines.
+//! `writing` writes whole documents, and `json_lines` the files that grow by lines during a run.
+//! `line_file` reads all files of JSON lines, with the bounded `line_reader`.
 //! `record` tells an absent file from an unreadable one.
 
 pub(crate) mod json_lines;
+pub(crate) mod line_file;
+pub(crate) mod line_reader;
 pub mod record;
 pub(crate) mod writing;
 

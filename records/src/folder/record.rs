@@ -1,10 +1,9 @@
 //! Reads a file of a run folder, and tells a file that was never written from one that cannot be used.
 
-use super::json_lines::visit_lines;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::fs::File;
-use std::io::{BufRead, BufReader, ErrorKind, Read};
+use std::io::{BufReader, ErrorKind};
 use std::path::Path;
 
 /// What a run folder holds under one name.
@@ -36,50 +35,29 @@ impl<T> Record<T> {
 
 /// Reads a JSON document that must have `version` in its `field`.
 pub fn read_json<T: DeserializeOwned>(path: &Path, field: &str, version: u32) -> Record<T> {
-    read(path, |file| {
-        let document = serde_json::from_reader(file).map_err(|error| error.to_string())?;
+    let parse = |file| {
+        let document =
+            serde_json::from_reader(BufReader::new(file)).map_err(|error| error.to_string())?;
         check_version(&document, field, version)?;
         serde_json::from_value(document).map_err(|error| error.to_string())
-    })
-}
-
-/// Reads the lines after a header that must have `version` in its `field`. A torn last line is dropped.
-pub fn read_json_lines<T: DeserializeOwned>(
-    path: &Path,
-    field: &str,
-    version: u32,
-) -> Record<Vec<T>> {
-    let mut lines = Vec::new();
-    visit_json_lines::<Value, T>(path, field, version, |line| lines.push(line)).map(|_| lines)
-}
-
-/// Like [`read_json_lines`], but passes each line to `visit`. Returns the header, if it is complete.
-pub fn visit_json_lines<H: DeserializeOwned, T: DeserializeOwned>(
-    path: &Path,
-    field: &str,
-    version: u32,
-    visit: impl FnMut(T),
-) -> Record<Option<H>> {
-    read(path, |mut file| {
-        let mut first = Vec::new();
-        file.read_until(b'\n', &mut first).map_err(|error| error.to_string())?;
-        // The lines of another version may not parse, so the version is compared before them.
-        if let Ok(header) = serde_json::from_slice(&first) {
-            check_version(&header, field, version)?;
-        }
-        visit_lines(first.chain(file), visit)
-    })
-}
-
-fn read<T>(path: &Path, parse: impl FnOnce(BufReader<File>) -> Result<T, String>) -> Record<T> {
+    };
     match File::open(path) {
-        Ok(file) => parse(BufReader::new(file)).map_or_else(Record::Unreadable, Record::Present),
+        Ok(file) => parse(file).map_or_else(Record::Unreadable, Record::Present),
         Err(error) if error.kind() == ErrorKind::NotFound => Record::Absent,
         Err(error) => Record::Unreadable(error.to_string()),
     }
 }
 
-fn check_version(header: &Value, field: &str, known: u32) -> Result<(), String> {
+/// Reads the whole lines after a header that must have `version` in its `field`.
+pub fn read_json_lines<T: DeserializeOwned>(
+    path: &Path,
+    field: &'static str,
+    version: u32,
+) -> Record<Vec<T>> {
+    crate::LineFile::new(path.to_owned(), field, version).read().map(|(values, _)| values)
+}
+
+pub(super) fn check_version(header: &Value, field: &str, known: u32) -> Result<(), String> {
     match header[field].as_u64() {
         Some(version) if version == u64::from(known) => Ok(()),
         Some(version) => {

@@ -9,6 +9,7 @@ use records::logs::{
 };
 use records::lost_output::{LostOutput, OutputTotals};
 use records::values::text::without_colours;
+use records::{PIECE_BYTES, log_lines};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::iter::Peekable;
@@ -160,11 +161,11 @@ pub(super) fn has_new_panic(path: &Path, searched: &mut u64, marks: &[String]) -
     let mut line = Vec::new();
     loop {
         line.clear();
-        let length = lines.read_until(b'\n', &mut line)?;
-        if line.last() != Some(&b'\n') {
+        let length = (&mut lines).take(PIECE_BYTES).read_until(b'\n', &mut line)? as u64;
+        if line.last() != Some(&b'\n') && length < PIECE_BYTES {
             return Ok(false);
         }
-        *searched += length as u64;
+        *searched += length;
         if is_panic(&plain(&line), marks) {
             return Ok(true);
         }
@@ -190,7 +191,7 @@ pub(super) fn panics(
 ) -> Vec<Panic> {
     let Ok(file) = File::open(path) else { return Vec::new() };
     let mut lines =
-        BufReader::new((&file).take(length)).split(b'\n').map_while(Result::ok).peekable();
+        log_lines(BufReader::new((&file).take(length))).map_while(Result::ok).peekable();
     let mut found = Vec::new();
     // The crash of a Go program spans many lines, which are collected and judged together.
     let mut go_trace = GoTrace::default();
@@ -257,7 +258,7 @@ impl GoTrace {
 
 /// Returns the first report of a sanitizer after the current offset of `log`.
 fn next_sanitizer_report(node: NodeId, log: &File) -> Option<Panic> {
-    let mut lines = BufReader::new(log).split(b'\n').map_while(Result::ok);
+    let mut lines = log_lines(BufReader::new(log)).map_while(Result::ok);
     let heading = lines.find(|line| is_sanitizer_report(&plain(line)))?;
     Some(sanitizer_report(node, &plain(&heading), lines))
 }
@@ -302,7 +303,7 @@ pub(super) fn protocol_report(path: &Path, marks: &ProtocolMarks) -> ProtocolRep
     let mut awaits_end_marker = false;
     let mut logged_since_start = 0;
     let Ok(file) = File::open(path) else { return report };
-    for line in BufReader::new(file).split(b'\n') {
+    for line in log_lines(BufReader::new(file)) {
         let Ok(line) = line else {
             report.unread.end = true;
             return report;

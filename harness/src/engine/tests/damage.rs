@@ -2,6 +2,8 @@
 
 use super::simulation::{Reply, SimulatedRun, Simulation};
 use faults::Random;
+use faults::message::calls::{CallEvent, CallRecord, Position, RaftAnswer, RaftCall, RaftRequest};
+use history::{Nanos, NodeId};
 use reader::verdicts::Verdict;
 use reader::verdicts::judging::{self, CheckOptions};
 use records::RunFolder;
@@ -33,6 +35,12 @@ fn damaged_forms(text: &str, random: &mut Random) -> Vec<(String, Option<Vec<u8>
             .into_iter()
             .map(|length| (format!("cut at {length}"), Some(text.as_bytes()[..length].to_vec()))),
     );
+    for _ in 0..CUTS.min(text.len()) {
+        let place = random.below(text.len() as u64) as usize;
+        let mut bytes = text.as_bytes().to_vec();
+        bytes[place] = 0;
+        forms.push((format!("with a zero at {place}"), Some(bytes)));
+    }
     // The first number in a record is its version.
     if let Some(version) = text.find(|character: char| character.is_ascii_digit()) {
         let later = format!("{}9{}", &text[..version], &text[version..]);
@@ -116,4 +124,53 @@ fn a_violation_stands_if_it_does_not_depend_on_the_damaged_file() {
     let (verdict, said) = judge(&run.folder);
     assert_eq!(verdict, Verdict::Invalid);
     assert!(said.contains("waits.jsonl cannot be read: its format version is 2"), "{said}");
+}
+
+#[test]
+fn a_damaged_line_is_named_and_a_tail_of_zeros_costs_nothing() {
+    let run = store().run(FLAGS).expect(Exit::Valid);
+    let whole = fs::read_to_string(run.folder.cluster()).unwrap();
+
+    let file = fs::File::options().write(true).open(run.folder.cluster()).unwrap();
+    file.set_len(3 << 30).unwrap();
+    let output = judging::judge_folder(&run.folder, &CheckOptions::default()).unwrap();
+    assert_eq!(
+        output.document.verdict,
+        Verdict::Valid,
+        "the inventory shows that no entry is lost"
+    );
+    let warning = format!("cluster.jsonl is cut short in line {}", whole.lines().count() + 1);
+    let notes = output.recorded.notes;
+    assert!(notes.iter().any(|note| note.starts_with(&warning)), "{notes:?}");
+
+    fs::write(run.folder.cluster(), whole.replacen('\n', "\nnonsense\n", 1)).unwrap();
+    let (verdict, said) = judge(&run.folder);
+    assert_eq!(verdict, Verdict::Unknown, "the line may have been a crash");
+    assert!(said.contains("cluster.jsonl is damaged in line 2"), "{said}");
+}
+
+/// Returns the lines of `calls.jsonl` in which n3 grants `candidate` its vote in term 1.
+fn vote_for(candidate: u16) -> String {
+    let time = Nanos(candidate.into());
+    let request = RaftRequest::Vote { last: Position { term: 0, index: 0 } };
+    let call = RaftCall { sent: time, from: NodeId(candidate), to: NodeId(3), term: 1, request };
+    let answer = RaftAnswer { term: 1, is_accepted: true, matched: None, is_withheld: false };
+    let events =
+        [CallEvent::Request { call, entries: Vec::new() }, CallEvent::Answer { call, answer }];
+    events.map(|event| serde_json::to_string(&CallRecord { time, event }).unwrap() + "\n").concat()
+}
+
+#[test]
+fn the_rules_of_raft_are_judged_up_to_a_damaged_line() {
+    let run = store().run(FLAGS).expect(Exit::Valid);
+    let (first, second) = (vote_for(1), vote_for(2));
+    for (lines, expected, why) in [
+        (format!("{first}{second}x\n"), Verdict::Invalid, "no later line excuses two votes"),
+        (format!("{first}x\n{second}"), Verdict::Unknown, "the line may say that n3 was wiped"),
+    ] {
+        fs::write(run.folder.calls(), format!("{{\"calls\":1,\"raft\":true}}\n{lines}")).unwrap();
+        let (verdict, said) = judge(&run.folder);
+        assert_eq!(verdict, expected, "{why}: {said}");
+        assert!(said.contains("calls.jsonl is damaged in line"), "{said}");
+    }
 }

@@ -6,13 +6,11 @@ use crate::output::log_text::{BINARY, shape, shown, without_timestamp};
 use crate::verdicts::judging::recorded_directory;
 use history::{Nanos, NodeId};
 use records::logs::{LogFile, LogLine, LogReader};
-use records::messages::{Fate, Message, SERVICES, Weight, Window};
-use records::{RunFolder, read_lines};
+use records::messages::{Fate, Message, SERVICES, Weight};
+use records::{LineFile, RunFolder};
 use regex::Regex;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::fs::File;
-use std::io::BufReader;
 use std::ops::RangeInclusive;
 
 const LINE_LIMIT_BYTES: usize = 300;
@@ -165,9 +163,8 @@ pub(super) fn lines_before(
 }
 
 fn messages(folder: &RunFolder) -> Vec<Message> {
-    let Ok(file) = File::open(folder.messages()) else { return Vec::new() };
-    let read = read_lines::<Window, Message>(BufReader::new(file));
-    read.ok().flatten().map(|(_, messages)| messages).unwrap_or_default()
+    let read = LineFile::of_run(folder.messages(), "messages").read();
+    read.present().map(|(messages, _)| messages).unwrap_or_default()
 }
 
 fn message_text(Message { from, to, content, fate, .. }: &Message) -> String {

@@ -15,12 +15,14 @@ use history::{History, NodeId, read_jsonl_parallel};
 use records::deployment::DeploymentRecord;
 use records::plan::{OwnWorkload, PlanRecord};
 use records::values::exit::Failure;
-use records::{Observation, ObservationHeader, RunFolder, read_lines};
-use serde::de::{DeserializeOwned, IgnoredAny};
+use records::{LineFile, Observation, Record, RunFolder};
+use serde::de::DeserializeOwned;
 use std::fs::File;
 use std::io::{self, BufReader};
 use std::path::Path;
 use workloads::ExternalModel;
+
+const NO_SUCH_FILE: &str = "there is no such file in the run folder";
 
 /// The contents of a run folder.
 #[derive(Debug, Default)]
@@ -210,8 +212,8 @@ impl Inputs {
             .and_then(|text| serde_json::from_slice::<DeploymentRecord>(&text).ok())
             .map(|record| record.system);
         inputs.verdict = document(&folder.verdict(), notes).map(VerdictDocument::upgraded);
-        inputs.receipts = lines::<IgnoredAny, _>(&folder.faults(), notes);
-        inputs.observations = lines::<ObservationHeader, _>(&folder.cluster(), notes);
+        inputs.receipts = lines(&folder.faults(), "faults", notes);
+        inputs.observations = lines(&folder.cluster(), "cluster", notes);
         inputs.observations.sort_by_key(|observation| observation.time);
         inputs.files = files(folder, inputs.plan.as_ref().map_or(0, |plan| plan.nodes));
         inputs
@@ -232,7 +234,7 @@ fn judge_history(
 /// `notes`.
 fn open(path: &Path, notes: &mut Vec<String>) -> Option<File> {
     let opened = File::open(path).map_err(|e| match e.kind() {
-        io::ErrorKind::NotFound => "there is no such file in the run folder".to_owned(),
+        io::ErrorKind::NotFound => NO_SUCH_FILE.to_owned(),
         _ => e.to_string(),
     });
     note(opened, path, notes)
@@ -243,10 +245,17 @@ fn document<T: DeserializeOwned>(path: &Path, notes: &mut Vec<String>) -> Option
     note(serde_json::from_reader(BufReader::new(file)).map_err(|e| e.to_string()), path, notes)
 }
 
-fn lines<H: DeserializeOwned, T: DeserializeOwned>(path: &Path, notes: &mut Vec<String>) -> Vec<T> {
-    let Some(file) = open(path, notes) else { return Vec::new() };
-    let read = note(read_lines::<H, T>(BufReader::new(file)), path, notes);
-    read.flatten().map_or_else(Vec::new, |(_, values)| values)
+/// Reads the whole lines of a record, and adds what was skipped to `notes`.
+fn lines<T: DeserializeOwned>(path: &Path, field: &'static str, notes: &mut Vec<String>) -> Vec<T> {
+    let read = match LineFile::of_run(path.to_owned(), field).read() {
+        Record::Present(lines) => Ok(lines),
+        Record::Absent => Err(NO_SUCH_FILE.to_owned()),
+        Record::Unreadable(why) => Err(why),
+    };
+    let (values, damage) = note(read, path, notes).unwrap_or_default();
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    notes.extend(damage.warning(name).map(|warning| warning + "."));
+    values
 }
 
 /// If a file could not be read, adds the reason to `notes` and returns `None`.

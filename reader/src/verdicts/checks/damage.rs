@@ -1,6 +1,6 @@
 //! The check `records`: a file of the run that is missing, cut short or unreadable may hide a failure, or its excuse.
 //!
-//! Such a run is never valid, and the checks that depend on the file are unknown.
+//! Such a run is never valid, and the checks that depend on the file are unknown, unless its whole lines prove a violation.
 
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::damage::Damage;
@@ -25,7 +25,7 @@ pub(super) fn qualify(check: Check, evidence: &Evidence<'_>) -> Check {
         return check;
     }
     let Some(Damage { file, .. }) =
-        evidence.further.damage.iter().find(|damage| damage.dependents.include(&check))
+        evidence.further.damage.iter().find(|damage| damage.may_change(&check))
     else {
         return check;
     };

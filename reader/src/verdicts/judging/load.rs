@@ -18,16 +18,16 @@ use records::inventory;
 use records::limits::LimitNote;
 use records::plan::PlanRecord;
 use records::plan::built_in;
-use records::record::{read_json, read_json_lines, visit_json_lines};
+use records::record::read_json;
 use records::recovery::WaitRecord;
 use records::values::exit::{Exit, Failure};
-use records::{Observation, Observed, Record, Revision, RunFolder, Statement};
+use records::{LineFile, Observation, Observed, Record, Revision, RunFolder, Statement};
 use serde::de::DeserializeOwned;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-/// The format version of the records that are read here, unless they have a constant of their own.
-const RECORD_FORMAT: u32 = 1;
+/// The format version of `network.json`.
+const NETWORK_FORMAT: u32 = 1;
 
 /// The input of the checks: what was recorded about one run, or a history from a file.
 #[derive(Debug)]
@@ -178,26 +178,32 @@ impl CheckInput {
             Assertions, Coverage, Crashes, Programs, Recovery, Revisions, Shards, States,
         };
         use Dependents::{All, Only};
-        self.receipts = lines(loaded, folder.faults(), All).unwrap_or_default();
-        let observations =
-            read_json_lines(&folder.cluster(), "cluster", RECORD_FORMAT).map(until_check);
+        self.receipts = lines(loaded, folder.faults(), "faults", All).unwrap_or_default();
+        let observations = LineFile::of_run(folder.cluster(), "cluster").read();
+        let observations = observations.map(|(lines, damage)| (until_check(lines), damage));
         self.observations =
-            loaded.take(folder.cluster(), All, observations, Vec::len).unwrap_or_default();
-        self.waits = lines(loaded, folder.waits(), Only(&[Crashes, Recovery, Coverage]));
-        self.statements =
-            lines(loaded, folder.assertions(), Only(&[Assertions, Programs, Coverage]))
-                .unwrap_or_default();
-        self.revisions = lines(loaded, folder.revisions(), Only(&[Revisions]));
+            loaded.take_lines(folder.cluster(), All, observations, Vec::len).unwrap_or_default();
+        self.waits = lines(loaded, folder.waits(), "waits", Only(&[Crashes, Recovery, Coverage]));
+        self.statements = lines(
+            loaded,
+            folder.assertions(),
+            "assertions",
+            Only(&[Assertions, Programs, Coverage]),
+        )
+        .unwrap_or_default();
+        self.revisions = lines(loaded, folder.revisions(), "revisions", Only(&[Revisions]));
         if built_in::find(plan.adapter()).is_some_and(|system| system.has_revisions) {
             self.revisions.get_or_insert_default();
         }
         let further = &mut self.further;
-        further.states = lines(loaded, folder.states(), Only(&[States, Coverage]));
+        further.states = lines(loaded, folder.states(), "states", Only(&[States, Coverage]));
         if plan.shards.is_some() {
-            further.shards =
-                Some(lines(loaded, folder.shards(), Only(&[Shards, Recovery])).unwrap_or_default());
+            further.shards = Some(
+                lines(loaded, folder.shards(), "shards", Only(&[Shards, Recovery]))
+                    .unwrap_or_default(),
+            );
         }
-        further.limits = lines(loaded, folder.limits(), All).unwrap_or_default();
+        further.limits = lines(loaded, folder.limits(), "limits", All).unwrap_or_default();
         let disks = loaded.take(folder.disks(), All, records::disks::read(folder), Vec::len);
         further.has_simulated_disks = disks.is_some();
         further.limits.extend(disks.into_iter().flatten().map(LimitNote::from));
@@ -207,16 +213,22 @@ impl CheckInput {
     fn read_calls(&mut self, folder: &RunFolder, loaded: &mut LoadedRecords) {
         let mut rules = RaftRules::default();
         let mut count = 0;
-        let failed_calls = &mut self.further.failed_calls;
-        let visit = |record: CallRecord| {
-            count += 1;
-            rules.push(&record);
-            failed_calls.push(&record);
-        };
-        let header: Record<Option<CallsHeader>> =
-            visit_json_lines(&folder.calls(), "calls", CallsHeader::FORMAT, visit);
-        let header =
-            loaded.take(folder.calls(), Dependents::Only(&[CheckName::Raft]), header, |_| count);
+        let calls = LineFile::new(folder.calls(), "calls", CallsHeader::FORMAT).open();
+        let header = calls.map(|mut calls| {
+            let header = calls.header::<CallsHeader>();
+            while let Some(record) = calls.next_value::<CallRecord>() {
+                count += 1;
+                self.further.failed_calls.push(&record);
+                // A lost line may be the vote or the acknowledgement that justifies a later message.
+                if !calls.damage().has_damaged_lines() {
+                    rules.push(&record);
+                }
+            }
+            (header, calls.damage().clone())
+        });
+
+        let dependents = Dependents::Only(&[CheckName::Raft]);
+        let header = loaded.take_lines(folder.calls(), dependents, header, |_| count);
         if header.flatten().is_some_and(|header| header.raft) {
             self.further.raft = Some(rules.check());
         }
@@ -228,7 +240,7 @@ impl CheckInput {
             Ok(moments) => self.further.moments = moments,
             Err(error) => self.notes.push(error.to_string()),
         }
-        match read_json::<serde_json::Value>(&folder.network_json(), "network", RECORD_FORMAT) {
+        match read_json::<serde_json::Value>(&folder.network_json(), "network", NETWORK_FORMAT) {
             Record::Present(network) => self.further.messages = network["messages"].as_u64(),
             Record::Absent => {}
             Record::Unreadable(why) => self.notes.push(format!("network.json was not used: {why}")),
@@ -246,6 +258,7 @@ impl CheckInput {
             loaded.take(folder.inventory(), Dependents::Only(&[]), inventory::read(folder), |_| 1);
         let expected = expected.unwrap_or_else(|| loaded.implied(folder, self, verdict.as_ref()));
         self.further.damage = loaded.damage(&expected);
+        self.notes.extend(loaded.warnings(&self.further.damage));
         let stored = verdict.into_iter().flat_map(|verdict| verdict.checks);
         self.further.run_errors = stored
             .filter(|check| check.is(CheckName::Run) && check.verdict == Verdict::Error)
@@ -265,11 +278,11 @@ fn until_check(mut observations: Vec<Observation>) -> Vec<Observation> {
     observations
 }
 
-/// Reads the receipts and observations of a run without its history. An unreadable file counts as empty.
+/// Reads the receipts and observations of a run without its history. Skips what cannot be read.
 pub fn read_cluster_events(folder: &RunFolder) -> (Vec<Receipt>, Vec<Observation>) {
-    let receipts = read_json_lines(&folder.faults(), "faults", RECORD_FORMAT).present();
-    let observations = read_json_lines(&folder.cluster(), "cluster", RECORD_FORMAT).present();
-    (receipts.unwrap_or_default(), observations.unwrap_or_default())
+    let receipts = LineFile::of_run(folder.faults(), "faults").read().present();
+    let observations = LineFile::of_run(folder.cluster(), "cluster").read().present();
+    (receipts.unwrap_or_default().0, observations.unwrap_or_default().0)
 }
 
 /// The history files that Jepsen and Maelstrom write, most precise first.
@@ -382,16 +395,13 @@ fn open_history(
     Ok(read_jsonl_parallel(LimitedReader::new(file, limits), crate::verdicts::judging::threads()))
 }
 
-/// Reads a record whose header states [`RECORD_FORMAT`] under the name of its file.
+/// Reads the whole lines of a record, and notes its state.
 fn lines<T: DeserializeOwned>(
     loaded: &mut LoadedRecords,
     path: PathBuf,
+    field: &'static str,
     dependents: Dependents,
 ) -> Option<Vec<T>> {
-    let record = read_json_lines(
-        &path,
-        &path.file_stem().unwrap_or_default().to_string_lossy(),
-        RECORD_FORMAT,
-    );
-    loaded.take(path, dependents, record, Vec::len)
+    let record = LineFile::of_run(path.clone(), field).read();
+    loaded.take_lines(path, dependents, record, Vec::len)
 }

@@ -9,7 +9,7 @@ use crate::verdicts::{CheckName, Verdict, VerdictDocument, fact};
 use history::{History, Outcome};
 use records::event::Phase;
 use records::inventory::Inventory;
-use records::{Record, RunFolder};
+use records::{LineDamage, Record, RunFolder};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -17,9 +17,31 @@ use std::path::{Path, PathBuf};
 /// The least number of entries of a file that must exist, but may be empty.
 const MAY_BE_EMPTY: u64 = 0;
 
-/// The records that have been read, each with its number of entries.
+/// The records that have been read.
 #[derive(Default)]
-pub(super) struct LoadedRecords(Vec<(PathBuf, Dependents, Record<u64>)>);
+pub(super) struct LoadedRecords(Vec<LoadedRecord>);
+
+struct LoadedRecord {
+    file: String,
+    dependents: Dependents,
+    entries: Record<u64>,
+    skipped: LineDamage,
+}
+
+impl LoadedRecord {
+    /// Says how the record differs from one that is whole, and has at least `expected` entries.
+    fn problem(&self, expected: Option<u64>) -> Option<String> {
+        match (&self.entries, expected) {
+            (Record::Unreadable(why), _) => Some(format!("cannot be read: {why}")),
+            (Record::Absent, Some(_)) => Some("is missing".to_owned()),
+            _ if self.skipped.has_damaged_lines() => self.skipped.problem(),
+            (Record::Present(found), Some(least)) if *found < least => {
+                Some(self.skipped.problem().unwrap_or_else(|| "is cut short".to_owned()))
+            }
+            _ => None,
+        }
+    }
+}
 
 impl LoadedRecords {
     /// Notes the state of a record, and returns its content if it is present.
@@ -31,34 +53,54 @@ impl LoadedRecords {
         record: Record<T>,
         count: impl FnOnce(&T) -> usize,
     ) -> Option<T> {
+        let record = record.map(|content| (content, LineDamage::default()));
+        self.take_lines(path, dependents, record, count)
+    }
+
+    /// Like [`Self::take`], for a file of which lines may have been skipped.
+    pub(super) fn take_lines<T>(
+        &mut self,
+        path: PathBuf,
+        dependents: Dependents,
+        record: Record<(T, LineDamage)>,
+        count: impl FnOnce(&T) -> usize,
+    ) -> Option<T> {
         let mut content = None;
-        let entries = record.map(|present| count(content.insert(present)) as u64);
-        self.0.push((path, dependents, entries));
+        let mut skipped = LineDamage::default();
+        let entries = record.map(|(present, damage)| {
+            skipped = damage;
+            count(content.insert(present)) as u64
+        });
+        self.0.push(LoadedRecord { file: name(&path), dependents, entries, skipped });
         content
     }
 
     /// Returns the number of entries of each record that is present.
     pub(super) fn inventory(&self) -> Inventory {
-        let present = self.0.iter().filter_map(|(path, _, entries)| match entries {
-            Record::Present(count) => Some((name(path), *count)),
+        let present = self.0.iter().filter_map(|record| match record.entries {
+            Record::Present(count) => Some((record.file.clone(), count)),
             Record::Absent | Record::Unreadable(_) => None,
         });
         present.collect()
     }
 
-    /// Returns the records that are unreadable, or have fewer entries than `expected`.
+    /// Returns the records that are unreadable, have damaged lines, or have fewer entries than `expected`.
     pub(super) fn damage(&self, expected: &Inventory) -> Vec<Damage> {
-        let damaged = self.0.iter().filter_map(|(path, dependents, entries)| {
-            let file = name(path);
-            let problem = match (entries, expected.get(&file)) {
-                (Record::Unreadable(why), _) => format!("cannot be read: {why}"),
-                (Record::Absent, Some(_)) => "is missing".to_owned(),
-                (Record::Present(found), Some(least)) if found < least => "is cut short".to_owned(),
-                _ => return None,
-            };
-            Some(Damage { file, problem, dependents: *dependents })
+        let damaged = self.0.iter().filter_map(|record| {
+            Some(Damage {
+                problem: record.problem(expected.get(&record.file).copied())?,
+                file: record.file.clone(),
+                dependents: record.dependents,
+                is_located: record.skipped.problem().is_some(),
+            })
         });
         damaged.collect()
+    }
+
+    /// Returns a warning for each torn last line that has cost no known entry, so that `damage` does not name its file.
+    pub(super) fn warnings(&self, damage: &[Damage]) -> Vec<String> {
+        let others = self.0.iter().filter(|record| damage.iter().all(|it| it.file != record.file));
+        others.filter_map(|record| record.skipped.warning(&record.file)).collect()
     }
 
     /// Returns how many entries the records of a run without an inventory must have at least.
@@ -93,9 +135,10 @@ impl LoadedRecords {
             if facts.phase(Phase::Stop).is_some() {
                 let healed = verdict.coverage.faults.values().map(|class| class.healed).sum();
                 lower_bounds.push((folder.faults(), healed));
-                for (path, ..) in &self.0 {
-                    if has_torn_line(path) {
-                        lower_bounds.push((path.clone(), MORE));
+                for record in &self.0 {
+                    let path = folder.root().join(&record.file);
+                    if has_torn_line(&path) {
+                        lower_bounds.push((path, MORE));
                     }
                 }
             }

@@ -7,7 +7,7 @@ use history::NodeId;
 use records::fatal_error::{find, uncaught};
 use std::collections::VecDeque;
 use std::fs::File;
-use std::io::{BufRead, BufReader};
+use std::io::BufReader;
 use std::path::Path;
 
 /// How many lines before the supervisor's mark are searched for the error.
@@ -43,7 +43,7 @@ fn warning(node: NodeId, log: &Path) -> Option<String> {
 /// Returns the first mark in a log, and the lines before it.
 fn first_mark(log: &Path) -> Option<(&'static str, Vec<String>)> {
     let mut recent = VecDeque::new();
-    for line in BufReader::new(File::open(log).ok()?).split(b'\n').map_while(Result::ok) {
+    for line in records::log_lines(BufReader::new(File::open(log).ok()?)).map_while(Result::ok) {
         let is_here = |mark: &&str| line.ends_with(mark.trim_end().as_bytes());
         if let Some(mark) = [SERVER_REPLACED, STATUS_LOST].into_iter().find(is_here) {
             return Some((mark, recent.iter().map(Vec::as_slice).map(plain).collect()));

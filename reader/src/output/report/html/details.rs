@@ -23,7 +23,8 @@ const ERROR_ROWS_LIMIT: usize = 30;
 
 /// Returns the table of all groups with their handovers and leaders, or nothing in a run without shards.
 pub(super) fn shards(folder: Option<&RunFolder>) -> Markup {
-    let records = folder.and_then(|folder| shards::read(folder).present()).unwrap_or_default();
+    let read = folder.and_then(|folder| shards::read(folder).present());
+    let (records, damage) = read.unwrap_or_default();
     let groups = shards::groups(&records);
     let last_map = records.iter().rev().find_map(|record| match &record.what {
         ShardEvent::Map { map, .. } => Some(map),
@@ -39,6 +40,7 @@ pub(super) fn shards(folder: Option<&RunFolder>) -> Markup {
                     "The client puts two letters before each key, which decide its shard."
                     @if groups.len() > SHARD_ROWS_LIMIT { " Only the first groups are listed." }
                 }
+                (paragraphs("note", damage.problem().map(|problem| format!("shards.jsonl {problem}."))))
                 (table(&["group", "first range", "range at the end", "nodes", "handover", "leaders"], rows))
             }
         }

@@ -5,10 +5,7 @@ use crate::output::report::Inputs;
 use crate::output::report::page::{FaultBand, Page, RoleInterval, ViolationPanel};
 use history::{History, Nanos, NodeId, Operation, Outcome};
 use records::values::text::{duration, printable};
-use records::{Ending, ExitCause, Observed, Stated, Statement, read_lines};
-use serde::de::IgnoredAny;
-use std::fs::File;
-use std::io::BufReader;
+use records::{Ending, ExitCause, LineFile, Observed, Stated, Statement};
 
 /// What an event is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,9 +140,9 @@ fn of_observation(time: Nanos, what: &Observed) -> Option<RunEvent> {
 
 /// Reads what nodes and programs have stated. The check of the assertions reports a file that cannot be read.
 fn statements(inputs: &Inputs) -> Vec<Statement> {
-    let file = inputs.folder.as_ref().and_then(|folder| File::open(folder.assertions()).ok());
-    let read = file.and_then(|file| read_lines::<IgnoredAny, _>(BufReader::new(file)).ok());
-    read.flatten().map(|(_, statements)| statements).unwrap_or_default()
+    let Some(folder) = &inputs.folder else { return Vec::new() };
+    let read = LineFile::of_run(folder.assertions(), "assertions").read();
+    read.present().map(|(statements, _)| statements).unwrap_or_default()
 }
 
 /// Describes what a user's assertion or program stated. A broken assertion or a failed checking program is part of the

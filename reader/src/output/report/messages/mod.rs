@@ -16,24 +16,36 @@ pub use window::{Focus, Recording, write_window};
 use super::markup::paragraphs;
 use maud::{Markup, PreEscaped, html};
 use records::messages::{Message, Window};
-use records::{RunFolder, read_lines};
+use records::{LineFile, Record, RunFolder, ValueReader};
 use serde_json::{Value, json};
-use std::fs::{self, File};
-use std::io::BufReader;
+use std::fs;
 
 /// Renders the section of the messages, or nothing if the run has none.
 pub(super) fn section(folder: Option<&RunFolder>) -> Markup {
-    let Some(file) = folder.and_then(|folder| File::open(folder.messages()).ok()) else {
-        return html! {};
-    };
-    let content = match read_lines::<Window, Message>(BufReader::new(file)) {
-        Ok(Some((window, messages))) => diagram(&window, &messages),
-        Ok(None) => paragraphs("note", ["The file of the messages is empty."]),
-        Err(problem) => {
-            paragraphs("note", [format!("The file of the messages cannot be read: {problem}.")])
+    let Some(folder) = folder else { return html! {} };
+    let content = match LineFile::of_run(folder.messages(), "messages").open() {
+        Record::Absent => return html! {},
+        Record::Present(lines) => content(lines),
+        Record::Unreadable(why) => {
+            paragraphs("note", [format!("The file of the messages cannot be read: {why}.")])
         }
     };
     html! { section id="messages" { h2 { "Messages between the nodes" } (content) } }
+}
+
+/// Renders the whole lines of the file, and names the others.
+fn content(mut lines: ValueReader) -> Markup {
+    let window = lines.header::<Window>();
+    let messages = lines.values::<Message>();
+    let problem = lines.damage().problem();
+    html! {
+        (paragraphs("note", problem.iter().map(|problem| format!("messages.jsonl {problem}."))))
+        @if let Some(window) = window {
+            (diagram(&window, &messages))
+        } @else if problem.is_none() {
+            (paragraphs("note", ["The file of the messages is empty."]))
+        }
+    }
 }
 
 fn diagram(window: &Window, messages: &[Message]) -> Markup {
