@@ -64,6 +64,8 @@ pub use checker::{SequentialSpec, Spec};
 #[doc(hidden)]
 pub use client::error::is_redirect;
 pub use client::error::{BoxFuture, ClientError, ErrorClass, WRONG_ANSWER};
+#[doc(hidden)]
+pub use client::server_fault::ServerFault;
 pub use client::store::{
     COMPACTED, CONFLICT, Committed, Guard, Store, StoreEntry, StoreFuture, StoreProgram, StoreStep,
     WatchBatch,

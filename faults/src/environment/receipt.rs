@@ -143,6 +143,28 @@ impl Receipt {
         outcomes.iter().find_map(|outcome| outcome["failure"].as_str())
     }
 
+    /// Returns the errors of all commands of an [own class](crate::OwnClass), on all nodes and in all turns.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn command_errors(&self) -> Vec<&str> {
+        if self.in_effect.is_none() {
+            return Vec::from_iter(self.command_failure());
+        }
+        let mut errors = Vec::new();
+        for outcome in self.evidence["commands"].as_array().into_iter().flatten() {
+            let earlier = outcome["earlier_failures"].as_array().into_iter().flatten();
+            errors.extend(earlier.chain([&outcome["failure"]]).filter_map(Value::as_str));
+        }
+        errors
+    }
+
+    /// Returns whether the fault ran commands of the user that may do anything to their nodes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_commands_that_lose_nodes(&self) -> bool {
+        self.evidence["loses_node"] == true
+    }
+
     /// Returns the moment at which the fault struck, if it waited for one.
     #[must_use]
     pub fn strike(&self) -> Option<Strike> {

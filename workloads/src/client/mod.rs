@@ -7,23 +7,26 @@
 //! `info` only weakens a check, but a wrong `fail` makes a correct system look wrong.
 //!
 //! This module does not open connections, read clocks or retry. The system's client does that; it gets a deadline and
-//! must answer by then. `error` defines the classes, and `store` the richer interface of systems such as etcd.
+//! must answer by then. `error` defines the classes, `server_fault` the errors in which a server blames itself, and
+//! `store` the richer interface of systems such as etcd.
 
 pub(crate) mod error;
+pub(crate) mod server_fault;
 pub(crate) mod store;
 
 use crate::{Completion, Invocation, Store};
 use error::{BoxFuture, ClientError, ErrorClass, WRONG_ANSWER};
 use history::NodeId;
 use serde_json::{Value, json};
+use server_fault::ServerFault;
 use std::time::Duration;
 
 /// The operations that a key-value system may lack. Reads and writes are required, because a run without them shows
 /// nothing.
 pub const OPTIONAL_FUNCTIONS: [&str; 2] = ["cas", "delete"];
 
-/// The maximum length of the description of a wrong answer, in characters.
-const WRONG_ANSWER_LIMIT: usize = 200;
+/// The maximum length of a message in the history, in characters.
+const MESSAGE_LIMIT: usize = 200;
 
 /// Returns the description in a wrong-answer error, or `None` for any other error.
 #[must_use]
@@ -203,21 +206,29 @@ pub fn execute<'a>(
     })
 }
 
-pub(crate) fn completion_of_error(ClientError { class, code, message }: ClientError) -> Completion {
-    match class {
-        ErrorClass::Definite => Completion::Fail { error: code.to_owned() },
-        ErrorClass::Indefinite => Completion::Info { error: indefinite_error(code, &message) },
+pub(crate) fn completion_of_error(error: ClientError) -> Completion {
+    let text = recorded_text(&error);
+    match error.class {
+        ErrorClass::Definite => Completion::Fail { error: text },
+        ErrorClass::Indefinite => Completion::Info { error: text },
     }
 }
 
-/// Returns the error to record for an unknown outcome. Only wrong answers include the message,
-/// because only they are violations.
-fn indefinite_error(code: &str, message: &str) -> String {
-    if code != WRONG_ANSWER || message.is_empty() {
-        return code.to_owned();
+/// Returns an error as the history records it. That is its code, and also its message if a check needs it.
+fn recorded_text(ClientError { class, code, message }: &ClientError) -> String {
+    let is_wrong_answer = *code == WRONG_ANSWER && *class == ErrorClass::Indefinite;
+    let is_corruption = matches!(ServerFault::find(code), Some((ServerFault::Corruption, _)));
+    let quoted = match ServerFault::find(message) {
+        // The message is cut, and must not lose its code by that.
+        Some((_, from_code)) if message.len() > MESSAGE_LIMIT && !is_wrong_answer => from_code,
+        Some(_) => message,
+        None if is_wrong_answer || is_corruption => message,
+        None => "",
+    };
+    if quoted.is_empty() {
+        return (*code).to_owned();
     }
-    let message: String = message.chars().take(WRONG_ANSWER_LIMIT).collect();
-    format!("{code}: {message}")
+    format!("{code}: {}", String::from_iter(quoted.chars().take(MESSAGE_LIMIT)))
 }
 
 fn completion_of(operation: &KvOperation, answer: KvAnswer) -> Completion {
@@ -320,5 +331,20 @@ mod tests {
         assert_eq!(run("read", Value::Null, Ok(KvAnswer::Done)), info("protocol"));
         assert_eq!(run("enqueue", json!(3), Ok(KvAnswer::Done)), fail("unsupported"));
         assert_eq!(run("cas", json!(3), Ok(KvAnswer::Swapped)), fail("unsupported"));
+    }
+
+    #[test]
+    fn the_history_keeps_the_message_in_which_a_server_blames_itself() {
+        for (code, message, expected) in [
+            ("server-error", "XX001: missing chunk", "server-error: XX001: missing chunk"),
+            ("server-error", "XX000: no tuple", "server-error: XX000: no tuple"),
+            ("server-error", "53100: disk full", "server-error"),
+            ("status-500", "bad page (SQLSTATE XX002)", "status-500: bad page (SQLSTATE XX002)"),
+            ("status-DATA_LOSS", "bad checksum", "status-DATA_LOSS: bad checksum"),
+            ("status-INTERNAL", "no leader", "status-INTERNAL"),
+        ] {
+            let completion = completion_of_error(ClientError::definite(code, message));
+            assert_eq!(completion, Completion::Fail { error: expected.to_owned() });
+        }
     }
 }

@@ -17,6 +17,8 @@ use tokio::time::Instant;
 const EVIDENCE_GRACE: Duration = Duration::from_secs(10);
 /// The pause between two turns of a repeating fault.
 const REPEAT_PAUSE: Duration = Duration::from_millis(100);
+/// How many different errors of earlier turns are kept for each node.
+const EARLIER_FAILURES: usize = 10;
 
 /// What the commands have shown of one node.
 #[derive(Serialize, Deserialize)]
@@ -28,6 +30,25 @@ struct NodeReport {
     evidence: Option<String>,
     /// Why one of the two commands failed.
     failure: Option<String>,
+    /// Why they failed in earlier turns.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    earlier_failures: Vec<String>,
+}
+
+impl NodeReport {
+    /// Takes the result of the injection that begins the next turn.
+    fn begin_turn(&mut self, injection: Self) {
+        let ended = std::mem::replace(&mut self.failure, injection.failure);
+        self.injected = injection.injected;
+
+        let earlier = &mut self.earlier_failures;
+        if let Some(failure) = ended
+            && !earlier.contains(&failure)
+            && earlier.len() < EARLIER_FAILURES
+        {
+            earlier.push(failure);
+        }
+    }
 }
 
 impl Player<'_> {
@@ -38,7 +59,8 @@ impl Player<'_> {
         if outcomes.iter().any(|outcome| outcome.injected.is_some()) {
             return Ok(json!(outcomes));
         }
-        Err(EnvironmentError(prove(&outcomes).reason))
+        let failures = Vec::from_iter(outcomes.into_iter().filter_map(|outcome| outcome.failure));
+        Err(EnvironmentError(failures.join("; ")))
     }
 
     async fn run_injections(&self) -> Vec<NodeReport> {
@@ -46,7 +68,8 @@ impl Player<'_> {
             Box::pin(async move {
                 let result = self.run(CommandStep::Inject, node, "").await;
                 let failure = result.as_ref().err().map(ToString::to_string);
-                NodeReport { node, injected: result.ok(), evidence: None, failure }
+                let injected = result.ok();
+                NodeReport { node, injected, evidence: None, failure, earlier_failures: Vec::new() }
             })
         });
         let mut outcomes = run_all(calls.collect()).await;
@@ -80,7 +103,7 @@ impl Player<'_> {
             }
             self.seed = self.seed.wrapping_add(1);
             for (outcome, next) in outcomes.iter_mut().zip(self.run_injections().await) {
-                *outcome = NodeReport { evidence: outcome.evidence.take(), ..next };
+                outcome.begin_turn(next);
             }
             *seen = json!(outcomes);
         }
@@ -148,7 +171,12 @@ impl Player<'_> {
         // Restart any node that has ended in the meantime.
         restart().await?;
         self.permit_exits(false);
-        Ok(prove(&outcomes))
+
+        let mut proof = prove(&outcomes);
+        if self.class.loses_node {
+            proof.evidence["loses_node"] = true.into();
+        }
+        Ok(proof)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tests the final phases and `--fail-fast` with scripted clients. `runs` tests whole runs in a `simulation`.
 
 mod api;
+mod corruption;
 mod coverage;
 mod damage;
 mod explanations;

@@ -6,6 +6,7 @@
 //! `progress` asks the checks for each `shortfall` of a run that has not ended. Every other module holds a check.
 
 pub(crate) mod clients;
+mod corruption;
 #[doc(hidden)]
 pub mod coverage;
 mod crash_states;
@@ -44,6 +45,7 @@ const CHECKS: &[fn(&Evidence<'_>) -> Option<Check>] = &[
     |evidence| promises::programs::check(evidence.statements, &evidence.facts),
     raft,
     crashes,
+    corruption::check,
     recovery,
     coverage::check,
     power,

@@ -10,8 +10,9 @@ use std::collections::BTreeSet;
 
 /// The statuses that a server gives if its handler throws an exception or is missing. A handler chooses the others itself,
 /// for example to say that it does not lead.
-const UNPLANNED: [(u16, &str); 4] =
-    [(2, "UNKNOWN"), (12, "UNIMPLEMENTED"), (13, "INTERNAL"), (15, "DATA_LOSS")];
+const UNPLANNED: [(u16, &str); 3] = [(2, "UNKNOWN"), (12, "UNIMPLEMENTED"), (13, "INTERNAL")];
+/// The status that the check `corruption` judges.
+const DATA_LOSS: u16 = 15;
 /// How many pairs of a method and a status are counted.
 const GROUP_LIMIT: usize = 100;
 const WARNING_LIMIT: usize = 3;
@@ -28,6 +29,8 @@ struct FailedMethod {
     status: u16,
     count: u64,
     nodes: BTreeSet<NodeId>,
+    #[serde(skip)]
+    first_node: NodeId,
     first_time: Nanos,
     first_text: String,
 }
@@ -47,10 +50,19 @@ impl FailedCalls {
                 status: *status,
                 count: 1,
                 nodes: [*node].into(),
+                first_node: *node,
                 first_time: record.time,
                 first_text: percent_decode_str(text).decode_utf8_lossy().into_owned(),
             });
         }
+    }
+
+    /// Returns the time, the node and the error of the first `DATA_LOSS` of each method.
+    pub(in crate::verdicts) fn data_losses(&self) -> impl Iterator<Item = (Nanos, NodeId, String)> {
+        let losses = self.0.iter().filter(|group| group.status == DATA_LOSS);
+        losses.map(|group| {
+            (group.first_time, group.first_node, format!("DATA_LOSS: {}", group.first_text))
+        })
     }
 
     /// Lists all failures as a fact of `check`, and warns of those that no handler has planned.

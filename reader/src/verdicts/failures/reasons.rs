@@ -81,6 +81,7 @@ impl DistinctFailure {
                 (WrongAnswer, "nodes hold different states after the same entries")
             }
             Reason::WrongData => (WrongAnswer, "a crash state has wrong data"),
+            Reason::ReportedCorruption => (WrongAnswer, "a server reported corruption"),
             Reason::NotServed => (Stall, "the cluster stopped serving"),
             Reason::NodeBehind => (Stall, "a node did not rejoin or catch up"),
             Reason::StuckChange => (Stall, "a change of members did not complete"),

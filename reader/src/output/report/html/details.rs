@@ -109,6 +109,7 @@ fn errors(inputs: &Inputs) -> Markup {
 pub(super) fn sections(page: &Page, inputs: &Inputs) -> Markup {
     html! {
         (errors(inputs))
+        (super::command_errors::section(&inputs.receipts))
         section id="coverage" {
             h2 { "What was tested" }
             (facts(&page.facts))

@@ -3,8 +3,10 @@
 //! Text and tables are written here. The scripts draw everything else into empty elements, from data that the
 //! document contains as JSON. The document only refers to the files next to it and to nothing on the network.
 //!
-//! `failure` is the first screen, `raft` the section on the rules of Raft, and `details` the last sections.
+//! `failure` is the first screen, `raft` the section on the rules of Raft, `command_errors` that on the commands of
+//! faults, and `details` the last sections.
 
+mod command_errors;
 mod details;
 mod failure;
 mod raft;

@@ -248,8 +248,8 @@ impl Rule {
 ///
 /// A node may give up after a refused call, but must not give wrong answers.
 fn is_of_nodes(check: &Check) -> bool {
-    use CheckName::{Assertions, Crashes, Programs, Recovery};
-    matches!(check.known_name(), Some(Assertions | Crashes | Programs | Recovery))
+    use CheckName::{Assertions, Corruption, Crashes, Programs, Recovery};
+    matches!(check.known_name(), Some(Assertions | Corruption | Crashes | Programs | Recovery))
 }
 
 /// Returns whether a missing file can make this check fail. It is no excuse for a wrong answer.
