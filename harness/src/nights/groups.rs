@@ -219,7 +219,7 @@ pub(super) fn group<'a>(
 }
 
 /// Counts an occurrence under its first neighbour that the night at `index` has or lists. It stays as it is without such
-/// a neighbour, or if the plan lists its own failure.
+/// a neighbour, or if the plan lists its own failure. A listed stale read accepts no missed write, which may be a loss.
 fn under_neighbour<'a>(
     occurrence: Occurrence<'a>,
     groups: &BTreeMap<GroupKey, FailureGroup<'a>>,
@@ -237,7 +237,9 @@ fn under_neighbour<'a>(
         let neighbour = group_of(&counted);
         let is_seen =
             groups.get(&neighbour.key()).is_some_and(|seen| !seen.nights[index].is_empty());
-        if is_seen || is_listed(&neighbour) {
+        let is_counted =
+            if is_listed(&neighbour) { *counted_as == FailureKind::LOST_WRITE } else { is_seen };
+        if is_counted {
             return counted;
         }
     }

@@ -2,8 +2,9 @@
 //!
 //! An *inquiry* reads keys through every node that serves (`panel`), as ordinary operations of the history. It follows
 //! each recovery, and covers the keys that have changed since the last one, and a sample of the others. A key with a
-//! wrong answer (`watch`) is never written again, and is read until it is right or has stayed wrong for a while. An
-//! inquiry that no fault has interrupted is recorded, and the verdict calls a change lost only if one has missed it.
+//! wrong answer (`watch`) is never written again, and is read until it is right or has stayed wrong for a while. The
+//! last inquiry waits for every node, and the others only for one.
+//! An inquiry that no fault has interrupted is recorded, and the verdict calls a change lost only if one has missed it.
 //!
 //! Transactions are only read, because no single answer of theirs is wrong. Objects that promise less than
 //! linearizability may lag for any time, so only their final reads tell anything.
@@ -55,6 +56,15 @@ struct Occasions {
     /// How many faults have begun or ended.
     fault_events: u64,
     failed_keys: usize,
+}
+
+/// When an inquiry stops reading a wrong key.
+#[derive(Clone, Copy)]
+enum Goal {
+    /// Some node is right. The cluster has not lost the change, and the faults can go on.
+    SomeNode,
+    /// Every node is right that has given a wrong answer since this time. No node has lost its copy.
+    EveryNodeSince(Nanos),
 }
 
 /// The keys whose answers have stayed wrong.
@@ -198,7 +208,7 @@ impl Inquirer {
             panel.read(&read).await?;
             asked.extend(read.key);
         }
-        self.insist(panel, FAILED_KEYS, PATIENCE, may_go_on).await?;
+        self.insist(panel, Goal::SomeNode, PATIENCE, may_go_on).await?;
         if !may_go_on() {
             return Ok(());
         }
@@ -242,20 +252,29 @@ impl Inquirer {
         reads
     }
 
-    /// Reads the keys whose last answer was wrong, until some node is right or `patience` has passed. Reads at most
-    /// `most` keys, and none that has already been wrong for that long.
+    /// Reads the wrong keys, until the `goal` is reached or `patience` has passed. Reads no key that has already been
+    /// wrong for that long.
     async fn insist(
         &self,
         panel: &mut Panel,
-        most: usize,
+        goal: Goal,
         patience: Duration,
         may_go_on: &(dyn Fn() -> bool + Sync),
     ) -> Result<(), RecordError> {
         let Some(watch) = &self.watch else { return Ok(()) };
         let start = Instant::now();
-        let suspects = watch.lock().suspects.clone();
+        let (suspects, most) = match goal {
+            Goal::SomeNode => (watch.lock().suspects.clone(), FAILED_KEYS),
+            Goal::EveryNodeSince(time) => {
+                let watch = watch.lock();
+                let wrong =
+                    watch.failed.iter().filter(|key| watch.is_wrong_at_some_node(key, time));
+                (wrong.chain(&watch.suspects).cloned().collect(), usize::MAX)
+            }
+        };
         let mut suspects = self.absences.lock().newer_than(patience, suspects);
         let mut turns = VecDeque::from_iter(suspects.iter().take(most).cloned());
+
         while let Some(key) = turns.pop_front() {
             if !may_go_on() {
                 return Ok(());
@@ -263,7 +282,15 @@ impl Inquirer {
             let began = self.context.recorder.now();
             let is_last_turn = start.elapsed() >= patience;
             panel.read(&read_of(&key)).await?;
-            if watch.lock().clear_if_right(&key, began) {
+
+            let is_any_right = watch.lock().clear_if_right(&key, began);
+            let is_reached = match goal {
+                Goal::SomeNode => is_any_right,
+                Goal::EveryNodeSince(time) => {
+                    is_any_right && !watch.lock().is_wrong_at_some_node(&key, time)
+                }
+            };
+            if is_reached {
                 suspects.remove(&key);
             } else if is_last_turn {
                 self.absences.lock().add(suspects, start);
@@ -293,11 +320,15 @@ impl Inquirer {
     ) -> Result<(), RecordError> {
         let mut panel = Panel::new(self.context.clone());
         panel.begin(&self.deployment.serving(self.deployment.live()));
-        self.insist(&mut panel, usize::MAX, LAST_PATIENCE, &|| true).await?;
-        let has_long_lag = self.absences.lock().has_long_lag;
-        if has_long_lag {
-            self.insist(&mut panel, usize::MAX, LONGEST_PATIENCE, &|| true).await?;
+        let goal = Goal::EveryNodeSince(from);
+        self.insist(&mut panel, goal, LAST_PATIENCE, &|| true).await?;
+
+        let has_lagging_node = self.watch.as_ref().is_some_and(|watch| watch.lock().has_long_lag);
+        let has_lagging_cluster = self.absences.lock().has_long_lag;
+        if has_lagging_node || has_lagging_cluster {
+            self.insist(&mut panel, goal, LONGEST_PATIENCE, &|| true).await?;
         }
+
         drop(panel);
         self.context.clients.close_idle();
         self.journal.record(Observed::Asked { from, is_final: has_every_key });

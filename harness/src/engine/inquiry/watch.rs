@@ -3,12 +3,14 @@
 //! The watch compares by real time alone, and so decides at once, before the next write can replace the evidence. It
 //! only chooses which keys are retired and read again. The verdict comes from the checker.
 
-use history::{Event, Kind, Nanos, Process};
+use history::{Event, Kind, Nanos, NodeId, Process};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use workloads::{MISMATCH, Object};
 
 const NEVER: Nanos = Nanos(u64::MAX);
+/// A node that is right again after it was wrong for this long may also lag for longer than an inquiry usually waits.
+const LONG_LAG_NANOS: u64 = 1_000_000_000;
 
 /// A value that a register may hold.
 struct Version {
@@ -64,6 +66,8 @@ struct KeyState {
     sum: i64,
     /// When the last read began whose answer was right.
     seen_right: Option<Nanos>,
+    /// The nodes whose latest read was wrong, each with the times of its first and its last wrong answer.
+    wrong_nodes: BTreeMap<Option<NodeId>, (Nanos, Nanos)>,
 }
 
 /// An operation in flight.
@@ -86,6 +90,8 @@ pub(super) struct AnswerWatch {
     pub(super) failed: Vec<String>,
     /// The keys whose last answer was wrong.
     pub(super) suspects: BTreeSet<String>,
+    /// Whether some node was wrong about a key for a long time, and then right again.
+    pub(super) has_long_lag: bool,
 }
 
 impl AnswerWatch {
@@ -99,6 +105,7 @@ impl AnswerWatch {
             changed: BTreeMap::new(),
             failed: Vec::new(),
             suspects: BTreeSet::new(),
+            has_long_lag: false,
         })
     }
 
@@ -110,6 +117,13 @@ impl AnswerWatch {
             self.suspects.remove(key);
         }
         is_right
+    }
+
+    /// Returns whether the latest read of `key` through some node was wrong, and was answered at or after `time`.
+    pub(super) fn is_wrong_at_some_node(&self, key: &str, time: Nanos) -> bool {
+        let mut periods =
+            self.states.get(key).into_iter().flat_map(|state| state.wrong_nodes.values());
+        periods.any(|(_, last)| *last >= time)
     }
 
     /// Takes the next event of a client. Returns whether it is a wrong answer.
@@ -131,12 +145,17 @@ impl AnswerWatch {
             _ if is_change => state.complete_change(event, &pending, oldest),
             _ => event.kind != Kind::Ok || state.complete_read(event, &pending, self.object),
         };
+
+        let is_answered_read = event.f == "read" && event.kind == Kind::Ok;
+        if is_answered_read {
+            self.has_long_lag |= state.note_node(event, is_right) >= LONG_LAG_NANOS;
+        }
         if !is_right {
             if !self.failed.contains(key) {
                 self.failed.push(key.clone());
             }
             self.suspects.insert(key.clone());
-        } else if event.f == "read" && event.kind == Kind::Ok {
+        } else if is_answered_read {
             state.seen_right = state.seen_right.max(Some(pending.began));
             self.suspects.remove(key);
         }
@@ -169,6 +188,15 @@ impl KeyState {
     fn cell(&mut self, element: Option<i64>) -> &mut Cell {
         let initial = if element.is_some() { Value::Bool(false) } else { Value::Null };
         self.cells.entry(element).or_insert_with(|| Cell::new(initial))
+    }
+
+    /// Notes whether the node of a `read` is right. If that ends a lag, returns for how many nanoseconds it was seen.
+    fn note_node(&mut self, read: &Event, is_right: bool) -> u64 {
+        if is_right {
+            return self.wrong_nodes.remove(&read.node).map_or(0, |(first, last)| last.0 - first.0);
+        }
+        self.wrong_nodes.entry(read.node).or_insert((read.time, read.time)).1 = read.time;
+        0
     }
 
     /// `oldest` is when the oldest operation began that is still in flight.

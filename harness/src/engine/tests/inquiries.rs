@@ -89,6 +89,23 @@ fn nodes_that_all_lag_for_a_while_have_lost_nothing() {
 }
 
 #[test]
+fn a_node_has_lost_what_it_lacks_to_the_end() {
+    for (catch_up, expected, why) in [
+        (Some(7), "stale-read", "n2 catches up within the last inquiry"),
+        (None, "lost-write", "n2 never catches up"),
+    ] {
+        let mut system = Simulation::of_file("")
+            .replying(|call| if call.node == NodeId(2) { Reply::Stale } else { Reply::Serve })
+            .at(Duration::from_secs(4), |nodes| nodes.set_lagging(NodeId(2), true));
+        if let Some(time) = catch_up.map(Duration::from_secs) {
+            system = system.at(time, |nodes| nodes.set_lagging(NodeId(2), false));
+        }
+        let run = system.run("--keys 2 --faults none --time 5s --seed 1").expect(Exit::Invalid);
+        assert_eq!(kinds(&run), expected, "{why}");
+    }
+}
+
+#[test]
 fn a_key_is_not_written_after_a_wrong_answer() {
     let system = Simulation::default()
         .at(Duration::from_secs(3), |nodes| nodes.set_lagging(NodeId(2), true))

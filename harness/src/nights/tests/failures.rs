@@ -82,7 +82,8 @@ fn a_missed_write_is_counted_under_a_neighbour_that_the_night_has_or_lists() {
     for (known, runs, expected, undecided) in [
         ("none", vec![&rested], "invalid: missed-write 1 NEW", 0),
         ("none", vec![&rested, &stale], "invalid: stale-read 2 NEW", 1),
-        (STALE, vec![&rested], "valid: stale-read 1 KNOWN", 1),
+        (STALE, vec![&rested], "invalid: missed-write 1 NEW", 0),
+        (STALE, vec![&rested, &stale], "invalid: missed-write 1 NEW; stale-read 1 KNOWN", 0),
         (STALE, vec![&missed, &stale], "invalid: missed-write 1 NEW; stale-read 1 KNOWN", 0),
         (STALE, vec![&rested, &missed, &lost], "invalid: lost-write 3 NEW", 2),
         (LOSS, vec![&missed], "valid: lost-write 1 KNOWN", 1),

@@ -305,9 +305,12 @@ fn a_node_that_stays_down_may_hold_a_missed_write() {
 #[test]
 fn every_violation_has_a_kind_or_is_said_to_have_none() {
     // Either the first read is stale, or the delete has happened and the second one is.
-    let ambiguous = "write 1; delete null timeout null; read null; write@x 2; n1:read null 1";
+    let ambiguous = "write 1; delete null timeout null; n1:read null; write@x 2; n1:read null 1";
+    // The node of the first read may have lost the write.
+    let on_two_nodes = ambiguous.replacen("n1:", "n2:", 1);
     for (workload, operations, expected) in [
         ("kv", ambiguous, "stale-read"),
+        ("kv", &on_two_nodes, "missed-write"),
         ("kv", "write 1; n2:write@x 2; read null", "missed-write"),
         ("kv", "read null; read null 5", "unwritten-state"),
         ("queue", "enqueue 1; dequeue null 1; dequeue null 1", "message-repeated"),

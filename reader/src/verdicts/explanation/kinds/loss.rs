@@ -1,20 +1,21 @@
 //! Tells a lost write from a stale read.
 //!
 //! Both have the same counterexample: a change, and then a read of an older value. Only later answers tell them apart.
-//! The change is lost if it stayed away when the healed cluster was asked, and the read was stale if the change showed
-//! again. If neither was seen, as when the key was overwritten, the change is only known to have been missed.
+//! The change is lost if it stayed away when the healed cluster was asked, or if one node lacked it to the end. The read
+//! was stale if the same node showed the change again. If neither was seen, as when the key was overwritten, the change is
+//! only known to have been missed.
 
 use super::super::proof::has_failed;
 use super::super::{Recording, effects};
-use super::scan::{Miss, MissedChange, Scan, end};
+use super::scan::{Miss, MissedChange, Returned, Scan, end};
 use super::{AnswerKind, WrongAnswer};
-use history::Operation;
+use history::{NodeId, Operation};
 use records::event::Phase;
 use records::{Observation, Observed};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-/// While clients work, an inquiry goes on asking for a missing change. A shorter absence was not followed up.
+/// An inquiry goes on asking for a missing change. A shorter absence was not followed up.
 const SHORTEST_ABSENCE_NANOS: u64 = 500_000_000;
 
 /// A time in which the healed cluster was asked for keys, through every node that serves.
@@ -33,39 +34,93 @@ impl Inquiry {
     }
 }
 
+/// What the nodes answered for the key of a change in the last inquiry.
+struct LastAnswers<'a> {
+    /// The nodes that answered a read.
+    answering: BTreeSet<Option<NodeId>>,
+    /// The nodes whose last answer was wrong, each with its reads since its last right answer.
+    lacking: BTreeMap<Option<NodeId>, Vec<&'a Operation>>,
+    /// When the inquiry ended.
+    end: u64,
+}
+
+impl<'a> LastAnswers<'a> {
+    /// `wrong` has the indexes of all answers that lack any change.
+    fn new(change: &MissedChange<'a>, last: Option<&Inquiry>, wrong: &BTreeSet<u64>) -> Self {
+        let reads = last.map_or(Vec::new(), |last| last.within(&change.reads));
+        let answering = BTreeSet::from_iter(reads.iter().map(|read| read.node));
+        let end = last.map_or(0, |last| *last.period.end());
+
+        let mut lacking: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for &read in change.reads.iter().take_while(|read| read.start <= end) {
+            if wrong.contains(&read.index) && answering.contains(&read.node) {
+                lacking.entry(read.node).or_default().push(read);
+            } else {
+                lacking.remove(&read.node);
+            }
+        }
+        Self { answering, lacking, end }
+    }
+
+    /// Returns whether the key was read after `miss`, and every node that answered was right in the end.
+    fn are_right_after(&self, miss: &Operation) -> bool {
+        end(miss) <= self.end && !self.answering.is_empty() && self.lacking.is_empty()
+    }
+}
+
+/// What the inquiries have shown of one change.
+struct Fate<'a> {
+    /// The reads that prove a loss. Empty if there is none.
+    absence: Vec<&'a Operation>,
+    last_answers: LastAnswers<'a>,
+}
+
 /// Returns each miss of the `scan` with its kind.
 pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<WrongAnswer<'a>> {
     let inquiries = inquiries(recording);
-    let faults = effects(recording.injections, recording.observations);
-    let absences = Vec::from_iter(scan.missed.iter().map(|change| absence(change, &inquiries)));
-    let mut absent = scan.missed.iter().zip(&absences).filter(|(_, reads)| !reads.is_empty());
+    let fates = fates(scan, &inquiries);
+    let mut absent = scan.missed.iter().zip(&fates).filter(|(_, fate)| !fate.absence.is_empty());
     let has_loss = absent.any(|(change, _)| !change.may_be_undone_by_repeat);
-    let has_all_resting_keys = !has_loss && has_asked_for_all(recording, &inquiries);
+
+    // A repeated write explains why a change is absent, so that change is no sign of a loss.
+    let is_settled =
+        |fate: &Fate<'_>| !fate.absence.is_empty() || fate.last_answers.lacking.is_empty();
+    let has_all_resting_keys =
+        !has_loss && fates.iter().all(is_settled) && has_asked_for_all(recording, &inquiries);
+
+    let faults = effects(recording.injections, recording.observations);
     let mut answers = Vec::new();
-    for (change, absence) in scan.missed.iter().zip(&absences) {
+    for (change, Fate { absence, last_answers }) in scan.missed.iter().zip(&fates) {
         let until_miss = change.made..=end(change.misses[0].operation);
         let mut between = faults.iter().filter(|fault| until_miss.contains(&fault.start.0));
         let follows_crash = between.any(|fault| fault.ends_processes());
-        let is_right_at_end = is_right_at_end(change, &inquiries);
-        for &Miss { operation, last_seen, has_returned } in &change.misses {
+
+        for &Miss { operation, last_seen, returned } in &change.misses {
             let stays_away = !absence.is_empty() && !change.shows_again_at_node(operation);
+            let is_back = match returned {
+                Returned::AtSameNode => true,
+                Returned::AtOtherNode => {
+                    defers_to_others(change, operation, last_answers, &inquiries)
+                }
+                Returned::Nowhere => false,
+            };
             let kind = match stays_away {
                 true if has_loss => AnswerKind::LostWrite,
                 true => AnswerKind::AppliedTwice,
-                false if has_returned || is_shown_beside(change, operation, &inquiries) => {
-                    AnswerKind::StaleRead { is_proven: true }
-                }
+                false if is_back => AnswerKind::StaleRead { is_proven: true },
                 false => AnswerKind::MissedWrite,
             };
+
             let is_lost = kind == AnswerKind::LostWrite;
             // A change that succeeded on an older value is more than a read.
             let is_read = operation.f != "cas" || has_failed(operation);
+            let is_right_at_end = is_read && last_answers.are_right_after(operation);
             answers.push(WrongAnswer {
                 operation,
                 kind,
                 missed: Some(last_seen),
                 shows_loss: is_lost && absence.iter().any(|read| read.index == operation.index),
-                has_all_resting_keys: has_all_resting_keys && is_read && is_right_at_end,
+                has_all_resting_keys: has_all_resting_keys && is_right_at_end,
                 follows_crash: is_lost.then_some(follows_crash),
             });
         }
@@ -74,28 +129,61 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
     answers
 }
 
-/// Beside a stale read, and if no resting key is lost, the reads whose keys were overwritten count as stale too.
+/// Returns the fate of each missed change of the `scan`.
+fn fates<'a>(scan: &Scan<'a>, inquiries: &[Inquiry]) -> Vec<Fate<'a>> {
+    let misses = scan.missed.iter().flat_map(|change| &change.misses);
+    let wrong = BTreeSet::from_iter(misses.map(|miss| miss.operation.index));
+    let fate = |change| {
+        let last_answers = LastAnswers::new(change, inquiries.last(), &wrong);
+        let mut absence = absence_from_cluster(change, inquiries);
+        if absence.is_empty()
+            && let Some(last) = inquiries.last().filter(|last| last.is_final)
+        {
+            absence = absence_from_node(change, last, &last_answers);
+        }
+        Fate { absence, last_answers }
+    };
+    scan.missed.iter().map(fate).collect()
+}
+
+/// A node that is seen to give stale reads also explains its misses on keys that were overwritten, if no node lacks a
+/// resting key.
 fn excuse_misses(answers: &mut [WrongAnswer<'_>]) {
-    if !answers.iter().any(|answer| matches!(answer.kind, AnswerKind::StaleRead { .. })) {
-        return;
-    }
+    let stale = answers.iter().filter(|answer| matches!(answer.kind, AnswerKind::StaleRead { .. }));
+    let stale_nodes = BTreeSet::from_iter(stale.map(|answer| answer.operation.node));
     for answer in answers {
-        if answer.kind == AnswerKind::MissedWrite && answer.has_all_resting_keys {
+        if answer.kind == AnswerKind::MissedWrite
+            && answer.has_all_resting_keys
+            && stale_nodes.contains(&answer.operation.node)
+        {
             answer.kind = AnswerKind::StaleRead { is_proven: false };
         }
     }
 }
 
+/// Returns the reads that certainly lack a change, sorted by their starts.
+fn missing_reads<'a>(change: &MissedChange<'a>) -> Vec<&'a Operation> {
+    let misses = change.misses.iter().map(|miss| miss.operation);
+    misses.filter(|miss| miss.f == "read" && !change.is_ambiguous).collect()
+}
+
+/// Returns whether these reads, which are sorted by their starts, span more time than a brief lag.
+fn have_lasted(reads: &[&Operation]) -> bool {
+    let [first, .., last] = reads else { return false };
+    last.start.saturating_sub(end(first)) >= SHORTEST_ABSENCE_NANOS
+}
+
 /// Returns the reads of the first inquiry in which the change stayed away: all missed it, and their nodes never showed
 /// it again. Another node may show it after a further fault, if only some copies have lost it. Empty if there is none.
-fn absence<'a>(change: &MissedChange<'a>, inquiries: &[Inquiry]) -> Vec<&'a Operation> {
-    let mut misses = Vec::from_iter(change.misses.iter().map(|miss| miss.operation));
-    misses.retain(|miss| miss.f == "read" && !change.is_ambiguous);
+fn absence_from_cluster<'a>(
+    change: &MissedChange<'a>,
+    inquiries: &[Inquiry],
+) -> Vec<&'a Operation> {
+    let misses = missing_reads(change);
     for inquiry in inquiries {
         let asked = inquiry.within(&misses);
-        let (Some(first), Some(last)) = (asked.first(), asked.last()) else { continue };
-        let has_lasted = last.start.saturating_sub(end(first)) >= SHORTEST_ABSENCE_NANOS;
-        if (inquiry.is_final || has_lasted)
+        if !asked.is_empty()
+            && (inquiry.is_final || have_lasted(&asked))
             && inquiry.within(&change.reads).len() == asked.len()
             && !asked.iter().any(|miss| change.shows_again_at_node(miss))
         {
@@ -105,19 +193,40 @@ fn absence<'a>(change: &MissedChange<'a>, inquiries: &[Inquiry]) -> Vec<&'a Oper
     Vec::new()
 }
 
-/// Returns whether some read of the last inquiry did not miss the change, as when the key was overwritten.
-fn is_right_at_end(change: &MissedChange<'_>, inquiries: &[Inquiry]) -> bool {
-    let is_miss =
-        |read: &&Operation| change.misses.iter().any(|miss| miss.operation.index == read.index);
-    inquiries.last().is_some_and(|last| !last.within(&change.reads).iter().all(is_miss))
+/// Returns the reads of the `last` inquiry through a node that lacked the change to the end. Empty if there is none.
+fn absence_from_node<'a>(
+    change: &MissedChange<'a>,
+    last: &Inquiry,
+    answers: &LastAnswers<'_>,
+) -> Vec<&'a Operation> {
+    for (node, wrong_reads) in &answers.lacking {
+        let mut misses = last.within(&missing_reads(change));
+        misses.retain(|miss| miss.node == *node && !change.shows_again_at_node(miss));
+        // Runs of 0.8.0 and earlier did not ask a node again once another had shown the change.
+        if !misses.is_empty() && have_lasted(wrong_reads) {
+            return misses;
+        }
+    }
+    Vec::new()
 }
 
-/// Returns whether the inquiry in which one node missed the change has found it on another.
-fn is_shown_beside(change: &MissedChange<'_>, miss: &Operation, inquiries: &[Inquiry]) -> bool {
-    let mut later = inquiries.iter().filter(|inquiry| *inquiry.period.end() >= end(miss));
-    let mut showings = change.last_showings.iter().filter(|(node, _)| **node != miss.node);
-    !change.is_ambiguous
-        && later.next().is_some_and(|next| showings.any(|(_, start)| next.period.contains(start)))
+/// Returns whether the node of `miss` serves no reads in the healed cluster, like a deposed leader that redirects its
+/// clients. It can never show the change again, so the answers of the other nodes stand for its own.
+fn defers_to_others(
+    change: &MissedChange<'_>,
+    miss: &Operation,
+    last_answers: &LastAnswers<'_>,
+    inquiries: &[Inquiry],
+) -> bool {
+    if !last_answers.are_right_after(miss) || last_answers.answering.contains(&miss.node) {
+        return false;
+    }
+
+    // A node that lacked the change for long in a healed cluster did serve, and may have left the cluster since.
+    let mut misses = missing_reads(change);
+    misses.retain(|other| other.node == miss.node);
+    let asked = Vec::from_iter(inquiries.iter().flat_map(|inquiry| inquiry.within(&misses)));
+    !have_lasted(&asked)
 }
 
 /// Returns the inquiries during which no node was down for good. Such a node may hold a change that the others lack.

@@ -18,11 +18,11 @@ use workloads::{Culprit, Object};
 /// What is wrong with an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AnswerKind {
-    /// The answer lacks a change that stayed away when the healed cluster was asked.
+    /// The answer lacks a change that stayed away when the healed cluster was asked, at least on one node.
     LostWrite,
     /// The answer lacks a change that the cluster could not be asked for.
     MissedWrite,
-    /// The answer lacks a change that showed again. If that is not proven, the cluster has at least lost no resting key.
+    /// The answer lacks a change that its node showed again. If that is not proven, the node has given other stale reads.
     StaleRead {
         is_proven: bool,
     },

@@ -86,8 +86,25 @@ pub(super) struct Miss<'a> {
     pub(super) operation: &'a Operation,
     /// The operation that last made or showed the change before.
     pub(super) last_seen: &'a Operation,
-    /// Whether the change showed again afterwards.
-    pub(super) has_returned: bool,
+    /// Where the change showed again afterwards.
+    pub(super) returned: Returned,
+}
+
+/// Where a change showed again after a miss. A greater value is better evidence that the change is not lost.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Returned {
+    Nowhere,
+    /// The node that missed the change may still have lost its copy.
+    AtOtherNode,
+    AtSameNode,
+}
+
+impl Returned {
+    /// Returns the best evidence among the `nodes` that showed a change after `miss`.
+    fn of(miss: &Operation, nodes: impl IntoIterator<Item = Option<NodeId>>) -> Self {
+        let place = |node| if node == miss.node { Self::AtSameNode } else { Self::AtOtherNode };
+        nodes.into_iter().map(place).max().unwrap_or(Self::Nowhere)
+    }
 }
 
 /// For each node, when the last operation began that showed a change, or a value that descends from it.
@@ -193,8 +210,9 @@ impl<'a> Scan<'a> {
                 let next_unknown = unknown_adds.partition_point(|start| *start < read.start);
                 let until = unknown_adds.get(next_unknown).copied().unwrap_or(u64::MAX);
                 let later = &reads[reads.partition_point(|other| other.start <= end(read))..];
-                let mut later = later.iter().take(COUNTER_READS).filter(|other| end(other) < until);
-                let has_returned = later.any(|other| surplus(other) >= owed);
+                let later = later.iter().take(COUNTER_READS).filter(|other| end(other) < until);
+                let showings = later.filter(|other| surplus(other) >= owed);
+                let returned = Returned::of(read, showings.map(|other| other.node));
                 let change = MissedChange {
                     made: last_seen.start,
                     misses: Vec::new(),
@@ -204,10 +222,16 @@ impl<'a> Scan<'a> {
                     may_be_undone_by_repeat: false,
                     follows_refusal: false,
                 };
-                // A loss makes all later sums wrong, whereas each stale read stands alone.
-                let change = missed.entry(has_returned.then_some(read.index)).or_insert(change);
-                change.misses.push(Miss { operation: read, last_seen, has_returned });
-                if has_returned {
+
+                // A loss makes all later sums wrong, on one node or on all. Each stale read stands alone.
+                let shared_by = match returned {
+                    Returned::Nowhere => (None, None),
+                    Returned::AtOtherNode => (read.node, None),
+                    Returned::AtSameNode => (read.node, Some(read.index)),
+                };
+                let change = missed.entry(shared_by).or_insert(change);
+                change.misses.push(Miss { operation: read, last_seen, returned });
+                if returned == Returned::AtSameNode {
                     change.last_showings.insert(read.node, u64::MAX);
                 }
             }
@@ -222,7 +246,8 @@ impl<'a> Scan<'a> {
             return;
         }
         let explained = self.missed.extract_if(.., |change| {
-            change.follows_refusal && !change.misses.iter().any(|miss| miss.has_returned)
+            change.follows_refusal
+                && change.misses.iter().all(|miss| miss.returned == Returned::Nowhere)
         });
         for miss in Vec::from_iter(explained.flat_map(|change| change.misses)) {
             self.classify(miss.operation, AnswerKind::RefusedChange);
@@ -298,12 +323,14 @@ impl<'a> Scan<'a> {
                 && sighting.earliest == change.earliest
                 && follows_doubtful_read(sighting, found)
             {
-                // This read shows the newest acknowledged write, so that write is not lost.
+                // This read shows the newest acknowledged write, so its node has not lost that write.
                 self.classify(read, AnswerKind::StaleRead { is_proven: false });
                 continue;
             }
-            let is_back = returns.shows_again(change, read)
-                || old.is_some_and(|old| is_refuted(old, read, writes));
+            let refutation = old.and_then(|old| refutation(old, read, writes));
+            let showings = returns.nodes_after(read, change).chain(refutation.map(|cas| cas.node));
+            let returned =
+                if is_ambiguous { Returned::Nowhere } else { Returned::of(read, showings) };
             let repeated = old.and_then(|old| sources.only_writes.get(old));
             let given_up = repeated.and_then(|write| completed(write));
             let new_change = || MissedChange {
@@ -320,8 +347,7 @@ impl<'a> Scan<'a> {
                 follows_refusal: old.and_then(|old| sources.last_refusal(read, old))
                     >= Some(change.earliest),
             };
-            let has_returned = is_back && !is_ambiguous;
-            let miss = Miss { operation: read, last_seen: change.operation, has_returned };
+            let miss = Miss { operation: read, last_seen: change.operation, returned };
             missed
                 .entry((change.earliest, is_ambiguous))
                 .or_insert_with(new_change)
@@ -418,8 +444,8 @@ impl<'a> Sources<'a> {
 struct Returns {
     /// The showings of each value, by the end of the period in which it was written.
     last_showings: HashMap<u64, Showings>,
-    /// By when the oldest value of the fresh reads had been written. The time runs backwards.
-    oldest_fresh: Timeline<u64>,
+    /// For each node, by when the oldest value of its fresh reads had been written. The time runs backwards.
+    oldest_fresh: BTreeMap<Option<NodeId>, Timeline<u64>>,
 }
 
 impl Returns {
@@ -444,38 +470,49 @@ impl Returns {
                 shown = sources.predecessor(value);
             }
         }
-        let backwards = fresh.iter().map(|read| (u64::MAX - read.operation.start, read.latest));
-        Self { last_showings, oldest_fresh: Timeline::new(backwards, u64::min) }
+
+        let mut backwards: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for read in fresh {
+            let Operation { node, start, .. } = *read.operation;
+            backwards.entry(node).or_default().push((u64::MAX - start, read.latest));
+        }
+        let timelines =
+            backwards.into_iter().map(|(node, reads)| (node, Timeline::new(reads, u64::min)));
+        Self { last_showings, oldest_fresh: timelines.collect() }
     }
 
-    /// Returns whether a read after `miss` showed the `change`, or another current value that is older than the miss.
-    fn shows_again(&self, change: Sighting<'_>, miss: &Operation) -> bool {
-        let showings = self.last_showings.get(&change.latest);
-        showings.is_some_and(|showings| showings.values().any(|start| *start > end(miss)))
-            || self
-                .oldest_fresh
-                .before(u64::MAX - end(miss))
-                .is_some_and(|written| written < miss.start)
+    /// Returns the nodes that after `miss` showed the `change`, or another current value that is older than the miss.
+    fn nodes_after(
+        &self,
+        miss: &Operation,
+        change: Sighting<'_>,
+    ) -> impl Iterator<Item = Option<NodeId>> {
+        let showings = self.last_showings.get(&change.latest).into_iter().flatten();
+        let with_change = showings.filter(|(_, start)| **start > end(miss));
+        let with_other_value = self.oldest_fresh.iter().filter(|(_, reads)| {
+            reads.before(u64::MAX - end(miss)).is_some_and(|written| written < miss.start)
+        });
+        with_change.map(|(node, _)| *node).chain(with_other_value.map(|(node, _)| *node))
     }
 }
 
-/// Returns whether, since the value of `read` was written, an earlier read found another value that only a write of
-/// unknown outcome explains.
+/// Returns whether, since the value of `read` was written, an earlier read of its node found another value that only a
+/// write of unknown outcome explains.
 fn follows_doubtful_read(read: &Sighting<'_>, reads: &[Sighting<'_>]) -> bool {
     let between = read.latest..read.operation.start;
-    reads.iter().any(|other| other.latest == u64::MAX && between.contains(&end(other.operation)))
+    let mut of_node = reads.iter().filter(|other| other.operation.node == read.operation.node);
+    of_node.any(|other| other.latest == u64::MAX && between.contains(&end(other.operation)))
 }
 
-/// Returns whether a compare-and-set found that `old` was gone again after `miss`, although nothing was written.
-fn is_refuted(old: &Value, miss: &Operation, writes: &[Access<'_>]) -> bool {
+/// Returns the compare-and-set which found that `old` was gone again after `miss`, although nothing was written.
+fn refutation<'a>(old: &Value, miss: &Operation, writes: &[Access<'a>]) -> Option<&'a Operation> {
     let (earlier, later) =
         writes.split_at(writes.partition_point(|(write, _)| write.start <= end(miss)));
-    let Some(((next, _), rest)) = later.split_first() else { return false };
+    let ((next, _), rest) = later.split_first()?;
     let is_mismatch = matches!(&next.outcome, Outcome::Fail { error, .. } if error.as_deref() == Some(workloads::MISMATCH));
-    is_mismatch
-        && next.input.get(0) == Some(old)
-        && rest.first().is_none_or(|(write, _)| write.start > end(next))
-        && earlier.iter().rev().all(|(write, _)| end(write) < miss.start)
+    let is_alone = rest.first().is_none_or(|(write, _)| write.start > end(next))
+        && earlier.iter().rev().all(|(write, _)| end(write) < miss.start);
+    (is_mismatch && next.input.get(0) == Some(old) && is_alone).then_some(next)
 }
 
 /// An operation of unknown outcome never ends.

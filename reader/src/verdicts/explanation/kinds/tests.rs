@@ -19,6 +19,8 @@ const STEPS: u64 = 600;
 const ACTIVE_KEYS: u64 = 4;
 const KEY_STEPS: u64 = 10;
 const KEYS: u64 = STEPS / KEY_STEPS + ACTIVE_KEYS;
+/// Every key is read twice through each of three nodes.
+const FINAL_STEPS: u64 = 2 * 3 * KEYS;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Bug {
@@ -27,6 +29,8 @@ enum Bug {
     /// n2 and n3 pass writes on, but read from copies that lag.
     FollowersLag,
     ForgetsInOutage,
+    /// n3 loses its copies of the keys that rest at the outage, and never gets them again.
+    OneNodeForgets,
     /// n3 acknowledges writes while it is cut off, and drops them.
     DropsWrites,
     AppliesRefused,
@@ -50,7 +54,7 @@ fn history(workload: &str, bugs: &[Bug], seed: u64) -> String {
     let has = |bug| bugs.contains(&bug);
     let mut log = Vec::new();
     let mut copied = 0;
-    for step in 0..STEPS + 3 * KEYS {
+    for step in 0..STEPS + FINAL_STEPS {
         if step == OUTAGE && has(Bug::ForgetsInOutage) {
             log.truncate(log.len() - 30);
         }
@@ -58,7 +62,7 @@ fn history(workload: &str, bugs: &[Bug], seed: u64) -> String {
             copied = log.len();
         }
         let (node, key, draw) = match step.checked_sub(STEPS) {
-            Some(read) => (1 + read % 3, read / 3, 0),
+            Some(read) => (1 + read % 3, read / 3 % KEYS, 0),
             None => (
                 1 + random.below(3),
                 step / KEY_STEPS + random.below(ACTIVE_KEYS),
@@ -75,9 +79,12 @@ fn history(workload: &str, bugs: &[Bug], seed: u64) -> String {
         };
         let mut output = input.clone();
         if f == "read" {
-            let lag = if node > 1 && has(Bug::FollowersLag) { 3 } else { 0 };
+            let has_caught_up = step >= STEPS + FINAL_STEPS / 2;
+            let lag = if node > 1 && has(Bug::FollowersLag) && !has_caught_up { 3 } else { 0 };
             let known = if is_cut_off { copied } else { log.len().saturating_sub(lag) };
-            output = read(workload, &log[..known], key);
+            let has_forgotten = has(Bug::OneNodeForgets) && node == 3 && step >= OUTAGE;
+            let is_forgotten = has_forgotten && key < OUTAGE / KEY_STEPS;
+            output = read(workload, &log[..if is_forgotten { 0 } else { known }], key);
         } else if !is_cut_off || has(Bug::AppliesRefused) {
             let times = if has(Bug::AppliesTwice) && step % 10 == 0 { 2 } else { 1 };
             log.extend(vec![(key, input.clone()); times]);
@@ -125,13 +132,15 @@ fn each_bug_gives_its_own_kind_and_no_other() {
     use Bug::*;
     let seeds = std::env::var("KIND_SEEDS").map_or(2, |seeds| seeds.parse().unwrap());
     let all = &["kv", "set", "counter"][..];
-    let asked = [(STEPS..STEPS + 3 * KEYS, true)];
+    let asked = [(STEPS..STEPS + FINAL_STEPS, true)];
     let mut wrong = Vec::new();
     for (workloads, bugs, expected) in [
         (all, &[ReadsWhileCutOff][..], "stale-read"),
         (all, &[FollowersLag], "stale-read"),
         (all, &[ForgetsInOutage], "lost-write"),
         (all, &[DropsWrites], "lost-write"),
+        (all, &[OneNodeForgets], "lost-write"),
+        (all, &[FollowersLag, OneNodeForgets], "lost-write stale-read"),
         (all, &[ReadsWhileCutOff, ForgetsInOutage], "lost-write stale-read"),
         (all, &[FollowersLag, ForgetsInOutage], "lost-write stale-read"),
         (&["kv", "set"], &[AppliesRefused], "refused-change"),
@@ -180,28 +189,42 @@ fn kinds_of_script(script: &str) -> String {
 #[test]
 fn a_missed_change_has_the_kind_that_later_answers_show() {
     let stale = "n1 write@x 7; n2 read@x null; n2 read@x 7";
-    for (later, expected) in [
-        ("n1 read 1", "missed-write"),
-        ("n1 read 2", "stale-read"),
-        ("n1 cas [2,3]?; n1 cas [3,4]?; n1 read 4", "stale-read"),
-        ("n1 cas [1,3]?; n1 read 3", "missed-write"),
-        ("(n1 read 1; n2 read 1; n1 read 1)", "lost-write"),
-        ("(n1 read 1; n2 read 1); n1 write 3", "missed-write"),
-        ("(n1 read 1; n2 read 1; n1 read 1); n1 read 2", "stale-read"),
-        // Only the copies of n1 and n2 have lost it.
-        ("(n1 read 1; n2 read 1; n1 read 1); n3 read 2", "lost-write"),
-        ("{n1 read 1; n2 read 1}", "lost-write"),
-        ("{n1 read 2; n2 read 1; n2 read 1}", "stale-read"),
-        ("n1 write 3; {n1 read 3}", "missed-write"),
-        (&format!("n1 write 3; {stale}"), "missed-write stale-read"),
-        (&format!("n1 write 3; {stale}; {{n1 read 3}}"), "stale-read"),
-        (&format!("n1 cas [1,3]; {stale}; {{n1 read 3}}"), "missed-write stale-read"),
-        (&format!("{stale}; {{n1 read@x 7}}"), "missed-write stale-read"),
-        (&format!("{stale}; {{n1 read 1}}"), "lost-write stale-read"),
+    let stale_elsewhere = "n1 write@x 7; n3 read@x null; n3 read@x 7";
+    let (missed, both) = ("missed-write", "missed-write stale-read");
+    let lacking = "n2 read 1; n2 read 1; n2 read 1";
+    for (later, expected, why) in [
+        ("n1 read 1", missed, "the cluster was not asked"),
+        ("n2 read 2", "stale-read", "n2 shows the change again"),
+        ("n1 read 2", missed, "n2 may have lost its copy"),
+        ("n1 cas [2,3]?; n1 cas [3,4]?; n2 read 4", "stale-read", "4 descends from 2"),
+        ("n1 cas [1,3]?; n2 read 3", missed, "3 descends from 1"),
+        ("(n1 read 1; n2 read 1; n1 read 1)", "lost-write", "it stays away"),
+        ("(n1 read 1; n2 read 1); n1 write 3", missed, "it was not asked for long enough"),
+        ("(n1 read 1; n2 read 1; n1 read 1); n1 read 2; n2 read 2", "stale-read", "both lagged"),
+        ("(n1 read 1; n2 read 1; n1 read 1); n3 read 2", "lost-write", "n1 and n2 have lost it"),
+        ("{n1 read 1; n2 read 1}", "lost-write", "all lack it at the end"),
+        ("{n1 read 2; n2 read 1; n2 read 1}", "lost-write", "n2 lacks it at the end"),
+        ("{n1 read 2; n2 read 1; n2 read 2}", "stale-read", "n2 catches up"),
+        ("{n1 read 2}", "stale-read", "n2 serves no reads, so n1 answers for it"),
+        (&format!("(n1 read 2; {lacking}); {{n1 read 2}}"), missed, "n2 served, and then left"),
+        ("n1 read 2; n1 write 3; {n1 read 3; n2 read 3}", missed, "only n1 showed the change"),
+        ("n1 write 3; {n1 read 3}", missed, "the key was overwritten"),
+        (&format!("n1 write 3; {stale}"), both, "resting keys may be lost"),
+        (&format!("n1 write 3; {stale}; {{n1 read 3}}"), "stale-read", "n2 lags, and lost no key"),
+        (&format!("n1 write 3; {stale_elsewhere}; {{n1 read 3}}"), both, "only n3 is seen to lag"),
+        (&format!("n1 cas [1,3]; {stale}; {{n1 read 3}}"), both, "a change built on the old value"),
+        (&format!("{stale}; {{n1 read@x 7}}"), both, "the key was not read at the end"),
+        (&format!("{stale}; {{n1 read 1}}"), "lost-write stale-read", "a lag excuses no loss"),
     ] {
         let script = format!("n1 write 1; n1 write 2; n2 read 1; {later}");
-        assert_eq!(kinds_of_script(&script), expected, "{later}");
+        assert_eq!(kinds_of_script(&script), expected, "{later}: {why}");
     }
+}
+
+#[test]
+fn a_single_miss_at_the_end_is_neither_a_loss_nor_a_stale_read() {
+    let script = "n1 write@x 7; n2 read@x null; n2 read@x 7; n1 write 1; {n1 read 1; n2 read null}";
+    assert_eq!(kinds_of_script(script), "missed-write stale-read");
 }
 
 #[test]
