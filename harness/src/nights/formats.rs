@@ -8,7 +8,7 @@ use reader::output::report::markdown::{escape as escape_markdown, table};
 use reader::output::terminal::status::count;
 use reader::output::terminal::style::{Style, escaped};
 use reader::verdicts::Verdict;
-use records::values::text::printable;
+use records::values::text::{printable, shell_path};
 
 /// How many failures the terminal and Markdown show. GitHub refuses a job summary above 1 MiB.
 const SHOWN: usize = 100;
@@ -59,6 +59,10 @@ pub(super) fn terminal(summary: &NightSummary<'_>, page: &str, style: &Style) ->
     lines.extend(summary.notes().map(|(label, text)| style.labelled(label, &printable(&text))));
     lines.push(style.labelled(&style.verdict(summary.verdict), &summary.headline()));
     lines.push(style.labelled("", &printable(&summary.counts())));
+    if summary.verdict == Verdict::Invalid {
+        let night = shell_path(&summary.journal.folder.to_string_lossy());
+        lines.push(style.command("Retest", &escaped(&format!("harness retest {night}"))));
+    }
     lines.push(
         style.labelled("Page", &style.path(&summary.journal.folder.join(page).to_string_lossy())),
     );

@@ -13,6 +13,7 @@
 mod classes;
 mod commit;
 mod counts;
+mod entry;
 pub(crate) mod execution;
 mod formats;
 mod groups;

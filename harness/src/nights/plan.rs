@@ -1,5 +1,6 @@
 //! The runs of a night, and which shard executes each.
 
+use super::entry::KnownEntries;
 use crate::args::Shard;
 use crate::batch::RunCommand;
 use records::values::duration::as_text;
@@ -17,9 +18,9 @@ pub(crate) struct NightPlan {
     /// The time budget of each shard. All its planned work must end within this time.
     pub(crate) budget: Option<Duration>,
     pub(crate) combinations: Vec<Combination>,
-    /// The failures that do not fail the night: the reason for each id.
+    /// The failures that do not fail the night: the reason for each entry.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) known: BTreeMap<String, String>,
+    pub(crate) known: KnownEntries,
 }
 
 /// One command, which is run with consecutive seeds.

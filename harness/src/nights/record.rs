@@ -50,6 +50,9 @@ pub(crate) struct RunRecord {
     /// The value of `--faults`, if the night has steered the run away from some classes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) faults: Option<String>,
+    /// The rates that the run tried in turn, if it lowered its rate.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) lowered_rates: Vec<u32>,
     /// The distinct failures, the gravest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) failures: Vec<RecordedFailure>,
@@ -128,6 +131,7 @@ impl RunRecord {
             verdict: document.verdict,
             headline: explanation::headline(document),
             faults: None,
+            lowered_rates: Vec::new(),
             failures: recorded_failures(&found, document, workload, &receipts),
             obstacle: obstacle(&found, document),
             reach: Some(Reach::of(document)),
