@@ -160,21 +160,22 @@ pub(crate) struct ShrinkFailureArgs {
 /// `harness retest`.
 #[derive(Clone, Debug, Args)]
 #[command(
-    before_help = "Examples:\n  harness retest results/latest\n  git bisect run harness retest results/latest",
-    after_help = "Exit codes: 0 fixed, 1 not fixed, 125 unknown, 130 interrupted, 254 RUN has no such failure.",
+    before_help = "Examples:\n  harness retest results/latest\n  harness retest results/series.html\n  harness retest results/nights/latest\n  git bisect run harness retest results/latest",
+    after_help = "Exit codes: 0 fixed, 1 not fixed, 125 unknown, 130 interrupted, 254 RUN has no such failure.\n\
+        For a series or a night, 0 means that all failures are fixed and that no other was found.",
     help_template = text::TEMPLATE,
 )]
 pub(crate) struct RetestArgs {
-    /// The folder of a failed run
+    /// The folder of a failed run, or the folder or page of a series or a night
     #[arg(value_name = "RUN")]
     pub(crate) run: PathBuf,
-    /// Look for the failure in this many runs [default: what its rate demands]
+    /// Look for each failure in this many runs [default: what its rate demands]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=100_000))]
     pub(crate) count: Option<u32>,
     /// Runs at a time; 0 uses the idle cores
     #[arg(long, short, value_name = "N", default_value = "0", value_parser = value_parser!(u16).range(0..=256))]
     pub(crate) jobs: u16,
-    /// The id of the failure to follow, or its beginning [default: the gravest]
+    /// The id of the failure to follow, or its beginning [default: the gravest of a run, all of a series]
     #[arg(long, value_name = "ID")]
     pub(crate) failure: Option<String>,
     /// Print the answers as JSON on stdout

@@ -74,7 +74,12 @@ impl<T: Send + 'static> RunPool<T> {
 
     /// Adds a run whose work phase lasts `time`. It starts during the next wait.
     pub(crate) fn add(&mut self, tag: T, command: RunCommand, time: Duration) {
-        let command = command.with("results", self.results.display());
+        self.add_in(&self.results.clone(), tag, command, time);
+    }
+
+    /// Like [`Self::add`], for a run whose folder goes into other `results`.
+    pub(crate) fn add_in(&mut self, results: &Path, tag: T, command: RunCommand, time: Duration) {
+        let command = command.with("results", results.display());
         let command = command.with_switch("json", true).with_switch("quiet", true);
         let grace = if command.value("hosts").is_some() { GRACE_WITH_HOSTS } else { GRACE };
         let time = if command.flags.contains_key("exact") { exact::time_limit(time) } else { time };

@@ -3,64 +3,22 @@
 //! A line is written when its run ends, so an interrupted command loses nothing. A version counts as failing once any
 //! trial has failed on it. The trials on other versions say nothing about the rate, because they may have tested a fix.
 
-use super::{FailureRate, RunCommand};
+use super::{FailureRate, Likeness, Played};
 use crate::exact::TestedFiles;
 use reader::output::terminal::announce;
 use reader::verdicts::VerdictDocument;
 use reader::verdicts::failures::{DistinctFailure, Reach, failures};
 use reader::verdicts::judging;
 use reader::verdicts::trials::{SoughtFailure, TrialOutcome};
-use records::RunFolder;
-use records::record::read_json_lines;
-use records::values::secrets::masked;
+use records::{LineFile, Record, RunFolder};
 use runner::plans::Plan;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::sync::{Mutex, PoisonError};
 
 const FILE: &str = "trials.jsonl";
 const FORMAT: u32 = 1;
-
-/// What a trial played. The default is the plan of the failed run, with any seed. Equal setups make one rate.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct TrialSetup {
-    #[serde(skip_serializing_if = "String::is_empty")]
-    command: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    schedule: String,
-    /// The length of the work phase, if the setup has its own.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    seconds: Option<u64>,
-}
-
-impl TrialSetup {
-    /// `schedule` is the text of the file that the command names.
-    pub(crate) fn of(command: &RunCommand, schedule: &str) -> Self {
-        let mut command = command.clone();
-        let others = ["seed", "fail-fast", "schedule", "time"];
-        command.flags.retain(|flag, _| !others.contains(&flag.as_str()));
-        Self { command: masked(&command.to_string()), schedule: masked(schedule), seconds: None }
-    }
-
-    pub(crate) fn lasting(self, time: Duration) -> Self {
-        Self { seconds: Some(time.as_secs()), ..self }
-    }
-
-    fn is_longer_than(&self, other: &Self) -> bool {
-        self.command == other.command
-            && self.schedule == other.schedule
-            && self.seconds > other.seconds
-    }
-
-    pub(crate) fn is_own_plan(&self) -> bool {
-        *self == Self::default()
-    }
-}
 
 /// A line of the file.
 #[derive(Debug, Serialize, Deserialize)]
@@ -75,32 +33,48 @@ pub(crate) struct KeptTrial {
     /// Whether the run was killed after one that started later had failed. Failing runs end sooner, so the rate counts it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_overtaken: bool,
+    /// The ids of the trial's other failures.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) beside: Vec<String>,
     #[serde(flatten)]
-    pub(crate) setup: TrialSetup,
+    pub(crate) setup: Played,
 }
 
 /// Keeps the trials of one command.
+#[derive(Clone)]
 pub(crate) struct TrialLog {
     version: String,
 }
 
 impl TrialLog {
     pub(crate) fn new(plan: &Plan) -> Self {
-        Self { version: TestedFiles::version(plan) }
+        Self::of_version(&TestedFiles::version(plan))
     }
 
-    /// Notes in the folder of the `failed` run what the `trial` says about `failure`.
+    pub(crate) fn of_version(version: &str) -> Self {
+        Self { version: version.to_owned() }
+    }
+
+    /// Notes in the folder of the `failed` run what the `trial`, which has `found` these failures, says about
+    /// `failure`.
     pub(crate) fn keep(
         &self,
         failed: &RunFolder,
         failure: &DistinctFailure,
-        setup: &TrialSetup,
-        trial: &RunFolder,
+        setup: &Played,
+        (trial, found): (&RunFolder, &[DistinctFailure]),
         outcome: TrialOutcome,
     ) {
-        let beside = Path::new("..").join(trial.name());
-        let run = trial.root().strip_prefix(failed.root()).unwrap_or(&beside).to_owned();
-        write(failed, &KeptTrial { outcome, run, ..self.untested(failure, setup) });
+        let run = match trial.root().strip_prefix(failed.root()) {
+            Ok(inside) => inside.to_owned(),
+            Err(_) if trial.root().parent() == failed.root().parent() => {
+                Path::new("..").join(trial.name())
+            }
+            Err(_) => std::path::absolute(trial.root()).unwrap_or_default(),
+        };
+        let others = found.iter().filter(|other| !other.shares_id(failure));
+        let beside = others.map(DistinctFailure::id).collect();
+        write(failed, &KeptTrial { outcome, run, beside, ..self.untested(failure, setup) });
     }
 
     /// Notes a run that [was overtaken](KeptTrial::is_overtaken).
@@ -108,18 +82,19 @@ impl TrialLog {
         &self,
         failed: &RunFolder,
         failure: &DistinctFailure,
-        setup: &TrialSetup,
+        setup: &Played,
     ) {
         write(failed, &KeptTrial { is_overtaken: true, ..self.untested(failure, setup) });
     }
 
-    fn untested(&self, failure: &DistinctFailure, setup: &TrialSetup) -> KeptTrial {
+    fn untested(&self, failure: &DistinctFailure, setup: &Played) -> KeptTrial {
         KeptTrial {
             failure: failure.id(),
             outcome: TrialOutcome::Untested,
             version: self.version.clone(),
             run: PathBuf::new(),
             is_overtaken: false,
+            beside: Vec::new(),
             setup: setup.clone(),
         }
     }
@@ -136,22 +111,38 @@ impl TrialLog {
     }
 }
 
+fn path(failed: &RunFolder) -> PathBuf {
+    failed.root().join(FILE)
+}
+
+fn file(failed: &RunFolder) -> LineFile {
+    LineFile::new(path(failed), "trials", FORMAT)
+}
+
 fn write(failed: &RunFolder, trial: &KeptTrial) {
-    let path = failed.root().join(FILE);
-    if let Err(error) = append(&path, trial) {
-        announce(false, "Warning", &format!("cannot write {}: {error}", path.display()));
+    if let Err(error) = file(failed).append_unmasked(trial) {
+        announce(false, "Warning", &format!("cannot write {}: {error}", path(failed).display()));
     }
 }
 
-/// Appends the line with one write, so that two commands can share the file.
-fn append(path: &Path, trial: &KeptTrial) -> io::Result<()> {
-    let flags = libc::O_NOFOLLOW;
-    let mut file = File::options().append(true).create(true).custom_flags(flags).open(path)?;
-    let mut text = serde_json::to_string(trial)? + "\n";
-    if file.metadata()?.len() == 0 {
-        text = format!("{{\"trials\":{FORMAT}}}\n{text}");
+/// Returns the whole lines of the file. A command reads it often, and warns of its damage once.
+fn read(failed: &RunFolder) -> Vec<KeptTrial> {
+    static WARNED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+
+    let path = path(failed);
+    let (trials, warning) = match file(failed).read::<KeptTrial>() {
+        Record::Present((trials, damage)) => (trials, damage.warning(path.display())),
+        Record::Absent => (Vec::new(), None),
+        Record::Unreadable(why) => {
+            (Vec::new(), Some(format!("the trials in {} do not count: {why}", path.display())))
+        }
+    };
+    if let Some(warning) = warning
+        && WARNED.lock().unwrap_or_else(PoisonError::into_inner).insert(path)
+    {
+        announce(false, "Warning", &warning);
     }
-    file.write_all(text.as_bytes())
+    trials
 }
 
 /// The trials of one failure on the versions that have it, the oldest first.
@@ -173,11 +164,12 @@ impl KeptTrials {
         earlier: Vec<KeptTrial>,
     ) -> Self {
         let mut trials = earlier;
-        let kept = read_json_lines::<KeptTrial>(&failed.root().join(FILE), "trials", FORMAT);
-        trials.extend(kept.present().unwrap_or_default());
+        trials.extend(read(failed));
         trials.retain(|trial| failure.has_id(&trial.failure));
         let replay_count = trials.iter().filter(|trial| trial.setup.is_own_plan()).count();
-        let has_schedules = replay_count < trials.len();
+        let has_schedules = trials
+            .iter()
+            .any(|trial| !trial.setup.is_own_plan() && !trial.setup.is_like(&Played::kept_state()));
         let with_failure = trials.iter().filter(|trial| trial.outcome == TrialOutcome::Failed);
         let failing = BTreeSet::from_iter(with_failure.map(|trial| trial.version.clone()));
         trials.retain(|trial| failing.contains(&trial.version));
@@ -190,12 +182,33 @@ impl KeptTrials {
         }
     }
 
-    pub(crate) fn setups(&self) -> BTreeSet<&TrialSetup> {
+    /// Reads the trials of one failure of several runs, which must not be empty.
+    pub(crate) fn read_all(failed: &[&RunFolder], failure: &DistinctFailure) -> Self {
+        let earlier = failed[1..].iter().flat_map(|run| read(run)).collect();
+        let mut kept = Self::read(failed[0], failure, earlier);
+        // The folders of retests sort by time.
+        kept.trials.sort_by(|a, b| a.run.cmp(&b.run));
+        kept
+    }
+
+    /// Keeps only the trials of `retest`. The runs of a series are in the files of all its failed runs.
+    pub(crate) fn of_retests(mut self) -> Self {
+        let retests = RunFolder::at(Path::new("")).retests();
+        self.trials.retain(|trial| trial.run.starts_with(&retests));
+        self
+    }
+
+    /// Returns the ids of the other failures that were seen on the versions with this one.
+    pub(crate) fn other_ids(&self) -> BTreeSet<String> {
+        self.trials.iter().flat_map(|trial| trial.beside.clone()).collect()
+    }
+
+    pub(crate) fn setups(&self) -> BTreeSet<&Played> {
         self.trials.iter().map(|trial| &trial.setup).collect()
     }
 
-    fn with_setup(&self, setup: &TrialSetup) -> Vec<&KeptTrial> {
-        self.trials.iter().filter(|trial| trial.setup == *setup).collect()
+    fn with_setup(&self, setup: &Played) -> Vec<&KeptTrial> {
+        self.trials.iter().filter(|trial| trial.setup.is_like(setup)).collect()
     }
 
     /// Returns whether the failure has shown on the version that `log` is for.
@@ -204,32 +217,42 @@ impl KeptTrials {
     }
 
     /// A search keeps the setups that were lucky. So a longer run that passed counts too, because it was a shorter one first.
-    pub(crate) fn rate(&self, setup: &TrialSetup) -> FailureRate {
+    pub(crate) fn rate(&self, setup: &Played) -> FailureRate {
         let mut rate = FailureRate::of(self.with_setup(setup).iter().map(|trial| trial.outcome));
-        let lowers_rate = |trial: &&KeptTrial| {
-            trial.is_overtaken && trial.setup == *setup
-                || trial.outcome == TrialOutcome::Passed && trial.setup.is_longer_than(setup)
+        let lowers_rate = |trial: &&KeptTrial| match trial.setup.likeness(setup) {
+            Likeness::Alike => trial.is_overtaken,
+            Likeness::More => trial.outcome == TrialOutcome::Passed,
+            Likeness::Different => false,
         };
         rate.runs += self.trials.iter().filter(lowers_rate).count();
         rate
     }
 
     /// Returns the rate on the last version that was tried with `setup`. A partial fix may have lowered it.
-    pub(crate) fn latest_rate(&self, setup: &TrialSetup) -> FailureRate {
+    pub(crate) fn latest_rate(&self, setup: &Played) -> FailureRate {
         let trials = self.with_setup(setup);
         let version = trials.last().map(|trial| &trial.version);
         let latest = trials.iter().filter(|trial| Some(&trial.version) == version);
         FailureRate::of(latest.map(|trial| trial.outcome))
     }
 
-    pub(crate) fn failed_runs(&self, setup: &TrialSetup) -> Vec<RunFolder> {
+    /// Like [`Self::latest_rate`], for the last version on which one of these trials has failed.
+    pub(crate) fn latest_failing_rate(&self, setup: &Played) -> FailureRate {
+        let trials = self.with_setup(setup);
+        let failed = trials.iter().rfind(|trial| trial.outcome == TrialOutcome::Failed);
+        let version = failed.map(|trial| &trial.version);
+        let latest = trials.iter().filter(|trial| Some(&trial.version) == version);
+        FailureRate::of(latest.map(|trial| trial.outcome))
+    }
+
+    pub(crate) fn failed_runs(&self, setup: &Played) -> Vec<RunFolder> {
         let mut trials = self.with_setup(setup);
         trials.retain(|trial| trial.outcome == TrialOutcome::Failed);
         trials.iter().map(|trial| RunFolder::at(&self.failed.root().join(&trial.run))).collect()
     }
 
     /// Returns the trial in which the failure showed last, among those that still have a folder.
-    pub(crate) fn slowest(&self, setup: &TrialSetup) -> Option<RunFolder> {
+    pub(crate) fn slowest(&self, setup: &Played) -> Option<RunFolder> {
         self.failure_shown_last(self.failed_runs(setup))
     }
 
@@ -243,21 +266,20 @@ impl KeptTrials {
     }
 }
 
-/// The `--faults` and the settings that steering has given a run of a series.
-type Steered = (Option<String>, Vec<String>);
-
-/// Keeps each run of a series as a trial of the failures of all runs that were steered alike.
+/// Keeps each run of a series as a trial of the failures of all runs that are like it.
 #[derive(Default)]
 pub(crate) struct SeriesTrials {
     /// Made at the first failure, because hashing the files takes a moment.
     log: Option<TrialLog>,
-    groups: BTreeMap<Steered, RunGroup>,
+    groups: Vec<RunGroup>,
     /// Whether `--time` ends the replays before the end of their plan.
     is_cut_short: bool,
 }
 
+/// Runs that are alike.
 #[derive(Default)]
 struct RunGroup {
+    played: Played,
     runs: Vec<(RunFolder, Reach)>,
     /// Each failed run with one of its failures, and how many of the `runs` are already logged as its trials.
     sought: Vec<(RunFolder, SoughtFailure, usize)>,
@@ -276,31 +298,56 @@ impl SeriesTrials {
     /// `original` is the run that the series replays.
     pub(crate) fn new(original: Option<&RunFolder>, is_cut_short: bool) -> Self {
         let mut trials = Self { is_cut_short, ..Self::default() };
-        if let Some(folder) = original {
-            let group = trials.groups.entry(Steered::default()).or_default();
+        if let Some(folder) = original
+            && let Some(document) = judging::read_verdict(folder)
+        {
+            let played = Played::of_run(folder, &document);
+            let mut group = RunGroup { played, ..RunGroup::default() };
             group.seek(folder, &judging::read_failures(folder));
+            trials.groups.push(group);
         }
         trials
     }
 
-    /// Adds a run that has ended.
+    /// Names the version of a simulated system, which has no files.
+    #[cfg(test)]
+    pub(crate) fn with_version(self, version: &str) -> Self {
+        Self { log: Some(TrialLog::of_version(version)), ..self }
+    }
+
+    /// Adds a run that has ended. `steering` has the faults and settings that the series gave it.
     pub(crate) fn add(
         &mut self,
         plan: &Plan,
-        steered: Steered,
+        steering: Vec<String>,
         folder: &RunFolder,
         document: &VerdictDocument,
     ) {
-        let group = self.groups.entry(steered).or_default();
+        let mut played = Played::of_run(folder, document);
+        played.steering = steering;
+        let position = self.groups.iter().position(|group| group.played.is_like(&played));
+        let position = position.unwrap_or_else(|| {
+            self.groups.push(RunGroup { played, ..RunGroup::default() });
+            self.groups.len() - 1
+        });
+
+        let group = &mut self.groups[position];
         let reach = Reach::of(document);
         let reach = if self.is_cut_short { reach.cut_short() } else { reach };
         group.runs.push((folder.clone(), reach));
         group.seek(folder, &failures(document));
+
         for (failed, sought, told) in &mut group.sought {
             let log = self.log.get_or_insert_with(|| TrialLog::new(plan));
             for (trial, reach) in &group.runs[*told..] {
                 let outcome = sought.outcome(reach, None);
-                log.keep(failed, &sought.failure, &TrialSetup::default(), trial, outcome);
+                log.keep(
+                    failed,
+                    &sought.failure,
+                    &Played::default(),
+                    (trial, reach.failures()),
+                    outcome,
+                );
             }
             *told = group.runs.len();
         }
@@ -310,10 +357,12 @@ impl SeriesTrials {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::batch::RunCommand;
     use TrialOutcome::{Failed, Passed, Untested};
     use reader::verdicts::failures::{FailureKind, Gravity, Signature};
     use reader::verdicts::{Check, Verdict};
     use records::values::seed::Seed;
+    use std::time::Duration;
 
     fn crash(error: &str) -> DistinctFailure {
         DistinctFailure::new(Signature::new(FailureKind::Crash, error), Gravity::Crash, "")
@@ -323,8 +372,9 @@ mod tests {
     fn a_rate_has_the_trials_of_one_setup_on_the_failing_versions() {
         let top = tempfile::tempdir().unwrap();
         let failed = RunFolder::at(top.path());
-        let setup =
-            |seed, schedule| TrialSetup::of(&RunCommand::default().with("seed", seed), schedule);
+        let setup = |seed, schedule| {
+            Played::of_schedule(&RunCommand::default().with("seed", seed), schedule)
+        };
         let trials = [
             ("old", "sought", "kill", Failed),
             ("old", "sought", "kill", Failed),
@@ -338,7 +388,7 @@ mod tests {
         ];
         for (seed, (version, error, schedule, outcome)) in trials.into_iter().enumerate() {
             let log = TrialLog { version: version.to_owned() };
-            log.keep(&failed, &crash(error), &setup(seed, schedule), &failed, outcome);
+            log.keep(&failed, &crash(error), &setup(seed, schedule), (&failed, &[]), outcome);
         }
         let kept = KeptTrials::read(&failed, &crash("sought"), Vec::new());
         assert_eq!(kept.rate(&setup(0, "kill")), FailureRate { failures: 2, runs: 3 });
@@ -346,17 +396,34 @@ mod tests {
     }
 
     #[test]
+    fn a_torn_line_costs_only_its_own_trial() {
+        let top = tempfile::tempdir().unwrap();
+        let failed = RunFolder::at(top.path());
+        let log = TrialLog::of_version("old");
+        let keep = || log.keep(&failed, &crash("a"), &Played::default(), (&failed, &[]), Failed);
+        keep();
+        keep();
+
+        let text = std::fs::read(path(&failed)).unwrap();
+        std::fs::write(path(&failed), &text[..text.len() - 20]).unwrap();
+        keep();
+
+        let rate = KeptTrials::read(&failed, &crash("a"), Vec::new()).rate(&Played::default());
+        assert_eq!(rate, FailureRate { failures: 2, runs: 2 }, "the lines before and after count");
+    }
+
+    #[test]
     fn longer_passes_and_overtaken_runs_lower_the_rate_of_a_lucky_setup() {
         let top = tempfile::tempdir().unwrap();
         let failed = RunFolder::at(top.path());
         let setup = |seconds| {
-            TrialSetup::of(&RunCommand::default().with("time", seconds), "kill")
+            Played::of_schedule(&RunCommand::default().with("time", seconds), "kill")
                 .lasting(Duration::from_secs(seconds))
         };
         let log = TrialLog { version: String::new() };
         for (seconds, outcome) in [(4, Failed), (4, Failed), (9, Failed), (9, Passed), (2, Passed)]
         {
-            log.keep(&failed, &crash("sought"), &setup(seconds), &failed, outcome);
+            log.keep(&failed, &crash("sought"), &setup(seconds), (&failed, &[]), outcome);
         }
         log.keep_overtaken(&failed, &crash("sought"), &setup(4));
         let kept = KeptTrials::read(&failed, &crash("sought"), Vec::new());
@@ -365,30 +432,37 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_run_of_a_series_learns_of_earlier_and_later_runs_with_its_faults() {
+    fn a_failed_run_of_a_series_learns_of_earlier_and_later_runs_that_are_like_it() {
         let top = tempfile::tempdir().unwrap();
         let plan = Plan::resolve(&runner::plans::Request::default(), Seed(1)).unwrap();
-        let log = Some(TrialLog { version: String::new() });
-        let mut series = SeriesTrials { log, ..SeriesTrials::default() };
+        let mut series = SeriesTrials::default().with_version("old");
         let folder = |name| RunFolder::at(&top.path().join(name));
         for (name, faults, verdict) in [
             ("earlier", None, Verdict::Valid),
             ("failed", None, Verdict::Invalid),
             ("steered", Some("pause".to_owned()), Verdict::Valid),
+            ("lowered", None, Verdict::Valid),
             ("later", None, Verdict::Valid),
         ] {
             std::fs::create_dir(folder(name).root()).unwrap();
+            if name == "lowered" {
+                let periods = [500, 2, 100].map(|rate| {
+                    serde_json::json!({"rate_per_second": rate, "from": "0s", "until": "1s"})
+                });
+                let file = serde_json::json!({"rates": 1, "periods": periods});
+                records::write_json(&folder(name).root().join("rates.json"), &file).unwrap();
+            }
             let mut check = Check::new("crashes", verdict, "");
             check.set_failures([crash("sought")]);
             let checks = vec![check, Check::new("coverage", Verdict::Valid, "")];
             series.add(
                 &plan,
-                (faults, Vec::new()),
+                Vec::from_iter(faults),
                 &folder(name),
                 &VerdictDocument::of(name, checks),
             );
         }
         let kept = KeptTrials::read(&folder("failed"), &crash("sought"), Vec::new());
-        assert_eq!(kept.rate(&TrialSetup::default()), FailureRate { failures: 1, runs: 3 });
+        assert_eq!(kept.rate(&Played::default()), FailureRate { failures: 1, runs: 3 });
     }
 }

@@ -10,7 +10,8 @@
 //! 1. The nodes start behind their proxies (`start`), and the run waits until they can take work (`opening`)
 //!    and have all joined (`formation`).
 //! 2. The clients work while the nemesis plays the schedule (`work`), if need be for longer (`extension`). After each
-//!    recovery, the cluster is asked for the keys that rest (`inquiry`). A slow system first gets a lower rate (`overload`).
+//!    recovery, the cluster is asked for the keys that rest (`inquiry`). A slow system first gets a lower rate (`overload`),
+//!    which `rates` records.
 //! 3. All faults are healed, and the system has to recover within its limit (`load::settle`). If the
 //!    workload only promises that the nodes agree after a delay, the run then waits for that long.
 //! 4. Every key is read through every node (`load::final_reads`), and every node is asked for digests of
@@ -32,7 +33,7 @@
 //! connected to each other without the proxies, or if a host of the nodes was lost (`monitors::audits`).
 
 mod context;
-mod crash_states;
+pub(crate) mod crash_states;
 mod inquiry;
 mod load;
 mod monitors;
@@ -40,6 +41,7 @@ mod nemesis;
 pub mod observer;
 mod phases;
 mod promises;
+pub(crate) mod rates;
 mod replicas;
 mod signals;
 mod waiting;
@@ -102,6 +104,10 @@ pub struct Options {
     pub(crate) work_limit: Option<Duration>,
     /// Whether the plan has the default rate, which the run lowers if it overloads the system.
     pub(crate) may_lower_rate: bool,
+    /// What the replayed run has played before its planned time.
+    pub(crate) replayed_rates: Vec<rates::RatePeriod>,
+    /// The failed crash states of an earlier run, which this run tries in place of its work.
+    pub(crate) kept_states: Option<Arc<crash_states::KeptStateTrials>>,
 }
 
 impl Default for Options {
@@ -116,6 +122,8 @@ impl Default for Options {
             moments: None,
             work_limit: None,
             may_lower_rate: false,
+            replayed_rates: Vec::new(),
+            kept_states: None,
         }
     }
 }
@@ -349,6 +357,9 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
             opened.map_err(|failure| sampler::note_starvation(run.sampler.as_deref(), failure))?
         }
     };
+    if let Some(trials) = &run.options.kept_states {
+        return crash_states::try_kept(run, Arc::clone(trials)).await;
+    }
     let nodes = Arc::new(run.deployment.clone());
     let view = Arc::clone(&run.view);
     let journal = Arc::clone(&run.journal);

@@ -3,9 +3,8 @@
 use super::commit;
 use super::groups::FailureGroup;
 use super::journal::NightJournal;
-use super::plan::Combination;
 use super::record::RunRecord;
-use crate::batch::{KeptTrial, TrialSetup};
+use crate::batch::{KeptTrial, Likeness, Played};
 use reader::verdicts::failures::FailureKind;
 use reader::verdicts::judging;
 use reader::verdicts::trials::{SoughtFailure, TrialOutcome};
@@ -37,28 +36,13 @@ impl NightCounts<'_> {
     }
 }
 
-/// What decides whether a run can have a failure, apart from its seed.
-#[derive(PartialEq)]
-struct RunSettings<'a> {
-    combination: &'a Combination,
-    steered_faults: Option<&'a String>,
-    unavailable: &'a [String],
-}
-
-impl<'a> RunSettings<'a> {
-    fn of(night: &'a NightJournal, run: &'a RunRecord) -> Self {
-        Self {
-            combination: &night.header.plan.combinations[run.id.combination],
-            steered_faults: run.faults.as_ref(),
-            unavailable: &run.unavailable,
-        }
-    }
-
-    fn includes(&self, other: &Self) -> bool {
-        self.combination.includes(other.combination)
-            && (self.steered_faults.is_none() || self.steered_faults == other.steered_faults)
-            && self.unavailable.iter().all(|classes| other.unavailable.contains(classes))
-    }
+fn played(night: &NightJournal, run: &RunRecord) -> Played {
+    let combination = &night.header.plan.combinations[run.id.combination];
+    let mut played = Played::of_command(&combination.command, combination.time);
+    played.steering.extend(run.faults.clone());
+    played.lowered_rates.clone_from(&run.lowered_rates);
+    played.unavailable.clone_from(&run.unavailable);
+    played
 }
 
 /// Returns the counts for each of the `journals`, which are those of the group.
@@ -68,7 +52,7 @@ pub(super) fn count_runs<'a>(
 ) -> Vec<NightCounts<'a>> {
     let mut failed_with = Vec::new();
     for occurrence in group.nights.iter().flatten() {
-        let settings = RunSettings::of(occurrence.night, occurrence.run);
+        let settings = played(occurrence.night, occurrence.run);
         if !failed_with.contains(&settings) {
             failed_with.push(settings);
         }
@@ -79,7 +63,8 @@ pub(super) fn count_runs<'a>(
     for (&night, occurrences) in journals.iter().zip(&group.nights) {
         let runs = night.runs.iter().filter(|run| run.system == *system);
         let alike = Vec::from_iter(runs.filter(|run| {
-            failed_with.iter().any(|failed| RunSettings::of(night, run).includes(failed))
+            let own = played(night, run);
+            failed_with.iter().any(|failed| own.likeness(failed) != Likeness::Different)
         }));
         counts.push(NightCounts {
             started: &night.header.started,
@@ -133,8 +118,7 @@ pub(crate) fn trials(folder: &RunFolder, sought: &SoughtFailure) -> Option<Vec<K
         }));
     let mut trials = Vec::new();
     for night in earlier.iter().chain([&own_night]) {
-        let is_alike =
-            |run: &&RunRecord| RunSettings::of(night, run) == RunSettings::of(&own_night, own);
+        let is_alike = |run: &&RunRecord| played(night, run).is_like(&played(&own_night, own));
         for run in night.runs.iter().filter(is_alike) {
             let run_folder = night.run_folder(run);
             let outcome = match &run.reach {
@@ -152,7 +136,8 @@ pub(crate) fn trials(folder: &RunFolder, sought: &SoughtFailure) -> Option<Vec<K
                 version: header.files.clone(),
                 run: run_folder.root().to_owned(),
                 is_overtaken: false,
-                setup: TrialSetup::default(),
+                beside: run.failures.iter().map(|recorded| recorded.failure.id()).collect(),
+                setup: Played::default(),
             });
         }
     }

@@ -6,7 +6,7 @@ use super::plan::{Combination, NightPlan, RunId};
 use super::record::RunRecord;
 use crate::args::{NightArgs, Shard};
 use crate::batch::{Jobs, RunCommand, RunPool, Steering, Throttle};
-use crate::engine::Signals;
+use crate::engine::{Signals, rates};
 use crate::exact::TestedFiles;
 use reader::output::terminal::{announce, status::count};
 use reader::verdicts::Verdict;
@@ -239,8 +239,10 @@ fn execute(
             continue;
         };
         let shown = command_of(plan, run, faults.as_deref(), args).without_secrets();
-        let record = RunRecord { faults, ..RunRecord::new(run, &shown, &document, &runs_folder) };
+        let mut record =
+            RunRecord { faults, ..RunRecord::new(run, &shown, &document, &runs_folder) };
         let folder = writer.journal.run_folder(&record);
+        record.lowered_rates = rates::lowered(&folder);
         steering.entry(run.combination).or_default().add(&folder, &record.distinct_failures());
         let line = result_line(&record, &shown);
         writer.append(JournalLine::Run(Box::new(record)))?;

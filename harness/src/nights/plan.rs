@@ -37,23 +37,6 @@ impl Combination {
     pub(crate) fn new(command: RunCommand, seeds: u64) -> Result<Self, Failure> {
         Ok(Self { time: command.parse()?.request.least_time(), command, seeds })
     }
-
-    /// Returns whether this is the command of `other`, with at least its time and its rate.
-    pub(super) fn includes(&self, other: &Self) -> bool {
-        let is_compared = |(flag, _): &(&String, &Option<String>)| {
-            !["rate", "time", "min-time", "fail-fast"].contains(&flag.as_str())
-        };
-        let rate = |command: &RunCommand| command.value("rate")?.parse::<u64>().ok();
-        let has_rate = match (rate(&self.command), rate(&other.command)) {
-            (Some(own), Some(least)) => own >= least,
-            _ => self.command.value("rate") == other.command.value("rate"),
-        };
-        let flags = self.command.flags.iter().filter(is_compared);
-        flags.eq(other.command.flags.iter().filter(is_compared))
-            && self.command.arguments == other.command.arguments
-            && self.time >= other.time
-            && has_rate
-    }
 }
 
 /// Returns the name of the system, with the flags that select a variant of it.

@@ -118,7 +118,14 @@ pub mod run {
             prove: bool,
             budget: Duration,
             memory_bytes: u64,
-        } new { capture: false, moments: None, work_limit: None, may_lower_rate: false, }
+        } new {
+            capture: false,
+            moments: None,
+            work_limit: None,
+            may_lower_rate: false,
+            replayed_rates: Vec::new(),
+            kept_states: None,
+        }
     }
 
     pub fn execute(

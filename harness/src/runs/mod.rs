@@ -2,14 +2,14 @@
 //!
 //! `planning` makes the plan. `single` gives one run its folder and hands it to the engine or the emulator. `series`
 //! repeats that with further seeds, and is summarized like a night.
-//! `retest` replays a failed run until it can say whether the failure is fixed.
+//! `retest` replays failed runs until it can say whether their failures are fixed.
 
 mod planning;
-mod retest;
+pub(crate) mod retest;
 mod series;
 mod single;
 
 pub(crate) use planning::first_plan;
-pub(crate) use retest::{PlaySettings, measure_rate, retest};
+pub(crate) use retest::{PlaySettings, measure_rate, retest_run, retest_series};
 pub(crate) use series::run_series;
 pub(crate) use single::run_single;

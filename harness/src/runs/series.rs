@@ -46,6 +46,7 @@ pub(crate) fn run_series(args: &RunArgs, first: &Plan, signals: &Signals) -> Res
         has_steered: false,
         journal: SeriesJournal::new(first.system().name(), &command, first.seed, &args.results),
         trials: SeriesTrials::new(original.as_ref(), args.work_limit().is_some()),
+        original,
     };
     announce(first, &series.screen);
     series.screen.release_warnings(true);
@@ -92,6 +93,8 @@ struct Series<'a> {
     has_steered: bool,
     journal: SeriesJournal,
     trials: SeriesTrials,
+    /// The run that the series replays.
+    original: Option<RunFolder>,
 }
 
 impl Series<'_> {
@@ -143,7 +146,8 @@ impl Series<'_> {
         self.show_line(&run, document, folder);
         // A warning may limit a pass. Beside a failure, it mostly tells of a consequence.
         self.screen.release_warnings(found.is_empty());
-        self.trials.add(plan, (run.faults, run.settings), folder, document);
+        let steering = run.faults.into_iter().chain(run.settings).collect();
+        self.trials.add(plan, steering, folder, document);
         if !found.is_empty() && Terminal::is_verbose() && !self.args.output.json {
             let proof = summary::first_failure(document, &context(plan, folder), &Style::stdout());
             terminal::print(&proof, Exit::Invalid);
@@ -220,7 +224,8 @@ impl Series<'_> {
             }
             announce_settings(&plan, args.output.quiet);
         }
-        let (finished, folder) = execute_one(args, &plan, &self.screen, self.signals)?;
+        let (finished, folder) =
+            execute_one(args, &plan, self.original.as_ref(), &self.screen, self.signals)?;
         self.add(run, &finished.verdict, &plan, &folder);
         Ok(finished)
     }

@@ -25,7 +25,8 @@ pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Resu
     let screen = Arc::new(Terminal::new(args.output.quiet));
     announce(plan, &screen);
     announce_settings(plan, args.output.quiet);
-    let (finished, folder) = execute_one(args, plan, &screen, signals)?;
+    let original = args.replay.as_deref().map(RunFolder::open).transpose()?;
+    let (finished, folder) = execute_one(args, plan, original.as_ref(), &screen, signals)?;
     exact::show_comparison(&folder, args.output.quiet);
     let style = Style::stdout();
     let text = if args.output.json {
@@ -80,10 +81,12 @@ pub(super) fn context(plan: &Plan, folder: &RunFolder) -> summary::Context {
     }
 }
 
-/// Executes one run in its own folder. With `--json`, a failed run prints a document too.
+/// Executes one run in its own folder. `original` is the run that it replays. With `--json`, a failed run prints a
+/// document too.
 pub(super) fn execute_one(
     args: &RunArgs,
     plan: &Plan,
+    original: Option<&RunFolder>,
     screen: &Arc<Terminal>,
     signals: &Signals,
 ) -> Result<(RunResult, RunFolder), Failure> {
@@ -106,6 +109,7 @@ pub(super) fn execute_one(
         moments: args.moments_file(),
         work_limit: args.work_limit(),
         may_lower_rate: args.request.rate.is_none() && args.replay.is_none(),
+        replayed_rates: original.map(engine::rates::read).unwrap_or_default(),
         ..engine::Options::default()
     };
     let sink: Arc<dyn Sink> = Arc::clone(screen) as Arc<dyn Sink>;

@@ -15,7 +15,7 @@ pub(super) fn measure(
 ) -> Result<Exit, Failure> {
     let settings =
         PlaySettings { jobs: args.jobs, budget: args.budget, is_quiet: args.output.quiet };
-    let rate = measure_rate(folder, wanted, &settings)?;
+    let rate = measure_rate(folder, wanted, settings)?;
     let text = if args.output.json {
         let document = serde_json::json!({
             "format": 1, "runs": rate.runs, "failures": rate.failures, "id": wanted.id(),

@@ -3,7 +3,7 @@
 use super::requests;
 use super::trial::{CONFIRMATIONS, Goal, Trial, Trials, contenders, is_over};
 use crate::args::ShrinkArgs;
-use crate::batch::{Jobs, RunPool, Throttle, TrialLog, TrialSetup};
+use crate::batch::{Jobs, Played, RunPool, Throttle, TrialLog};
 use crate::engine::Signals;
 use faults::disk::Confined;
 use reader::output::terminal::announce;
@@ -270,9 +270,9 @@ impl<'a> RealTrials<'a> {
         pool.add(run, command, trial.candidate.time);
     }
 
-    fn setup(&self, Trial { candidate, .. }: &Trial, position: usize) -> TrialSetup {
+    fn setup(&self, Trial { candidate, .. }: &Trial, position: usize) -> Played {
         let command = candidate.command(&self.schedule(position));
-        TrialSetup::of(&command, &candidate.schedule_text()).lasting(candidate.time)
+        Played::of_schedule(&command, &candidate.schedule_text()).lasting(candidate.time)
     }
 
     /// Adds the outcome of a run to its trial, and returns it.
@@ -290,7 +290,8 @@ impl<'a> RealTrials<'a> {
         let sought = SoughtFailure::new(expected, self.beside.clone());
         let outcome = sought.outcome(&Reach::of(&document), None);
         let seen = self.wanted.among(&found).filter(|_| outcome == TrialOutcome::Failed);
-        self.log.keep(self.run, self.wanted, &self.setup(trial, run.trial), &folder, outcome);
+        let setup = self.setup(trial, run.trial);
+        self.log.keep(self.run, self.wanted, &setup, (&folder, &found), outcome);
         trial.has_halted |= found.iter().any(|other| other.halts_faults() && Some(other) != seen);
         let is_cut_short = run.fails_fast && !found.is_empty() && outcome == TrialOutcome::Untested;
         if let Some(seen) = seen {

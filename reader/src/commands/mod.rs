@@ -73,7 +73,7 @@ pub fn guarded(
 
 /// Returns whether `path` is one of the files beside the runs, which the glob `results/*` matches too.
 fn is_beside_runs(path: &Path) -> bool {
-    path.ends_with("series.html") || path.ends_with("moments.json")
+    ["series.html", "series.json", "moments.json"].iter().any(|name| path.ends_with(name))
 }
 
 /// Fails with advice if the typed command exists only in the whole program.

@@ -48,15 +48,6 @@ pub fn read_json<T: DeserializeOwned>(path: &Path, field: &str, version: u32) ->
     }
 }
 
-/// Reads the whole lines after a header that must have `version` in its `field`.
-pub fn read_json_lines<T: DeserializeOwned>(
-    path: &Path,
-    field: &'static str,
-    version: u32,
-) -> Record<Vec<T>> {
-    crate::LineFile::new(path.to_owned(), field, version).read().map(|(values, _)| values)
-}
-
 pub(super) fn check_version(header: &Value, field: &str, known: u32) -> Result<(), String> {
     match header[field].as_u64() {
         Some(version) if version == u64::from(known) => Ok(()),

@@ -2,8 +2,10 @@
 //!
 //! The disks keep snapshots (`faults::disk::StateCommand`), and each snapshot gives a few states. `search` takes them in
 //! turn and decides what a failure proves. `trial` starts a server on one state, and `past` knows what the clients had
-//! seen by then. The results go to `states.jsonl`, from which the verdict is made.
+//! seen by then. The results go to `states.jsonl`, from which the verdict is made. `kept` starts a later version on a state
+//! that has failed.
 
+mod kept;
 mod past;
 mod search;
 mod trial;
@@ -13,11 +15,13 @@ use crate::engine::context::RunContext;
 use crate::engine::nemesis::moments::RunMoments;
 use faults::Fault;
 use history::NodeId;
+pub(super) use kept::try_kept;
+pub(crate) use kept::{KeptState, KeptStateTrials};
 use records::crash_states::{self, StateFolder, StateRecord};
 use records::logs::exit_kind::{ExitKind, restart_advice};
 use records::values::exit::Failure;
 use records::values::exit_status::ExitStatus;
-use runner::deployment::Sandbox;
+use runner::deployment::{READY_LIMIT, Sandbox};
 use runner::plans::Plan;
 use search::{Search, SearchLinks, SearchStage};
 use std::sync::Arc;
@@ -114,6 +118,11 @@ fn suggest_restart(run: &RunContext<'_>, end: Option<&ServerEnd>) {
     {
         run.warn(format!("a server exited on a crash state; {}", restart_advice(*code)));
     }
+}
+
+/// Returns how long a restart may take in the live run.
+fn full_limit(plan: &Plan) -> Duration {
+    plan.recovery_limit.max(READY_LIMIT)
 }
 
 fn is_wanted(plan: &Plan) -> bool {

@@ -17,6 +17,8 @@
 //! The states of a first start never accuse, because a correct server may refuse a half-initialised folder. They are
 //! not used as controls either.
 
+use super::full_limit;
+use super::kept::Restart;
 use super::past::{Expectation, Past};
 use super::trial::{Patience, ServerEnd, Trial, TrialSettings};
 use crate::engine::load::{CONVERGENCE_TIME, SharedGenerator};
@@ -27,7 +29,7 @@ use records::JsonLines;
 use records::RunFolder;
 use records::crash_states::{CrashState, StateFailure, StateFailureKind, StateRecord, TrialResult};
 use records::logs::exit_kind::ExitKind;
-use runner::deployment::{READY_LIMIT, Sandbox};
+use runner::deployment::Sandbox;
 use runner::recording::ring;
 use runner::systems::NodeSpec;
 use std::collections::BTreeSet;
@@ -53,6 +55,8 @@ const SLOWNESS_LIMIT: u32 = 5;
 const LEAST_LIMIT: Duration = Duration::from_secs(3);
 /// After a state of the first start, the other states get so many times as long as it took.
 const FIRST_START_PAUSE_FACTOR: u32 = 3;
+/// How often a server is started in all on a state on which it ends. `retest` needs that rate.
+const STARTS_ON_FAILED_STATE: usize = 4;
 const RUN_ENDED: &str = "the run ended before that was confirmed";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -269,7 +273,7 @@ impl<'a> Search<'a> {
         let mut patience = self.first_patience(progress.node);
         if !progress.has_passed {
             // On the earliest states, the server repeats its whole initialisation.
-            patience.limit = self.full_limit();
+            patience.limit = full_limit(&self.settings.plan);
         }
         match self.attempt(&mut case, patience)? {
             Some(TrialResult::Started) => {
@@ -405,7 +409,7 @@ impl<'a> Search<'a> {
     fn first_patience(&self, node: NodeId) -> Patience {
         let limit = match self.slowest.get(&node) {
             Some(slowest) => LEAST_LIMIT.max(*slowest * SLOWNESS_LIMIT),
-            None => self.full_limit(),
+            None => full_limit(&self.settings.plan),
         };
         Patience { limit, rest: Duration::ZERO }
     }
@@ -432,7 +436,12 @@ impl<'a> Search<'a> {
         {
             self.links.first_end.get_or_init(|| end);
         }
+        let has_ended = matches!(&result, TrialResult::Invalid(failure) if failure.kind == StateFailureKind::Exit);
         self.record(&case, result);
+        if has_ended {
+            // Without this record, `retest` only replays the run.
+            let _ = self.keep_restart(&case, took);
+        }
         self.links.stage.send_replace(if is_confirmed {
             SearchStage::Failed
         } else {
@@ -446,6 +455,25 @@ impl<'a> Search<'a> {
             self.sandbox.write_command(&case.spec)?;
         }
         Ok(())
+    }
+
+    /// Repeats a confirmed exit without any reads, as `retest` will, and keeps how often the server ends.
+    fn keep_restart(&self, case: &Case, took: Duration) -> Result<()> {
+        let patience = Patience { limit: full_limit(&self.settings.plan), rest: took * 2 };
+        // The first trial and its confirmation count, unless they had reads.
+        let earlier = if case.expectation.is_none() { 2 } else { 0 };
+        let mut restart = Restart::new(&case.state, &case.spec, patience.rest, earlier);
+        let mut case = Case { expectation: None, ..case.clone() };
+
+        // The folder keeps the log of the trial that confirmed the failure.
+        let log = &self.sandbox.folder.log;
+        let confirming_log = self.sandbox.folder.root.join("confirming-log");
+        log.rename(&confirming_log)?;
+        for _ in earlier..STARTS_ON_FAILED_STATE {
+            restart.count(self.attempt(&mut case, patience).ok().flatten().as_ref());
+        }
+        confirming_log.rename(log)?;
+        restart.write(&self.sandbox.folder)
     }
 
     /// Notes how long a passed trial took. The first state of a node that passes becomes its baseline.
@@ -472,7 +500,7 @@ impl<'a> Search<'a> {
         passed: Option<Case>,
     ) -> Result<TrialResult> {
         let rest = self.confirmation_rest(failure, took);
-        let patience = Patience { limit: self.full_limit(), rest };
+        let patience = Patience { limit: full_limit(&self.settings.plan), rest };
         let first_doubt = case.doubt.take();
         // A server that the sandbox has never let run shows nothing by a crash.
         let can_run = first_doubt.is_none() || !self.baselines.is_empty();
@@ -528,11 +556,6 @@ impl<'a> Search<'a> {
         let Some(mut control) = control else { return Ok(false) };
         let result = self.attempt(&mut control, patience)?;
         Ok(matches!(result, Some(TrialResult::Started | TrialResult::Valid)))
-    }
-
-    /// Returns how long a restart may take in the live run.
-    fn full_limit(&self) -> Duration {
-        self.settings.plan.recovery_limit.max(READY_LIMIT)
     }
 
     /// Runs one trial. Returns `None` if the snapshot has no such state. Notes in `case` what has survived and, after

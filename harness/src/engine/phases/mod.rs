@@ -10,7 +10,7 @@ mod extension;
 pub(super) mod formation;
 pub(super) mod judge;
 pub(super) mod opening;
-mod overload;
+pub(super) mod overload;
 mod solo;
 pub(super) mod start;
 pub(super) mod stop;

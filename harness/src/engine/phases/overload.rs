@@ -7,6 +7,7 @@
 //! The rate never changes after the first fault, because a system that stays slow then has failed to recover.
 
 use crate::engine::context::{RunContext, showing};
+use crate::engine::rates::{self, RatePeriod};
 use crate::engine::worker::Pace;
 use records::event::Event;
 use records::values::exit::Failure;
@@ -16,6 +17,8 @@ use tokio::time::{Instant, sleep};
 
 /// The rates that are tried in turn.
 const LOWER_RATES: [u32; 3] = [100, 20, 5];
+/// The planned rate, and for each lower one a period to catch up and a period to try it.
+const MOST_PERIODS: usize = 1 + 2 * LOWER_RATES.len();
 /// The rate while the system catches up.
 const IDLE_RATE: u32 = 2;
 /// How long a rate is tried at most.
@@ -26,27 +29,66 @@ const CATCH_UP_LIMIT: Duration = Duration::from_secs(12);
 const REFUSALS_PER_WRITE: u64 = 10;
 const POLL: Duration = Duration::from_millis(10);
 
+/// Sets the rate of the clients, and notes each change.
+struct RecordedPace<'a> {
+    run: &'a RunContext<'a>,
+    pace: &'a Pace,
+    periods: Vec<RatePeriod>,
+}
+
+impl RecordedPace<'_> {
+    fn set_rate(&mut self, rate_per_second: u32) {
+        self.pace.set_rate(rate_per_second);
+        self.begin_period(rate_per_second);
+    }
+
+    fn begin_period(&mut self, rate_per_second: u32) {
+        let now = self.end_period();
+        self.periods.push(RatePeriod { rate_per_second, from: now, until: now });
+    }
+
+    /// Returns the time.
+    fn end_period(&mut self) -> Duration {
+        let now = Duration::from_millis(self.run.elapsed().as_millis() as u64);
+        if let Some(last) = self.periods.last_mut() {
+            last.until = now;
+        }
+        now
+    }
+}
+
 /// Finds the rate for the rest of the run, and returns whether it is lower than planned. The workers must be running.
+/// A replay plays the rates that its original has tried.
 pub(super) async fn lower_rate(run: &RunContext<'_>, pace: &Pace) -> Result<bool, Failure> {
+    let replayed = &run.options.replayed_rates;
     // The default rate was chosen for the systems whose timing the harness sets.
-    if !run.options.may_lower_rate || run.plan.system().profile().nodes.takes_settings {
+    let may_lower = run.options.may_lower_rate && !run.plan.system().profile().nodes.takes_settings;
+    if !may_lower && replayed.is_empty() {
         return Ok(false);
     }
+
     let began = Instant::now();
     let show = || {
         let with = "for writes to succeed".to_owned();
         run.emit(Event::Busy { word: "Waiting", with, elapsed: began.elapsed() });
     };
+    let mut pace = RecordedPace { run, pace, periods: Vec::new() };
+    let search = async {
+        if may_lower { find_rate(run, &mut pace).await } else { repeat(run, &mut pace).await }
+    };
+    let planned = run.plan.rate_per_second;
     let interrupted = run.signals.reached(1);
     let rate = tokio::select! {
         biased;
-        () = interrupted => return Ok(false),
-        rate = showing(find_rate(run, pace), show) => rate,
+        () = interrupted => planned,
+        rate = showing(search, show) => rate,
     };
-    let planned = run.plan.rate_per_second;
+    pace.end_period();
+    rates::write(run.folder, pace.periods)?;
     if rate == planned {
         return Ok(false);
     }
+
     run.warn(format!(
         "the rate was lowered from {planned} to {rate} operations a second, because writes failed under that load; `--rate` sets a fixed rate"
     ));
@@ -59,9 +101,10 @@ pub(super) async fn lower_rate(run: &RunContext<'_>, pace: &Pace) -> Result<bool
 }
 
 /// Tries lower rates while the system is overloaded. Returns the rate that `pace` has in the end.
-async fn find_rate(run: &RunContext<'_>, pace: &Pace) -> u32 {
+async fn find_rate(run: &RunContext<'_>, pace: &mut RecordedPace<'_>) -> u32 {
     let planned = run.plan.rate_per_second;
     let mut rate = planned;
+    pace.begin_period(planned);
     for lower in LOWER_RATES.into_iter().filter(|lower| *lower < planned) {
         if !is_overloaded(run).await {
             break;
@@ -79,6 +122,33 @@ async fn find_rate(run: &RunContext<'_>, pace: &Pace) -> u32 {
         pace.set_rate(rate);
     }
     rate
+}
+
+/// Plays the periods of the replayed run, and returns the planned rate. The system gets the time that it needs to catch
+/// up, which need not be the time that it took then.
+async fn repeat(run: &RunContext<'_>, pace: &mut RecordedPace<'_>) -> u32 {
+    for period in run.options.replayed_rates.iter().take(MOST_PERIODS) {
+        pace.set_rate(period.rate_per_second.max(1));
+        if period.rate_per_second == IDLE_RATE {
+            catches_up(run).await;
+        } else {
+            sleep(period.until.saturating_sub(period.from).min(TRIAL_LIMIT)).await;
+        }
+    }
+    let planned = run.plan.rate_per_second;
+    pace.pace.set_rate(planned.max(1));
+    planned
+}
+
+/// Returns the periods of a search that went from the `planned` rate to the `last`, if each rate had its full time.
+pub(in crate::engine) fn longest_search(planned: u32, last: u32) -> Vec<RatePeriod> {
+    let period =
+        |rate_per_second| RatePeriod { rate_per_second, from: Duration::ZERO, until: TRIAL_LIMIT };
+    let mut periods = vec![period(planned)];
+    for lower in LOWER_RATES.into_iter().filter(|lower| (last..planned).contains(lower)) {
+        periods.extend([period(IDLE_RATE), period(lower)]);
+    }
+    periods
 }
 
 /// Watches the writes at the present rate until their outcomes are clear.

@@ -1,6 +1,7 @@
 //! Tests when a run lowers its rate.
 
 use super::simulation::{Reply, SimulatedRun, Simulation};
+use crate::engine::rates;
 use parking_lot::Mutex;
 use reader::verdicts::Verdict;
 use reader::verdicts::judging::read_plan;
@@ -40,6 +41,19 @@ fn an_overloaded_system_gets_a_lower_rate_and_then_its_faults() {
     assert!(rate <= 20, "{rate}");
     assert!(warnings(&run).contains(&format!("lowered from 500 to {rate} ")), "{}", warnings(&run));
     assert!(run.verdict().coverage.faults["pause"].injected > 0);
+
+    let periods = rates::read(&run.folder);
+    let [first, .., last] = periods[..] else { panic!("{periods:?}") };
+    assert_eq!(
+        (first.rate_per_second, last.rate_per_second),
+        (500, rate),
+        "all rates are recorded"
+    );
+    assert!(periods.is_sorted_by(|a, b| a.from < a.until && a.until == b.from), "{periods:?}");
+
+    let recorded = rates::lowered(&run.folder);
+    std::fs::remove_file(run.folder.root().join("rates.json")).unwrap();
+    assert_eq!(rates::lowered(&run.folder), recorded, "an earlier release left only the warning");
     assert_eq!(run.check("power").verdict, Verdict::Valid);
 }
 

@@ -1,14 +1,11 @@
 //! Chooses what a retest replays: the shortest evidence that there is for a failure.
 
 use super::counts::RunCounts;
-use crate::batch::{FailureRate, KeptTrials, RunCommand, TrialSetup};
-use crate::runs::planning::replay_plan;
+use crate::batch::{FailureRate, KeptTrials, Played, RunCommand};
 use reader::verdicts::failures::DistinctFailure;
 use reader::verdicts::judging;
 use reader::verdicts::trials::SoughtFailure;
-use records::values::exit::{Exit, Failure};
 use records::{RunFolder, causes, list_runs};
-use runner::plans::Plan;
 use std::time::Duration;
 
 /// A replay that ends early lasts so many times as long as the failure took to show, and [`MARGIN`] more.
@@ -24,7 +21,7 @@ const LEAST_COUNT: usize = 20;
 pub(super) struct Baseline {
     /// The failed run itself, or a failed trial of `shrink`.
     pub(super) folder: RunFolder,
-    pub(super) setup: TrialSetup,
+    pub(super) setup: Played,
     pub(super) sought: SoughtFailure,
     /// Holds the rates before the fix.
     pub(super) counts: RunCounts,
@@ -46,9 +43,11 @@ impl<'a> Evidence<'a> {
         all: &[DistinctFailure],
         failure: &DistinctFailure,
     ) -> Self {
-        let sought = SoughtFailure::new(failure.clone(), all.to_vec());
+        let mut sought = SoughtFailure::new(failure.clone(), all.to_vec());
         let of_nights = crate::nights::trials(run, &sought).unwrap_or_default();
-        Self { run, sought, trials: KeptTrials::read(run, failure, of_nights) }
+        let trials = KeptTrials::read(run, failure, of_nights);
+        sought.known_ids = trials.other_ids();
+        Self { run, sought, trials }
     }
 
     /// Returns the command that measures the rate in a way that has not been tried. `is_alone` says that the run has no
@@ -89,18 +88,18 @@ impl<'a> Evidence<'a> {
     }
 
     /// Returns the example of a schedule that an earlier release has confirmed. Its rate is in its `rate.json`.
-    fn released_example(&self) -> Option<(RunFolder, TrialSetup)> {
+    fn released_example(&self) -> Option<(RunFolder, Played)> {
         let mut causes = causes::read(self.run).into_iter();
         let cause = causes.find(|cause| self.sought.failure.has_id(&cause.id))?;
         let mut trials = list_runs(&self.run.shrink_trials()).ok()?.into_iter();
         let folder = trials.find(|trial| trial.name() == cause.example)?;
         let command = RunCommand::default().with("replay", &cause.example);
-        folder.rate_json().exists().then(|| (folder, TrialSetup::of(&command, "")))
+        folder.rate_json().exists().then(|| (folder, Played::of_schedule(&command, "")))
     }
 
     /// Returns the run's own plan. A replay may pass before its end only if it is known when all counted runs failed.
     pub(super) fn whole(&self) -> Baseline {
-        let setup = TrialSetup::default();
+        let setup = Played::default();
         let failure = &self.sought.failure;
         let mut failed = self.trials.failed_runs(&setup);
         let knows_times = FailureRate::read(self.run, failure).failures == 0
@@ -113,15 +112,10 @@ impl<'a> Evidence<'a> {
 
     /// Returns the run's own plan, up to some time after its failure.
     pub(super) fn up_to_failure(&self) -> Baseline {
-        self.baseline(self.run, TrialSetup::default(), Some(self.run.clone())).ending_early()
+        self.baseline(self.run, Played::default(), Some(self.run.clone())).ending_early()
     }
 
-    fn baseline(
-        &self,
-        folder: &RunFolder,
-        setup: TrialSetup,
-        example: Option<RunFolder>,
-    ) -> Baseline {
+    fn baseline(&self, folder: &RunFolder, setup: Played, example: Option<RunFolder>) -> Baseline {
         let mut sought = self.sought.clone();
         let found = example.as_ref().map(judging::read_failures).unwrap_or_default();
         if let Some(seen) = sought.failure.among(&found).cloned() {
@@ -137,45 +131,35 @@ impl<'a> Evidence<'a> {
     }
 }
 
+pub(super) fn planned_time(run: &RunFolder) -> Duration {
+    judging::read_plan(run).map_or(Duration::ZERO, |plan| plan.time)
+}
+
+/// Returns how long the clients of a replay must work to come well beyond the failure of the example.
+pub(super) fn time_to_outlast(sought: &SoughtFailure) -> Option<Duration> {
+    let margin = if sought.failure.is_of_crash_state() { CRASH_STATE_MARGIN } else { MARGIN };
+    let time = sought.due()?.mul_f64(MARGIN_FACTOR) + margin;
+    Some(Duration::from_secs(time.as_secs()))
+}
+
+/// Returns whether a replay of `run` ends sooner with this `limit`. An exact run cannot have one.
+pub(super) fn saves_time(run: &RunFolder, limit: Duration) -> bool {
+    limit < planned_time(run) && !run.exact_json().exists()
+}
+
 impl Baseline {
-    fn planned_time(&self) -> Duration {
-        judging::read_plan(&self.folder).map_or(Duration::ZERO, |plan| plan.time)
-    }
-
-    fn is_exact(&self) -> bool {
-        self.folder.exact_json().exists()
-    }
-
     /// Limits the work, if the failure showed early enough for that to save time.
     fn ending_early(self) -> Self {
-        let is_of_crash_state = self.sought.failure.is_of_crash_state();
-        let margin = if is_of_crash_state { CRASH_STATE_MARGIN } else { MARGIN };
-        let limit = self.sought.due().map(|due| due.mul_f64(MARGIN_FACTOR) + margin);
-        let limit = limit.map(|limit| Duration::from_secs(limit.as_secs()));
-        let work_limit = limit.filter(|limit| *limit < self.planned_time() && !self.is_exact());
+        let work_limit =
+            time_to_outlast(&self.sought).filter(|limit| saves_time(&self.folder, *limit));
         Self { work_limit, ..self }
     }
 
     /// Returns how long the passes for a fix take. Ties go to the baseline with more failures.
     fn cost(&self) -> (Duration, std::cmp::Reverse<usize>) {
-        let length = self.work_limit.unwrap_or_else(|| self.planned_time()) + MARGIN;
+        let length = self.work_limit.unwrap_or_else(|| planned_time(&self.folder)) + MARGIN;
         let time = self.counts.needed_passes().map_or(Duration::MAX, |runs| length * runs as u32);
         (time, std::cmp::Reverse(self.counts.before.failures))
-    }
-
-    /// Returns the command and the plan that replay this run in the current checkout. Unless `is_quiet`, says which
-    /// files they test.
-    pub(super) fn replay(&self, is_quiet: bool) -> Result<(RunCommand, Plan), Failure> {
-        let root = self.folder.root();
-        let is_exact = self.is_exact();
-        let command = RunCommand::default().with("replay", root.display());
-        let command = command.with_switch("exact", is_exact).with_switch("new-timing", is_exact);
-        let args = command.clone().with_switch("quiet", is_quiet).parse()?.completed()?;
-        // A checkout without the system's files says nothing about the fix, so the result is unknown.
-        let needs_checkout = true;
-        let plan = replay_plan(&args, root, needs_checkout)
-            .map_err(|failure| Failure { exit: Exit::Unknown, ..failure })?;
-        Ok((command, plan))
     }
 }
 
@@ -185,7 +169,6 @@ mod tests {
     use crate::batch::TrialLog;
     use reader::verdicts::failures::{FailureKind, Gravity, Signature};
     use reader::verdicts::trials::TrialOutcome;
-    use records::values::seed::Seed;
 
     #[test]
     fn the_remedy_has_not_been_tried() {
@@ -194,10 +177,9 @@ mod tests {
         let [tried, other] = ["tried", "other"].map(|error| {
             DistinctFailure::new(Signature::new(FailureKind::Crash, error), Gravity::Crash, "")
         });
-        let log =
-            TrialLog::new(&Plan::resolve(&runner::plans::Request::default(), Seed(1)).unwrap());
-        for setup in [TrialSetup::default(), TrialSetup::of(&RunCommand::default(), "kill")] {
-            log.keep(&run, &tried, &setup, &run, TrialOutcome::Passed);
+        let log = TrialLog::of_version("old");
+        for setup in [Played::default(), Played::of_schedule(&RunCommand::default(), "kill")] {
+            log.keep(&run, &tried, &setup, (&run, &[]), TrialOutcome::Passed);
         }
         let remedy =
             |failure, is_alone| Evidence::read(&run, &[], failure).measuring_command(is_alone);

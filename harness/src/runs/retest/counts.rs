@@ -3,17 +3,21 @@
 use crate::batch::FailureRate;
 use reader::verdicts::trials::TrialOutcome;
 use records::values::exit::Exit;
+use serde::Serialize;
 
 /// The accepted chance of calling a failure fixed that is still there.
 const RISK: f64 = 0.01;
 /// The fewest passes for a fix. Even a failure of every run may be rarer under another load.
-const MIN_PASSES: usize = 6;
+pub(super) const MIN_PASSES: usize = 6;
+/// How many passes of the original plan a fix needs beside those of a shrunk schedule or of a crash state. These may
+/// stand for only one of several bugs with the same signature.
+pub(super) const ORIGINAL_RUNS: usize = 2;
 /// The most runs without `--count`.
 const MAX_RUNS: usize = 100;
 /// How many failures give a rate that is worth having.
 const FAILURES_FOR_RATE: usize = 4;
 /// By how many the runs that say nothing may outnumber the others.
-const MAX_WASTED: usize = 3;
+pub(super) const MAX_WASTED: usize = 3;
 
 #[derive(Clone, Copy, Default)]
 pub(super) struct RunCounts {
@@ -26,6 +30,17 @@ pub(super) struct RunCounts {
     pub(super) failures: usize,
     pub(super) passes: usize,
     pub(super) undecided: usize,
+    pub(super) states: Option<StateCounts>,
+}
+
+/// How often a server has ended on the crash states that were kept for a failure.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(super) struct StateCounts {
+    pub(super) before: FailureRate,
+    pub(super) now: FailureRate,
+    /// Whether the server has started on each state, and too often for luck.
+    #[serde(skip)]
+    pub(super) shows_fix: bool,
 }
 
 impl RunCounts {
@@ -43,6 +58,9 @@ impl RunCounts {
 
     /// Returns how many passes show a fix, at the rate before and at the latest rate.
     pub(super) fn needed_passes(&self) -> Option<usize> {
+        if self.states.is_some_and(|states| states.shows_fix) {
+            return Some(ORIGINAL_RUNS);
+        }
         if !self.before.is_known() {
             return None;
         }
@@ -72,8 +90,13 @@ impl RunCounts {
                 !self.now().is_known() || self.before.failures + self.failures < FAILURES_FOR_RATE;
             return lacks_rate && runs + running < self.count.unwrap_or(MAX_RUNS);
         }
+        runs + running < self.planned_passes()
+    }
+
+    /// Returns how many runs look for the failure. If a fix cannot be shown, a few may still show that there is none.
+    pub(super) fn planned_passes(&self) -> usize {
         let affordable = self.needed_passes().filter(|passes| *passes <= MAX_RUNS);
-        runs + running < self.count.or(affordable).unwrap_or(MIN_PASSES)
+        self.count.or(affordable).unwrap_or(MIN_PASSES)
     }
 
     pub(super) fn exit(&self) -> Exit {

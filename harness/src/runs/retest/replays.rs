@@ -1,23 +1,23 @@
-//! The replays of one baseline: their commands, and what they say about each failure.
+//! The replays of one baseline, and what they say about each failure of the retested run.
 
 use super::baseline::{Baseline, Evidence};
 use super::counts::RunCounts;
-use super::summary::RetestResult;
-use crate::batch::{RunCommand, TrialLog};
+use super::original::Original;
+use super::result::{Doubt, RetestResult};
+use super::{Replay, RetestSettings, states};
+use crate::batch::TrialLog;
 use reader::verdicts::VerdictDocument;
 use reader::verdicts::failures::{DistinctFailure, Reach, failures};
-use reader::verdicts::trials::{SoughtFailure, TrialOutcome};
+use reader::verdicts::trials::TrialOutcome;
 use records::RunFolder;
 use records::values::duration;
-use records::values::exit::Failure;
-use runner::plans::Plan;
 
-pub(super) struct Replays<'a> {
+pub(super) struct Replays {
     /// The run that is retested.
-    failed: &'a RunFolder,
+    failed: RunFolder,
     baseline: Baseline,
-    command: RunCommand,
-    pub(super) plan: Plan,
+    original: Original,
+    log: TrialLog,
     /// The followed failure comes first.
     pub(super) answers: Vec<RetestResult>,
     /// Whether runs end at their first failure.
@@ -25,27 +25,37 @@ pub(super) struct Replays<'a> {
     pub(super) running: usize,
 }
 
-impl<'a> Replays<'a> {
+impl Replays {
     /// `all` are the failures of the `failed` run.
     pub(super) fn new(
-        failed: &'a RunFolder,
+        failed: &RunFolder,
         all: &[DistinctFailure],
         baseline: Baseline,
         count: Option<usize>,
-        is_quiet: bool,
-    ) -> Result<Self, Failure> {
-        let (command, plan) = baseline.replay(is_quiet)?;
-        let answer = |baseline: &Baseline| RetestResult {
-            sought: baseline.sought.clone(),
-            is_new: false,
-            counts: RunCounts { count, ..baseline.counts },
-        };
-        let mut answers = vec![answer(&baseline)];
-        for other in all.iter().filter(|other| other.id() != baseline.sought.failure.id()) {
-            answers.push(answer(&Evidence::read(failed, all, other).whole()));
+        settings: &RetestSettings,
+    ) -> Self {
+        let followed = &baseline.sought.failure;
+        let others = all.iter().filter(|other| other.id() != followed.id());
+        let mut answers = Vec::new();
+        for failure in [followed].into_iter().chain(others) {
+            let evidence = Evidence::read(failed, all, failure);
+            let own = if answers.is_empty() { &baseline } else { &evidence.whole() };
+            let states = states::counts_of(&settings.states, failure);
+            let mut answer =
+                RetestResult::new(own.sought.clone(), RunCounts { count, states, ..own.counts });
+            answer.doubt = evidence.trials.has_failed_on(&settings.log).then_some(Doubt::SameFiles);
+            answers.push(answer);
         }
-        let fails_fast = all.len() == 1;
-        Ok(Self { failed, baseline, command, plan, answers, fails_fast, running: 0 })
+
+        Self {
+            failed: failed.clone(),
+            original: Original::read(&baseline.folder),
+            baseline,
+            log: settings.log.clone(),
+            answers,
+            fails_fast: all.len() == 1,
+            running: 0,
+        }
     }
 
     pub(super) fn is_shrunk(&self) -> bool {
@@ -70,48 +80,60 @@ impl<'a> Replays<'a> {
         }
     }
 
-    /// Returns the command of a further run.
-    pub(super) fn start(&mut self) -> RunCommand {
+    /// Returns a further run. `position` is that of these replays in their retest.
+    pub(super) fn start(&mut self, position: usize) -> Replay {
         self.running += 1;
-        let command = self.command.clone().with_switch("fail-fast", self.fails_fast);
-        match self.baseline.work_limit {
-            Some(limit) => command.with("time", duration::text(limit)),
-            None => command,
+        Replay {
+            original: self.baseline.folder.clone(),
+            work_limit: self.baseline.work_limit,
+            fails_fast: self.fails_fast,
+            retested: self.failed.clone(),
+            position,
         }
     }
 
-    /// Counts and keeps the run of `command` for every failure. Returns what it says about the followed one.
+    /// Counts and keeps a replay for every failure. Returns what it says about the followed one.
     pub(super) fn add(
         &mut self,
-        command: &RunCommand,
+        replay: &Replay,
         run: &RunFolder,
         document: &VerdictDocument,
-        log: &TrialLog,
     ) -> TrialOutcome {
         self.running -= 1;
         let found = failures(document);
-        let has_failed_fast = command.flags.contains_key("fail-fast") && !found.is_empty();
-        let is_limited = command.value("time").is_some();
-        self.add_new_failures(found);
+        let has_failed_fast = replay.fails_fast && !found.is_empty();
+        let is_limited = replay.work_limit.is_some();
         let reach = Reach::of(document);
         let reach = if is_limited { reach.cut_short() } else { reach };
+        self.add_new_failures(&found, run);
+
         let is_shrunk = self.is_shrunk();
         let mut outcomes = Vec::new();
         for (position, answer) in self.answers.iter_mut().enumerate() {
-            let outcome = match answer.sought.outcome(&reach, Some(run)) {
+            let mut outcome = answer.sought.outcome(&reach, Some(run));
+            if outcome == TrialOutcome::Passed {
+                let shortfall = self.original.shortfall(&answer.sought.failure, run, document);
+                answer.shortfall = shortfall.or(answer.shortfall);
                 // The schedule of one failure may lack what another needs.
-                TrialOutcome::Passed if is_shrunk && position > 0 => TrialOutcome::Untested,
-                outcome => outcome,
-            };
+                if shortfall.is_some() || (is_shrunk && position > 0) {
+                    outcome = TrialOutcome::Untested;
+                }
+            }
+            if outcome == TrialOutcome::Failed {
+                answer.example = Some(run.clone());
+            }
             // Later runs can go on, so a short one is no reason to give up.
             if outcome != TrialOutcome::Untested || !(has_failed_fast || is_limited) {
                 answer.counts.add(outcome);
             }
+            answer.watch_for_successor(&found);
             if !answer.is_new && (position == 0 || !is_shrunk) {
-                log.keep(self.failed, &answer.sought.failure, &self.baseline.setup, run, outcome);
+                let failure = &answer.sought.failure;
+                self.log.keep(&self.failed, failure, &self.baseline.setup, (run, &found), outcome);
             }
             outcomes.push(outcome);
         }
+
         if outcomes[0] == TrialOutcome::Untested && has_failed_fast {
             self.fails_fast = false;
         } else if outcomes[0] == TrialOutcome::Untested {
@@ -120,16 +142,11 @@ impl<'a> Replays<'a> {
         outcomes[0]
     }
 
-    fn add_new_failures(&mut self, found: Vec<DistinctFailure>) {
+    fn add_new_failures(&mut self, found: &[DistinctFailure], run: &RunFolder) {
         for failure in found {
-            let seen = std::slice::from_ref(&failure);
+            let seen = std::slice::from_ref(failure);
             if self.answers.iter().all(|answer| answer.sought.failure.among(seen).is_none()) {
-                let sought = SoughtFailure::new(failure, Vec::new());
-                self.answers.push(RetestResult {
-                    sought,
-                    is_new: true,
-                    counts: RunCounts::default(),
-                });
+                self.answers.push(RetestResult::also_found(failure.clone(), run));
             }
         }
     }

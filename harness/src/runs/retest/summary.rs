@@ -1,144 +1,144 @@
-//! The answer of a retest for each failure, for the terminal and as JSON.
+//! The answers of a retest, for the terminal and as JSON.
 
-use super::counts::RunCounts;
+use super::counts::{RunCounts, StateCounts};
+use super::result::{Doubt, Status};
+use super::run::RunRetest;
+use super::series::SeriesRetest;
+use super::{Retest, RetestResult};
 use crate::batch::FailureRate;
-use reader::output::terminal::status;
-use reader::output::terminal::style::Style;
-use reader::verdicts::trials::SoughtFailure;
-use records::values::exit::Exit;
-use records::values::text::printable;
-use serde_json::json;
+use history::shell_word;
+use reader::output::terminal::status::count;
+use reader::output::terminal::style::{Style, escaped};
+use records::values::duration;
+use records::values::text::{printable, shell_path};
+use serde_json::{Value, json};
 use std::path::Path;
+use std::time::Duration;
 
-/// What the new runs say about one failure.
-pub(super) struct RetestResult {
-    pub(super) sought: SoughtFailure,
-    /// Whether the original run lacks this failure.
-    pub(super) is_new: bool,
-    pub(super) counts: RunCounts,
-}
-
-impl RetestResult {
-    /// Returns the word for the terminal, and the code for JSON.
-    fn status(&self) -> (&'static str, &'static str) {
-        match self.counts.exit() {
-            _ if self.is_new => ("ALSO FOUND", "also-found"),
-            Exit::Valid => ("FIXED", "fixed"),
-            Exit::Invalid => ("NOT FIXED", "not-fixed"),
-            _ => ("UNKNOWN", "unknown"),
-        }
-    }
-
-    /// Says how often the failure occurred before, and how often now.
-    fn rates(&self) -> String {
-        let RunCounts { failures, undecided, before, .. } = self.counts;
-        if self.is_new {
-            return format!(
-                "in {}, but not in the original",
-                status::count(failures as u64, "run")
-            );
-        }
-        let before = match before {
-            FailureRate { failures: 0, .. } => "once".to_owned(),
-            FailureRate { failures, runs } => format!("{failures} of {runs}"),
-        };
-        let now = match self.counts.now().runs {
-            0 => return format!("failed {before} before; no run has tested for it now"),
-            runs => format!("failed {before} before, {failures} of {runs} now"),
-        };
-        match undecided {
-            0 => now,
-            runs => format!("{now}; {} undecided", status::count(runs as u64, "more run")),
-        }
+/// Returns the word for the terminal, and the code for JSON.
+fn names(status: Status) -> (&'static str, &'static str) {
+    match status {
+        Status::Fixed => ("FIXED", "fixed"),
+        Status::NotFixed => ("NOT FIXED", "not-fixed"),
+        Status::Unknown => ("UNKNOWN", "unknown"),
+        Status::AlsoFound => ("ALSO FOUND", "also-found"),
     }
 }
 
-/// The answers of the shrunk schedule and of the whole plan. Each list is empty, or begins with the followed failure.
-#[derive(Default)]
-pub(super) struct Answers {
-    pub(super) shrunk: Vec<RetestResult>,
-    pub(super) whole: Vec<RetestResult>,
-    /// How much of the whole plan was played.
-    pub(super) whole_text: String,
-    /// The command that measures the rate of the followed failure.
-    pub(super) measuring: String,
+fn times(rate: FailureRate) -> String {
+    match rate {
+        FailureRate { failures: 0, .. } => "once".to_owned(),
+        FailureRate { failures, runs } => format!("{failures} of {runs}"),
+    }
 }
 
-impl Answers {
-    /// Returns one answer for each failure. The passes of the shrunk schedule count only if the whole plan passed too.
-    fn merged(&self) -> Vec<&RetestResult> {
-        let mut merged = Vec::from_iter(&self.shrunk);
-        for answer in &self.whole {
-            match merged
-                .iter()
-                .position(|known| known.sought.failure.signature == answer.sought.failure.signature)
-            {
-                Some(position) if answer.counts.failures > merged[position].counts.failures => {
-                    merged[position] = answer
-                }
-                Some(0) if answer.counts.passes == 0 && merged[0].counts.exit() == Exit::Valid => {
-                    merged[0] = answer
-                }
-                Some(_) => {}
-                None => merged.push(answer),
-            }
+/// Says how often the failure occurred before, and how often now. `retested` names what lacks a new failure.
+fn rates(result: &RetestResult, retested: &str) -> String {
+    let RunCounts { failures, undecided, before, .. } = result.counts;
+    if result.is_new {
+        return format!("in {}, but not in {retested}", count(failures as u64, "run"));
+    }
+    let before = times(before);
+    let now = match result.counts.now().runs {
+        0 => return format!("failed {before} before; no run has tested for it now"),
+        runs => format!("failed {before} before, {failures} of {runs} now"),
+    };
+    match undecided {
+        0 => now,
+        runs => format!("{now}; {} undecided", count(runs as u64, "more run")),
+    }
+}
+
+fn state_rates(StateCounts { before, now, .. }: StateCounts) -> String {
+    let FailureRate { failures, runs } = now;
+    format!(
+        "on its crash states, the server ended in {} starts before, and in {failures} of {runs} now",
+        times(before)
+    )
+}
+
+/// Says why the answer is unknown, if more passes would not change that.
+fn obstacle(result: &RetestResult) -> Option<String> {
+    if result.status() != Status::Unknown {
+        return None;
+    }
+    Some(match (&result.doubt, result.shortfall) {
+        (Some(Doubt::Successor(id)), _) => {
+            format!("{id} has appeared, which may be this failure in another form")
         }
-        merged
-    }
-
-    pub(super) fn exit(&self) -> Exit {
-        self.merged()[0].counts.exit()
-    }
-
-    /// Says what was played, unless that was only the whole plan.
-    fn played(&self) -> Option<String> {
-        let shrunk = &self.shrunk.first()?.counts;
-        let plan = &self.whole_text;
-        Some(match self.whole.first()?.counts {
-            _ if shrunk.failures > 0 => "the shrunk schedule".to_owned(),
-            RunCounts { failures: 0, passes: 0, .. } => {
-                format!("the shrunk schedule, and {plan}, which was undecided")
-            }
-            RunCounts { failures: 0, passes, .. } => {
-                let runs = status::count(passes as u64, "run");
-                format!("the shrunk schedule, and {plan}, which passed in {runs}")
-            }
-            _ => format!(
-                "the shrunk schedule, and {plan}, which failed; shrink one of the new failed runs"
-            ),
-        })
-    }
+        (Some(Doubt::SameFiles), _) => "the tested files are the same as in runs that failed; \
+            if the fix lies elsewhere, change one of them"
+            .to_owned(),
+        (_, Some(shortfall)) => shortfall.to_owned(),
+        (Some(Doubt::Unreplayed(runs)), None) => {
+            format!("no replay has tested for it in {} that had it", count(*runs as u64, "run"))
+        }
+        (None, None) => return None,
+    })
 }
 
-/// Formats two lines for each answer. The first answer is that of the followed failure. `folder` holds the new runs.
-pub(super) fn text(all: &Answers, folder: &Path, style: &Style) -> String {
+/// Formats an answer with its evidence.
+fn lines_of(result: &RetestResult, retested: &str, style: &Style) -> Vec<String> {
+    let failure = &result.sought.failure;
+    let mut details = vec![format!("{}: {}", failure.id(), failure.title)];
+    details.extend(result.counts.states.map(state_rates));
+    details.extend(obstacle(result));
+
+    let mut lines = vec![style.labelled(names(result.status()).0, &rates(result, retested))];
+    lines.extend(details.iter().map(|detail| style.labelled("", &printable(detail))));
+    lines
+}
+
+fn json_of(result: &RetestResult) -> Value {
+    json!({
+        "id": result.sought.failure.id(),
+        "title": result.sought.failure.title,
+        "status": names(result.status()).1,
+        "before": result.counts.before,
+        "now": result.counts.now(),
+        "undecided": result.counts.undecided,
+        "needed_passes": result.counts.needed_passes(),
+        "crash_states": result.counts.states,
+        "obstacle": obstacle(result),
+        "example": result.example.as_ref().map(|run| run.root().to_string_lossy()),
+    })
+}
+
+/// Formats the answers for one run. `folder` holds the new runs, and `measuring` is the command that measures the rate of
+/// the followed failure.
+pub(super) fn run_text(
+    retest: &RunRetest,
+    measuring: &str,
+    folder: &Path,
+    style: &Style,
+) -> String {
+    let results = retest.results();
     let mut lines = Vec::new();
-    let answers = all.merged();
-    for answer in &answers {
-        let name = format!("{}: {}", answer.sought.failure.id(), answer.sought.failure.title);
-        lines.push(style.labelled(answer.status().0, &answer.rates()));
-        lines.push(style.labelled("", &printable(&name)));
+    for result in &results {
+        lines.extend(lines_of(result, "the original", style));
     }
-    lines.extend(all.played().map(|played| style.labelled("Played", &played)));
+    lines.extend(retest.played().map(|played| style.labelled("Played", &played)));
     lines.push(style.labelled("Runs", &style.path(&folder.to_string_lossy())));
-    lines.extend(
-        hint(&answers, &all.measuring).map(|hint| style.labelled("hint:", &printable(&hint))),
-    );
+    lines.extend(hint(&results, measuring).map(|hint| style.labelled("hint:", &printable(&hint))));
     lines.join("\n") + "\n"
 }
 
 /// Says how to decide the first answer that is unknown.
-fn hint(answers: &[&RetestResult], measuring: &str) -> Option<String> {
-    let position = answers.iter().position(|answer| answer.counts.exit() == Exit::Unknown)?;
-    let RetestResult { sought, counts, .. } = answers[position];
+fn hint(results: &[RetestResult], measuring: &str) -> Option<String> {
+    let position = results.iter().position(|result| result.status() == Status::Unknown)?;
+    let result @ RetestResult { sought, counts, .. } = &results[position];
     if position > 0 {
         return Some(format!("`--failure {}` follows that failure", sought.failure.id()));
     }
-    if counts.undecided > counts.passes {
+    if counts.undecided > counts.passes || matches!(result.doubt, Some(Doubt::Successor(_))) {
         let hint = "another failure may hide this one; fix that first";
-        return answers.iter().any(|other| other.counts.failures > 0).then(|| hint.to_owned());
+        return results.iter().any(|other| other.counts.failures > 0).then(|| hint.to_owned());
     }
-    Some(remedy(counts, measuring))
+    lacks_passes(counts).then(|| remedy(counts, measuring))
+}
+
+fn lacks_passes(counts: &RunCounts) -> bool {
+    counts.needed_passes().is_none_or(|needed| counts.passes < needed)
 }
 
 /// Says why the `counts` cannot show a fix, and what has not been tried yet.
@@ -149,45 +149,67 @@ pub(super) fn remedy(counts: &RunCounts, measuring: &str) -> String {
     format!("it is not known how often this fails; run `{measuring}` on the code without the fix")
 }
 
-/// Like [`text`], for programs.
-pub(super) fn json(answers: &Answers, folder: &Path) -> String {
-    let failures = Vec::from_iter(answers.merged().iter().map(|answer| {
-        json!({
-            "id": answer.sought.failure.id(),
-            "title": answer.sought.failure.title,
-            "status": answer.status().1,
-            "before": answer.counts.before,
-            "now": answer.counts.now(),
-            "undecided": answer.counts.undecided,
-        })
-    }));
-    let folder = folder.to_string_lossy();
-    let [shrunk, whole] = [&answers.shrunk, &answers.whole]
-        .map(|list| list.first().map(|answer| answer.counts.now()));
-    let document = json!({"format": 1, "shrunk": shrunk, "whole": whole, "folder": folder, "failures": failures});
+/// Like [`run_text`], for programs.
+pub(super) fn run_json(retest: &RunRetest, folder: &Path) -> String {
+    let (shrunk, whole) = retest.counts_by_plan();
+    let document = json!({
+        "format": 1,
+        "shrunk": shrunk.map(RunCounts::now),
+        "whole": whole.now(),
+        "folder": folder.to_string_lossy(),
+        "failures": Vec::from_iter(retest.results().iter().map(json_of)),
+    });
     format!("{document:#}\n")
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
-
-    #[test]
-    fn a_fix_needs_a_pass_of_the_whole_plan_and_no_failure() {
-        let answer = |failures, passes| {
-            let failure =
-                DistinctFailure::new(Signature::new(FailureKind::Crash, ""), Gravity::Crash, "");
-            let before = FailureRate { failures: 10, runs: 10 };
-            let counts = RunCounts { before, failures, passes, ..RunCounts::default() };
-            vec![RetestResult {
-                sought: SoughtFailure::new(failure, Vec::new()),
-                is_new: false,
-                counts,
-            }]
-        };
-        let exits = [answer(0, 1), answer(1, 1), answer(0, 0)]
-            .map(|whole| Answers { shrunk: answer(0, 8), whole, ..Answers::default() }.exit());
-        assert_eq!(exits, [Exit::Valid, Exit::Invalid, Exit::Unknown]);
+/// Says before the first replay what a fix of a failure takes.
+pub(super) fn forecast(result: &RetestResult) -> String {
+    let id = result.sought.failure.id();
+    let before = times(result.counts.before);
+    match result.counts.needed_passes() {
+        Some(passes) => format!("{id} failed {before}; a fix takes {passes} passes"),
+        None => {
+            format!("{id} failed {before}; FIXED is out of reach, because its rate is not known")
+        }
     }
+}
+
+/// Formats the answers for a series, whose retest `took` so long.
+pub(super) fn series_text(retest: &SeriesRetest, took: Duration, style: &Style) -> String {
+    let results = retest.results();
+    let mut originals = retest.examples();
+    let mut lines = vec![style.plain("────────────")];
+    for result in &results {
+        lines.extend(lines_of(result, "the series", style));
+        if let Some(run) = &result.example {
+            lines.push(style.labelled("Report", &style.path(&run.report().to_string_lossy())));
+        }
+        if let Some(original) = originals.next()
+            && result.status() == Status::Unknown
+            && obstacle(result).is_none()
+        {
+            let run = escaped(&shell_path(&original.root().to_string_lossy()));
+            let id = shell_word(&result.sought.failure.id());
+            let remedy = remedy(&result.counts, &format!("harness shrink {run} --failure {id}"));
+            lines.push(style.labelled("hint:", &printable(&remedy)));
+        }
+    }
+
+    let (replays, runs) = retest.played();
+    let [replays, runs] = [count(replays as u64, "replay"), count(runs as u64, "failed run")];
+    lines.push(
+        style.labelled("Played", &format!("{replays} of {runs} in {}", duration::short(took))),
+    );
+    lines.join("\n") + "\n"
+}
+
+/// Like [`series_text`], for programs.
+pub(super) fn series_json(retest: &SeriesRetest, took: Duration) -> String {
+    let document = json!({
+        "format": 1,
+        "replays": retest.played().0,
+        "seconds": took.as_secs_f64(),
+        "failures": Vec::from_iter(retest.results().iter().map(json_of)),
+    });
+    format!("{document:#}\n")
 }

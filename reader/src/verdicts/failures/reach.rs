@@ -90,6 +90,10 @@ impl Reach {
         Self { classes, is_covered, checks, untested_kinds, failures: failures(document) }
     }
 
+    pub fn failures(&self) -> &[DistinctFailure] {
+        &self.failures
+    }
+
     /// Marks a replay that `--time` ended early. The verdict does not record that limit.
     #[must_use]
     pub fn cut_short(self) -> Self {

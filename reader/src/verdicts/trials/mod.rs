@@ -13,6 +13,7 @@ use onset::Onset;
 use records::RunFolder;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use std::slice;
 use std::time::Duration;
 
 /// What one run says about one failure.
@@ -31,6 +32,8 @@ pub struct SoughtFailure {
     pub failure: DistinctFailure,
     /// The failures of the run that had it.
     pub beside: Vec<DistinctFailure>,
+    /// The ids of further failures that other runs had on code with `failure`.
+    pub known_ids: BTreeSet<String>,
     /// The classes of faults that must have had an effect.
     pub needs: BTreeSet<String>,
     /// A run of the same schedule that has `failure`. Without it, only complete runs pass.
@@ -39,7 +42,7 @@ pub struct SoughtFailure {
 
 impl SoughtFailure {
     pub fn new(failure: DistinctFailure, beside: Vec<DistinctFailure>) -> Self {
-        Self { failure, beside, needs: BTreeSet::new(), example: None }
+        Self { failure, beside, known_ids: BTreeSet::new(), needs: BTreeSet::new(), example: None }
     }
 
     /// Returns what a run says about the failure. The caller must know that the run was asked to play the faults with
@@ -60,6 +63,22 @@ impl SoughtFailure {
         } else {
             TrialOutcome::Untested
         }
+    }
+
+    /// Returns whether `other`, which a later run has, may be this failure in another form. An edit can give a crash
+    /// another message, or turn it into a stall or a wrong answer. So only a failure that was seen on code with this
+    /// one is known to be a different one.
+    pub fn may_have_become(&self, other: &DistinctFailure) -> bool {
+        let is_beside = self.beside.iter().any(|seen| seen.signature == other.signature);
+        let is_ambiguous = other.signature.kind.is_untold() && self.may_be_hidden_by(other);
+        self.is_new(other) || (is_ambiguous && !is_beside)
+    }
+
+    fn is_new(&self, other: &DistinctFailure) -> bool {
+        let is_beside = |seen: &DistinctFailure| {
+            seen.among(slice::from_ref(other)).or(other.among(slice::from_ref(seen))).is_some()
+        };
+        !self.beside.iter().any(is_beside) && !self.known_ids.iter().any(|id| other.has_id(id))
     }
 
     /// Returns when the example had the failure, if a run that ends some time afterwards can pass.
@@ -86,7 +105,8 @@ impl SoughtFailure {
         let sought = &self.failure;
         match (sought.gravity, other.gravity) {
             (Gravity::Stall, Gravity::Stall | Gravity::Crash) => true,
-            (Gravity::Crash, Gravity::Crash) => sought.has_error_of(other),
+            (Gravity::Crash, Gravity::Crash) => sought.has_error_of(other) || self.is_new(other),
+            (Gravity::Crash, Gravity::Stall) => self.is_new(other),
             // Beside a loss, the cycles that it may explain are not listed.
             (_, Gravity::DataLoss) if sought.signature.kind == FailureKind::Anomaly => true,
             // The cluster was asked, and had lost nothing.
@@ -104,7 +124,11 @@ impl SoughtFailure {
         let sought = &self.failure;
         // The failure has shown beside the crashes of its own run, so only new ones count.
         let halts_before = |other: &DistinctFailure| {
-            let is_earlier = sought.time.is_none() || other.time < sought.time;
+            let is_earlier = match (other.time, sought.time) {
+                (Some(other), Some(sought)) => other < sought,
+                // Without a time, assume the worst.
+                _ => true,
+            };
             other.halts_faults() && is_earlier && other.among(&self.beside).is_none()
         };
         let has_faults =

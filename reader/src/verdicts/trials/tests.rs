@@ -5,9 +5,10 @@ use super::*;
 use crate::verdicts::failures::Signature;
 use crate::verdicts::{Check, Verdict, VerdictDocument, fact};
 
-/// Parses a kind. It may end in `+` if the cluster had all resting keys, and in `!` if it came before all others.
+/// Parses a kind, and its error after a colon. It may end in `+` if the cluster had all resting keys, and in `!` if it came before all others.
 fn failure(text: &str) -> DistinctFailure {
     let kind = text.trim_end_matches(['+', '!']);
+    let (kind, error) = kind.split_once(':').unwrap_or((kind, ""));
     let (check, gravity) = match kind {
         "crash" => ("crashes", Gravity::Crash),
         "not-served" => ("recovery", Gravity::Stall),
@@ -19,7 +20,7 @@ fn failure(text: &str) -> DistinctFailure {
         faults_before: ["kill".into()].into(),
         has_all_resting_keys: text.ends_with('+'),
         time: Some(history::Nanos(if text.ends_with('!') { 1 } else { 9 })),
-        ..DistinctFailure::new(Signature::new(kind.to_owned().into(), ""), gravity, kind)
+        ..DistinctFailure::new(Signature::new(kind.to_owned().into(), error), gravity, kind)
     }
 }
 
@@ -53,6 +54,10 @@ fn a_run_fails_passes_or_does_not_test() {
         ("applied-twice", "lost-write", "", Passed),
         ("illegal-order", "stale-read", "", Untested),
         ("not-served", "crash", "", Untested),
+        // The crash may only have got another message, or have become a stall.
+        ("crash:assertion", "crash:missing", "", Untested),
+        ("crash:assertion", "not-served", "", Untested),
+        ("crash:assertion crash:missing", "crash:missing", "", Passed),
     ] {
         let checks = ["linearizable", "crashes", "recovery", "coverage", "power"].map(|name| {
             let verdict = if lacks.contains(name) { Verdict::Unknown } else { Verdict::Valid };
@@ -69,5 +74,23 @@ fn a_run_fails_passes_or_does_not_test() {
         let mut sought = SoughtFailure::new(beside[0].clone(), beside);
         sought.needs.extend((lacks == "need").then(|| "pause".to_owned()));
         assert_eq!(sought.outcome(&run, None), expected, "{first}; then {later}; lacks {lacks}");
+    }
+}
+
+#[test]
+fn only_a_failure_of_the_old_code_is_known_to_be_another() {
+    for (first, known, later, expected, why) in [
+        ("crash:a", "", "crash:b", true, "the message may have changed"),
+        ("crash:a", "", "lost-write", true, "the error may be ignored"),
+        ("lost-write", "", "crash:a", true, "an assertion may catch the loss"),
+        ("crash:a crash:b", "", "crash:b", false, "the first run had both"),
+        ("crash:a", "crash:b", "crash:b", false, "another run of the old code had it"),
+        ("lost-write", "missed-write", "missed-write", true, "a missed write may be a loss"),
+        ("crash:a lost-write", "", "missed-write", false, "it is the loss, less well proven"),
+    ] {
+        let beside = Vec::from_iter(first.split(' ').map(failure));
+        let mut sought = SoughtFailure::new(beside[0].clone(), beside);
+        sought.known_ids.extend(known.split_whitespace().map(|kind| failure(kind).id()));
+        assert_eq!(sought.may_have_become(&failure(later)), expected, "{first}, {later}: {why}");
     }
 }

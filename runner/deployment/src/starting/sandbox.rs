@@ -143,6 +143,13 @@ impl Sandbox {
         Ok(changes)
     }
 
+    /// Fills the folder with a copy of a state that an earlier run has `kept`.
+    #[doc(hidden)]
+    pub fn restore_state(&self, kept: &StateFolder) -> io::Result<()> {
+        self.folder.nodes.remove()?;
+        LaterChanges::default().copy(&kept.nodes.path(), &self.folder.nodes, SystemTime::now())
+    }
+
     /// Boots the node's machine, and starts its server on the folder.
     pub fn start(&self, spec: &NodeSpec) -> io::Result<SandboxServer<'_>> {
         let node = spec.node;

@@ -1,4 +1,8 @@
-//! Summarizes a series as a night that has one command and no earlier nights.
+//! Summarizes a series as a night that has one command and no earlier nights. `past` lists its runs for `retest`.
+
+mod past;
+
+pub(crate) use past::PastRun;
 
 use super::formats::details;
 use super::html;
@@ -14,7 +18,7 @@ use reader::output::terminal::{self, status::count};
 use reader::verdicts::failures::{FailureKind, Gravity};
 use reader::verdicts::{Verdict, VerdictDocument};
 use records::values::seed::Seed;
-use records::values::text::printable;
+use records::values::text::{printable, shell_path};
 use records::write_text;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -126,10 +130,19 @@ impl SeriesJournal {
         let summary = self.summary();
         let mut lines = screen(&summary, style);
         let page = self.0.folder.join(PAGE);
-        match write_text(&page, &html::page(&summary)) {
-            Ok(()) => lines.push(style.labelled("Page", &style.path(&page.to_string_lossy()))),
-            Err(error) => terminal::announce(false, "Warning", &error.to_string()),
+        let written =
+            past::write_list(&self.0).and_then(|()| write_text(&page, &html::page(&summary)));
+        if let Err(error) = written {
+            terminal::announce(false, "Warning", &error.to_string());
+            return lines.join("\n") + "\n";
         }
+
+        let page = page.to_string_lossy();
+        if summary.failures.iter().any(is_failure) {
+            let command = format!("harness retest {}", shell_path(&page));
+            lines.push(style.command("Retest", &escaped(&command)));
+        }
+        lines.push(style.labelled("Page", &style.path(&page)));
         lines.join("\n") + "\n"
     }
 }

@@ -1,0 +1,66 @@
+//! `rates.json`: the rates that a run played while it looked for one that the system bears.
+//!
+//! That load comes before the planned time, so the plan lacks it. It can cause a failure, so a replay plays it too.
+
+use super::phases::overload;
+use reader::verdicts::judging;
+use records::record::read_json;
+use records::values::duration::as_text;
+use records::{ResultsError, RunFolder, write_json};
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+use std::time::Duration;
+
+const FORMAT: u32 = 1;
+
+/// A time in which the clients had one rate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RatePeriod {
+    pub(crate) rate_per_second: u32,
+    /// The time since the start of the run.
+    #[serde(with = "as_text")]
+    pub(crate) from: Duration,
+    #[serde(with = "as_text")]
+    pub(crate) until: Duration,
+}
+
+#[derive(Serialize, Deserialize)]
+struct RatesFile {
+    rates: u32,
+    periods: Vec<RatePeriod>,
+}
+
+fn path(run: &RunFolder) -> PathBuf {
+    run.root().join("rates.json")
+}
+
+pub(super) fn write(run: &RunFolder, periods: Vec<RatePeriod>) -> Result<(), ResultsError> {
+    write_json(&path(run), &RatesFile { rates: FORMAT, periods })
+}
+
+/// Returns what a run played before its planned time. Empty if its rate was fixed.
+pub(crate) fn read(run: &RunFolder) -> Vec<RatePeriod> {
+    match read_json::<RatesFile>(&path(run), "rates", FORMAT).present() {
+        Some(file) => file.periods,
+        None => from_warning(run).unwrap_or_default(),
+    }
+}
+
+/// Release 0.8.0 recorded a lowered rate only in a warning.
+fn from_warning(run: &RunFolder) -> Option<Vec<RatePeriod>> {
+    let document = judging::read_verdict(run)?;
+    let mut warnings = document.checks.iter().flat_map(|check| &check.warnings);
+    let rest = warnings.find_map(|warning| warning.strip_prefix("the rate was lowered from "))?;
+    let (planned, rest) = rest.split_once(" to ")?;
+    let (last, _) = rest.split_once(' ')?;
+    Some(overload::longest_search(planned.parse().ok()?, last.parse().ok()?))
+}
+
+/// Returns the rates that a run tried in turn. Empty if it kept one rate.
+pub(crate) fn lowered(run: &RunFolder) -> Vec<u32> {
+    let periods = read(run);
+    if periods.len() < 2 {
+        return Vec::new();
+    }
+    periods.iter().map(|period| period.rate_per_second).collect()
+}

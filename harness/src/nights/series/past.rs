@@ -1,0 +1,141 @@
+//! Finds the runs of a finished series or night, which `retest` plays again.
+//!
+//! A night has its journal, and a series leaves `series.json` beside its page. Both say what each run has tested, so a
+//! run whose folder was deleted still counts.
+
+use super::PAGE;
+use crate::nights::journal::NightJournal;
+use crate::nights::{self, record::RunRecord};
+use reader::verdicts::failures::Reach;
+use reader::verdicts::{VerdictDocument, judging};
+use records::record::read_json;
+use records::values::exit::Failure;
+use records::{Record, ResultsError, RunFolder, list_runs, write_json};
+use serde::{Deserialize, Serialize};
+use std::path::Path;
+use std::time::Duration;
+
+const LIST: &str = "series.json";
+const FORMAT: u32 = 1;
+
+/// The content of `series.json`.
+#[derive(Serialize, Deserialize)]
+struct RunList {
+    series: u32,
+    runs: Vec<ListedRun>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct ListedRun {
+    /// The name of the run's folder.
+    folder: String,
+    seconds: f64,
+    reach: Reach,
+}
+
+/// A run of a finished series or night.
+#[derive(Clone, Debug)]
+pub(crate) struct PastRun {
+    /// It may have been deleted.
+    pub(crate) folder: RunFolder,
+    /// Tells the systems of a night apart.
+    pub(crate) system: String,
+    pub(crate) reach: Reach,
+    seconds: f64,
+}
+
+pub(super) fn write_list(series: &NightJournal) -> Result<(), ResultsError> {
+    let started = series.runs.iter().filter(|run| !run.folder.is_empty());
+    let runs = started.map(|run| ListedRun {
+        folder: run.folder.clone(),
+        seconds: run.seconds,
+        reach: run.reach.clone().unwrap_or_default(),
+    });
+    write_json(&series.folder.join(LIST), &RunList { series: FORMAT, runs: runs.collect() })
+}
+
+impl PastRun {
+    pub(crate) fn of(folder: &RunFolder, document: &VerdictDocument) -> Self {
+        let reach = Reach::of(document);
+        Self { folder: folder.clone(), system: String::new(), reach, seconds: document.seconds.run }
+    }
+
+    /// Returns the runs of the series or night whose folder or page `path` is. `None` for any other path.
+    pub(crate) fn all_at(path: &Path) -> Result<Option<Vec<Self>>, Failure> {
+        let is_page =
+            path.is_file() && [PAGE, LIST, nights::PAGE].iter().any(|name| path.ends_with(name));
+        let folder = match path.parent() {
+            Some(parent) if is_page && parent.as_os_str().is_empty() => Path::new("."),
+            Some(parent) if is_page => parent,
+            _ => path,
+        };
+        if !folder.is_dir() || RunFolder::is_run(folder) {
+            return Ok(None);
+        }
+
+        // The next night moves the link `latest`.
+        let folder = &if folder.is_symlink() {
+            folder.canonicalize().unwrap_or(folder.into())
+        } else {
+            folder.to_owned()
+        };
+        if NightJournal::is_in(folder) {
+            let night = NightJournal::read(folder)?;
+            let started = night.runs.iter().filter(|run| !run.folder.is_empty());
+            return Ok(Some(started.map(|run| Self::of_night(&night, run)).collect()));
+        }
+        Self::of_series(folder)
+    }
+
+    fn of_night(night: &NightJournal, run: &RunRecord) -> Self {
+        let folder = night.run_folder(run);
+        // The journals of early releases do not say what a run has tested.
+        let of_folder = || judging::read_verdict(&folder).map(|document| Reach::of(&document));
+        let reach = run.reach.clone().or_else(of_folder).unwrap_or_default();
+        Self { folder, system: run.system.clone(), reach, seconds: run.seconds }
+    }
+
+    fn of_series(results: &Path) -> Result<Option<Vec<Self>>, Failure> {
+        let path = results.join(LIST);
+        let unreadable = |why| Failure::usage(format!("cannot read {}: {why}", path.display()));
+        let list = match read_json::<RunList>(&path, "series", FORMAT) {
+            Record::Present(list) => list,
+            Record::Unreadable(why) => return Err(unreadable(why)),
+            Record::Absent => return Self::linked_by_page(results),
+        };
+
+        let mut runs = Vec::new();
+        for ListedRun { folder, seconds, reach } in list.runs {
+            if folder.contains('/') || folder.starts_with('.') {
+                return Err(unreadable(format!("`{folder}` is not the name of a run")));
+            }
+            let folder = RunFolder::at(&results.join(folder));
+            runs.push(Self { folder, system: String::new(), reach, seconds });
+        }
+        Ok(Some(runs))
+    }
+
+    /// The series of release 0.8.0 left only their page, which names each run.
+    fn linked_by_page(results: &Path) -> Result<Option<Vec<Self>>, Failure> {
+        let Ok(page) = std::fs::read_to_string(results.join(PAGE)) else { return Ok(None) };
+        let mut runs = Vec::new();
+        for folder in list_runs(results)? {
+            if page.contains(&format!("\"{}/", folder.name()))
+                && let Some(document) = judging::read_verdict(&folder)
+            {
+                runs.push(Self::of(&folder, &document));
+            }
+        }
+        Ok(Some(runs))
+    }
+
+    pub(crate) fn length(&self) -> Duration {
+        const LONGEST: Duration = Duration::from_secs(365 * 24 * 3600);
+        Duration::try_from_secs_f64(self.seconds).unwrap_or_default().min(LONGEST)
+    }
+
+    /// Returns whether the run has failed, and its folder is still there.
+    pub(crate) fn can_replay(&self) -> bool {
+        !self.reach.failures().is_empty() && RunFolder::is_run(self.folder.root())
+    }
+}

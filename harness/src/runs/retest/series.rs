@@ -1,0 +1,206 @@
+//! The retest of a series or a night. It replays the runs that failed, and answers for each failure.
+//!
+//! This file chooses the next replay within the budget. `followed` counts the replays for one failure.
+
+use super::baseline::saves_time;
+use super::followed::{FollowedFailure, ReplayedRun, counts_under};
+use super::{Replay, Retest, RetestResult, RetestSettings};
+use crate::nights::series::PastRun;
+use reader::verdicts::VerdictDocument;
+use reader::verdicts::failures::{DistinctFailure, failures};
+use reader::verdicts::trials::TrialOutcome;
+use records::RunFolder;
+use records::values::exit::Exit;
+use std::cmp::Reverse;
+use std::time::Duration;
+
+/// Without `--count`, a retest takes at most so many times as long as the runs that it retests.
+const BUDGET_FACTOR: u32 = 2;
+/// The budget of a short series.
+const LEAST_BUDGET: Duration = Duration::from_secs(5 * 60);
+
+pub(crate) struct SeriesRetest {
+    runs: Vec<ReplayedRun>,
+    followed: Vec<FollowedFailure>,
+    /// The failures that the series lacks, each with its system.
+    also_found: Vec<(String, RetestResult)>,
+    /// The time after which each run is replayed only once. `None` with `--count`.
+    budget: Option<Duration>,
+    /// Whether `--failure` has named a failure, which then decides the exit code alone.
+    follows_one: bool,
+}
+
+/// Returns the distinct failures of `runs` with their systems, the gravest first. As on the page of a series, a missed
+/// write is counted under its neighbour.
+pub(super) fn distinct_failures(runs: &[PastRun]) -> Vec<(&str, &DistinctFailure)> {
+    let mut all = Vec::new();
+    for run in runs {
+        all.extend(run.reach.failures().iter().map(|failure| (run.system.as_str(), failure)));
+    }
+    all.sort_by_key(|(_, failure)| !failure.neighbours().is_empty());
+
+    let mut distinct: Vec<(&str, &DistinctFailure)> = Vec::new();
+    for (system, failure) in all {
+        if !distinct.iter().any(|(its, known)| *its == system && counts_under(failure, known)) {
+            distinct.push((system, failure));
+        }
+    }
+    distinct.sort_by_key(|(_, failure)| Reverse(failure.gravity));
+    distinct
+}
+
+impl SeriesRetest {
+    /// Follows the `wanted` failure, or else all failures of the `runs`.
+    pub(crate) fn new(
+        runs: Vec<PastRun>,
+        wanted: Option<&DistinctFailure>,
+        settings: &RetestSettings,
+    ) -> Self {
+        let mut followed = Vec::new();
+        for (system, failure) in distinct_failures(&runs) {
+            if wanted.is_none_or(|wanted| wanted.shares_id(failure)) {
+                followed.push(FollowedFailure::new(&runs, system, failure, settings));
+            }
+        }
+
+        let length: Duration = runs.iter().map(PastRun::length).sum();
+        let budget = settings.count.is_none().then(|| LEAST_BUDGET.max(length * BUDGET_FACTOR));
+        let runs = runs.into_iter().map(|past| ReplayedRun::new(past, settings)).collect();
+        Self { runs, followed, also_found: Vec::new(), budget, follows_one: wanted.is_some() }
+    }
+
+    pub(super) fn budget(&self) -> Option<Duration> {
+        self.budget
+    }
+
+    /// Returns how many replays have ended, and of how many runs.
+    pub(super) fn played(&self) -> (usize, usize) {
+        let ended = self.runs.iter().map(|run| run.started - run.running);
+        (ended.clone().sum(), ended.filter(|replays| *replays > 0).count())
+    }
+
+    /// Returns the failed run that had each failure first, in the order of the results.
+    pub(super) fn examples(&self) -> impl Iterator<Item = &RunFolder> {
+        self.followed.iter().map(|failure| &self.runs[failure.first_run()].past.folder)
+    }
+
+    /// Returns how long the clients of a replay work, unless it plays the whole plan.
+    fn work_limit(&self, position: usize) -> Option<Duration> {
+        let run = &self.runs[position];
+        let mut limit = Duration::ZERO;
+        for failure in self.followed.iter().filter(|failure| failure.wants(position, &self.runs)) {
+            limit = limit.max(failure.time_to_outlast?);
+        }
+        (run.may_end_early && saves_time(&run.past.folder, limit)).then_some(limit)
+    }
+
+    /// Returns whether a replay of the run at `position` would end within the budget.
+    fn fits_budget(&self, position: usize, elapsed: Duration) -> bool {
+        let run = &self.runs[position];
+        let beside_work = run.past.length().saturating_sub(run.planned_time);
+        let length = self.work_limit(position).unwrap_or(run.planned_time) + beside_work;
+        run.started == 0 || self.budget.is_none_or(|budget| elapsed + length <= budget)
+    }
+
+    /// Counts the failures of a replay that the series lacks. Returns the ids of the others.
+    fn add_new_failures(
+        &mut self,
+        system: &str,
+        run: &RunFolder,
+        found: &[DistinctFailure],
+    ) -> Vec<String> {
+        let of_system = self.runs.iter().filter(|run| run.past.system == system);
+        let earlier = Vec::from_iter(of_system.flat_map(|run| run.past.reach.failures()));
+        let mut known_ids = Vec::new();
+        for failure in found {
+            let is_same = |known: &DistinctFailure| {
+                counts_under(failure, known) || counts_under(known, failure)
+            };
+            if earlier.iter().any(|known| is_same(known)) {
+                known_ids.push(failure.id());
+                continue;
+            }
+
+            let listed = self
+                .also_found
+                .iter()
+                .position(|(its, known)| its == system && is_same(&known.sought.failure));
+            let listed = listed.unwrap_or_else(|| {
+                let result = RetestResult::also_found(failure.clone(), run);
+                self.also_found.push((system.to_owned(), result));
+                self.also_found.len() - 1
+            });
+            self.also_found[listed].1.counts.add(TrialOutcome::Failed);
+        }
+        known_ids
+    }
+}
+
+impl Retest for SeriesRetest {
+    /// Each failed run is replayed once, which shows most failures that remain. Then the failure comes first that is
+    /// closest to its answer, with the run that tests for the most others.
+    fn next(&mut self, elapsed: Duration) -> Option<Replay> {
+        let mut candidates = Vec::new();
+        for (position, run) in self.runs.iter().enumerate() {
+            let wanting =
+                self.followed.iter().filter(|failure| failure.wants(position, &self.runs));
+            let missing = Vec::from_iter(wanting.map(|failure| failure.missing_passes(&self.runs)));
+            if let Some(&least) = missing.iter().min()
+                && self.fits_budget(position, elapsed)
+            {
+                candidates.push((run.started > 0, least, Reverse(missing.len()), position));
+            }
+        }
+        let (.., position) = candidates.into_iter().min()?;
+
+        let work_limit = self.work_limit(position);
+        let run = &mut self.runs[position];
+        run.started += 1;
+        run.running += 1;
+        let original = run.past.folder.clone();
+        Some(Replay {
+            retested: original.clone(),
+            original,
+            work_limit,
+            fails_fast: false,
+            position,
+        })
+    }
+
+    fn add(&mut self, replay: &Replay, run: &RunFolder, document: &VerdictDocument) -> String {
+        let found = failures(document);
+        let system = self.runs[replay.position].past.system.clone();
+        let known_ids = self.add_new_failures(&system, run, &found);
+
+        let replayed = &mut self.runs[replay.position];
+        replayed.running -= 1;
+        let mut is_undecided = false;
+        for failure in self.followed.iter_mut().filter(|failure| failure.system == system) {
+            failure.learn_ids(&known_ids);
+            is_undecided |= failure.add(replay, replayed, run, document);
+        }
+        replayed.may_end_early &= !is_undecided;
+
+        let name = replayed.past.folder.name();
+        match Vec::from_iter(found.iter().map(DistinctFailure::id)).join(", ") {
+            ids if !ids.is_empty() => format!("{name} has {ids}"),
+            _ if is_undecided => format!("{name} is undecided"),
+            _ => format!("{name} passed"),
+        }
+    }
+
+    fn is_waiting(&self) -> bool {
+        self.followed.iter().any(|failure| failure.is_waiting(&self.runs))
+    }
+
+    fn results(&self) -> Vec<RetestResult> {
+        let also_found = self.also_found.iter().map(|(_, result)| result.clone());
+        self.followed.iter().map(FollowedFailure::result).chain(also_found).collect()
+    }
+
+    fn exit(&self) -> Exit {
+        let mut results = self.results();
+        results.retain(|result| !(self.follows_one && result.is_new));
+        results.iter().map(RetestResult::exit).reduce(Exit::worse).unwrap_or(Exit::Unknown)
+    }
+}

@@ -1,0 +1,241 @@
+//! Retests of made-up runs, which have a plan and a verdict.
+
+use super::Status::{AlsoFound, Fixed, NotFixed, Unknown};
+use super::counts::StateCounts;
+use super::*;
+use crate::batch::{FailureRate, SeriesTrials};
+use faults::Random;
+use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
+use reader::verdicts::{Check, OutcomeCounts, Verdict};
+use records::values::seed::Seed;
+use runner::plans::{Plan, Request};
+use std::sync::LazyLock;
+use tempfile::TempDir;
+
+static PLAN: LazyLock<Plan> =
+    LazyLock::new(|| Plan::resolve(&Request::default(), Seed(1)).unwrap());
+
+fn crash(error: &str) -> DistinctFailure {
+    let crash =
+        DistinctFailure::new(Signature::new(FailureKind::Crash, error), Gravity::Crash, error);
+    DistinctFailure { check: "crashes".to_owned(), ..crash }
+}
+
+/// Returns a complete run with a crash for each word. The word `slow` stands for a tenth of the usual successes.
+fn document(words: &str) -> VerdictDocument {
+    let errors = Vec::from_iter(words.split_whitespace().filter(|word| *word != "slow"));
+    let verdict = if errors.is_empty() { Verdict::Valid } else { Verdict::Invalid };
+    let mut check = Check::new("crashes", verdict, "");
+    check.set_failures(errors.into_iter().map(crash));
+
+    let mut document =
+        VerdictDocument::of("", vec![check, Check::new("coverage", Verdict::Valid, "")]);
+    let ok = if words.contains("slow") { 100 } else { 1_000 };
+    document.counts.insert("write".to_owned(), OutcomeCounts { ok, ..OutcomeCounts::default() });
+    document.seconds.run = PLAN.time.as_secs_f64();
+    document
+}
+
+/// A series on the version `old`.
+struct Series {
+    top: TempDir,
+    runs: Vec<PastRun>,
+}
+
+impl Series {
+    /// Commas separate the words of the runs.
+    fn of(runs: &str) -> Self {
+        let mut series = Self { top: tempfile::tempdir().unwrap(), runs: Vec::new() };
+        let mut trials = SeriesTrials::default().with_version("old");
+        for (number, words) in runs.split(',').enumerate() {
+            let folder = RunFolder::at(&series.top.path().join(number.to_string()));
+            let document = document(words);
+            if document.verdict == Verdict::Invalid {
+                std::fs::create_dir(folder.root()).unwrap();
+                PLAN.write_to(&folder).unwrap();
+                records::write_json(&folder.verdict(), &document).unwrap();
+            }
+            trials.add(&PLAN, Vec::new(), &folder, &document);
+            series.runs.push(PastRun::of(&folder, &document));
+        }
+        series
+    }
+
+    fn retest(&self, version: &str) -> SeriesRetest {
+        SeriesRetest::new(self.runs.clone(), None, &RetestSettings::of_version(version))
+    }
+}
+
+/// Plays a retest in no time. `words` gets the number of the original and that of the replay. Returns how many it played.
+fn play(retest: &mut dyn Retest, mut words: impl FnMut(usize, usize) -> &'static str) -> usize {
+    let mut played = 0;
+    while let Some(replay) = retest.next(Duration::ZERO) {
+        let original = replay.original.name().parse().unwrap();
+        let run = RunFolder::at(&replay.retested.retests().join(format!("{played:04}")));
+        retest.add(&replay, &run, &document(words(original, played)));
+        played += 1;
+    }
+    played
+}
+
+fn statuses(retest: &dyn Retest) -> Vec<Status> {
+    retest.results().iter().map(RetestResult::status).collect()
+}
+
+#[test]
+fn each_failure_of_a_series_gets_its_own_answer() {
+    type Code = fn(usize, usize) -> &'static str;
+    let rows: [(Code, &[Status], Exit, &str); 5] = [
+        (|_, _| "", &[Fixed, Fixed], Exit::Valid, "both are fixed"),
+        (|run, _| if run > 1 { "b" } else { "" }, &[Fixed, NotFixed], Exit::Invalid, "one remains"),
+        (
+            |run, _| if run == 3 { "a" } else { "" },
+            &[NotFixed, Fixed],
+            Exit::Invalid,
+            "one of its runs had a second bug with that id",
+        ),
+        (
+            |_, replay| if replay == 2 { "c" } else { "" },
+            &[Unknown, Unknown, AlsoFound],
+            Exit::Invalid,
+            "either crash may have got another message",
+        ),
+        (|_, _| "slow", &[Unknown, Unknown], Exit::Unknown, "the server hardly works"),
+    ];
+    for (code, expected, exit, why) in rows {
+        let series = Series::of("a, a, a b, a b, b, b");
+        let mut retest = series.retest("new");
+        play(&mut retest, code);
+        assert_eq!((&statuses(&retest)[..], retest.exit()), (expected, exit), "{why}");
+    }
+}
+
+#[test]
+fn a_series_needs_the_passes_that_its_rate_demands() {
+    for (runs, expected, replays, why) in [
+        ("a, a, a, a", Fixed, 6, "no fix has fewer passes"),
+        ("a, a, a, ", Fixed, 11, "3 of 4 against 0 of 11 has a chance below 1 %"),
+        ("a, a, a, a, a, a, a, a", Fixed, 8, "each failed run is replayed"),
+        ("a, , , ", Unknown, 6, "one failure gives no rate"),
+        (&format!("a, a{}", ",".repeat(30)), Unknown, 6, "the passes before make it rare"),
+    ] {
+        let series = Series::of(runs);
+        let mut retest = series.retest("new");
+        assert_eq!(play(&mut retest, |_, _| ""), replays, "{why}");
+        assert_eq!(statuses(&retest), [expected], "{why}");
+    }
+}
+
+#[test]
+fn the_runs_of_one_failure_cannot_fix_another() {
+    // The runs 0 to 2 never test for `a` again, so the many passes of the others must not count.
+    let series = Series::of("a, a, a, b, b, b");
+    let mut retest = series.retest("new");
+    play(&mut retest, |run, replay| if run < 3 && replay > 5 { "slow" } else { "" });
+    assert_eq!(retest.results()[0].counts.passes, 6, "one pass of each run");
+    assert_eq!(statuses(&retest)[0], Unknown);
+}
+
+#[test]
+fn unchanged_files_and_deleted_runs_give_no_fix() {
+    let series = Series::of("a, a, a, a, a");
+    let mut unchanged = series.retest("old");
+    play(&mut unchanged, |_, _| "");
+    assert_eq!(statuses(&unchanged), [Unknown], "only the machine can explain the passes");
+
+    std::fs::remove_dir_all(series.runs[4].folder.root()).unwrap();
+    let mut incomplete = series.retest("new");
+    play(&mut incomplete, |_, _| "");
+    assert_eq!(statuses(&incomplete), [Unknown], "the deleted run may have had another bug");
+}
+
+#[test]
+fn a_failure_that_is_decided_gets_no_more_runs_and_the_budget_ends_the_rest() {
+    let series = Series::of("a, a, a, ");
+    assert_eq!(play(&mut series.retest("new"), |_, _| "a"), 1, "one failure decides");
+
+    let mut retest = series.retest("newer");
+    let late = retest.budget().unwrap();
+    let replays = std::iter::from_fn(|| retest.next(late)).count();
+    assert_eq!(replays, 3, "each failed run is still replayed once");
+}
+
+#[test]
+fn a_partial_fix_raises_the_bar_for_the_next_retest_of_a_series() {
+    let series = Series::of("a, a, a, a");
+    play(&mut series.retest("half"), |_, replay| if replay == 5 { "a" } else { "" });
+    let needed = series.retest("new").results()[0].counts.needed_passes();
+    assert_eq!(needed, Some(26), "at a rate of 1 in 6, 25 passes are still too likely");
+}
+
+#[test]
+fn crash_states_that_start_replace_a_rate_but_not_the_replays() {
+    for (shows_fix, words, expected, why) in [
+        (true, "", Fixed, "the states and the replays pass"),
+        (true, "a", NotFixed, "the state did not stand for the failure"),
+        (false, "", Unknown, "the state fails, and one failed run gives no rate"),
+    ] {
+        let series = Series::of("a, , , ");
+        let rate = FailureRate::default();
+        let counts = StateCounts { before: rate, now: rate, shows_fix };
+        let mut settings = RetestSettings::of_version("new");
+        settings.states.push(StateEvidence { failure: crash("a"), counts });
+        let mut retest = SeriesRetest::new(series.runs.clone(), None, &settings);
+        play(&mut retest, |_, _| words);
+        assert_eq!(statuses(&retest), [expected], "{why}");
+    }
+}
+
+#[test]
+fn luck_rarely_fixes_a_failure_of_a_series() {
+    const SERIES: u64 = 300;
+
+    let mut fixed = 0;
+    for seed in 0..SERIES {
+        // Only some seeds can show the bug, and those only sometimes.
+        let mut random = Random::new(seed, 0);
+        let chances = Vec::from_iter((0..8).map(|_| [0, 0, 20, 50][random.draw() as usize % 4]));
+        let mut words = |run: usize| if random.chance(chances[run]) { "a" } else { "" };
+        let series = Series::of(&Vec::from_iter((0..8).map(&mut words)).join(","));
+
+        let mut retest = series.retest("new");
+        play(&mut retest, |run, _| words(run));
+        fixed += u64::from(statuses(&retest) == [Fixed]);
+    }
+    assert!(fixed * 100 <= SERIES, "{fixed} of {SERIES}");
+}
+
+#[test]
+fn one_run_is_not_fixed_by_another_message_less_work_or_the_same_files() {
+    type Code = fn(usize, usize) -> &'static str;
+    let rows: [(&str, Code, Status, &str); 5] = [
+        ("new", |_, _| "", Fixed, "the crash is gone"),
+        ("new", |_, _| "b", Fixed, "the old code had the other crash too"),
+        ("new", |_, replay| ["", "c"][replay % 2], Unknown, "every second run has a new crash"),
+        ("new", |_, _| "slow", Unknown, "the server hardly works"),
+        ("old", |_, _| "", Unknown, "nothing has changed"),
+    ];
+    for (version, code, expected, why) in rows {
+        let series = Series::of("a, a, a, a, a b");
+        let settings = RetestSettings::of_version(version);
+        let mut retest =
+            RunRetest::new(&series.runs[0].folder, &[crash("a")], &crash("a"), &settings);
+        play(&mut retest, code);
+        assert_eq!(statuses(&retest)[0], expected, "{why}");
+    }
+}
+
+#[test]
+fn a_replay_that_skips_the_higher_rates_of_its_original_does_not_pass() {
+    let series = Series::of("a, a, a, a, a");
+    let periods = [500, 2, 100]
+        .map(|rate| serde_json::json!({"rate_per_second": rate, "from": "0s", "until": "1s"}));
+    let file = serde_json::json!({"rates": 1, "periods": periods});
+    let failed = &series.runs[0].folder;
+    records::write_json(&failed.root().join("rates.json"), &file).unwrap();
+
+    let settings = RetestSettings::of_version("new");
+    let mut retest = RunRetest::new(failed, &[crash("a")], &crash("a"), &settings);
+    play(&mut retest, |_, _| "");
+    assert_eq!((retest.counts().passes, retest.exit()), (0, Exit::Unknown));
+}
