@@ -7,13 +7,15 @@
 //! An error is *definite* only if etcd never returns it after changing any state. This was checked
 //! in `v3rpc` (checks before a call is accepted), in `processInternalRaftRequestOnce` (checks
 //! before a proposal) and in the `Step` function of etcd's Raft. Every other error is indefinite,
-//! and so is every transport error. etcd has no sessions with which to deduplicate retries, so a
+//! and so is every transport error but a refused stream. etcd has no sessions with which to deduplicate retries, so a
 //! write is never retried after an indefinite error.
 //!
 //! The surprising row is `no-space`: the write that fills the quota is applied, and still answered
 //! with this error.
 
 use super::api::{DeleteRangeResponse, Header, PutResponse, RangeResponse, TxnResponse};
+use crate::grpc::Unprocessed;
+use std::error::Error;
 use workloads::ErrorClass::{self, Definite, Indefinite};
 use workloads::KvAnswer;
 
@@ -100,6 +102,15 @@ table! {
         "a bare gRPC status: it may come from the transport";
 }
 
+/// A call that HTTP/2 has refused. It is not in the table, because etcd never saw it.
+const NOT_SENT: Row = Row {
+    code: "not-sent",
+    messages: &[],
+    class: Definite,
+    next: Next::Retry,
+    about: "the member's HTTP/2 server refused the call before it began to process it",
+};
+
 /// The prefix of etcd's own error messages.
 const ETCD_PREFIX: &str = "etcdserver: ";
 
@@ -137,10 +148,14 @@ pub struct Answer {
     pub wrote: bool,
 }
 
-/// Classifies a gRPC status by its message alone.
+/// Classifies a gRPC status by its message alone, unless the call was never processed.
 #[must_use]
 pub fn of_status(status: &tonic::Status) -> AttemptError {
     let word = status.message();
+    if status.source().is_some_and(|source| source.is::<Unprocessed>()) {
+        return AttemptError::new(NOT_SENT, word);
+    }
+
     let known = TABLE.iter().find(|row| row.messages.contains(&word)).copied();
     let row = known.unwrap_or(if word.starts_with(ETCD_PREFIX) { OTHER_ERROR } else { STATUS });
     AttemptError::new(row, format!("{:?}: {word}", status.code()))

@@ -8,6 +8,7 @@ mod late_pong;
 mod tests;
 
 use bytes::{BufMut, Bytes};
+use h2::Reason;
 use h2::client::{Builder, ResponseFuture, SendRequest};
 use late_pong::LatePong;
 use prost::Message;
@@ -83,7 +84,7 @@ impl UnaryConnection {
             Some(sender) if is_open => sender,
             closed => closed.insert(self.open().await?),
         };
-        let (response, mut stream) = sender.send_request(head, false).map_err(broken)?;
+        let (response, mut stream) = sender.send_request(head, false).map_err(unanswered)?;
         stream.send_data(body, true).map_err(broken)?;
         Ok(response)
     }
@@ -108,6 +109,29 @@ fn broken(error: impl ToString) -> Status {
     Status::unavailable(error.to_string())
 }
 
+/// Returns whether an error before the headers of the answer proves that the server has not processed the call.
+///
+/// A server has not processed a refused stream, nor one above the last stream of its GOAWAY (RFC 9113, 8.7). h2 gives
+/// an orderly GOAWAY only to such streams.
+pub(crate) fn is_unprocessed(error: &h2::Error) -> bool {
+    let harmless = if error.is_go_away() { Reason::NO_ERROR } else { Reason::REFUSED_STREAM };
+    error.is_remote() && error.reason() == Some(harmless)
+}
+
+/// The source of a status for a call that the server has not processed. No status that a server sends has a source.
+#[derive(Debug, thiserror::Error)]
+#[error("the server did not accept the request")]
+pub(crate) struct Unprocessed;
+
+/// Converts an error before the headers of the answer.
+fn unanswered(error: h2::Error) -> Status {
+    let mut status = broken(&error);
+    if is_unprocessed(&error) {
+        status.set_source(Arc::new(Unprocessed));
+    }
+    status
+}
+
 fn frame(message: &impl Message) -> Result<Bytes, Status> {
     let length = message.encoded_len();
     let mut frame = Vec::with_capacity(1 + size_of::<u32>() + length);
@@ -119,7 +143,7 @@ fn frame(message: &impl Message) -> Result<Bytes, Status> {
 
 /// Returns the only message of an answer, if the server has ended the call with the status `Ok`.
 async fn receive(response: ResponseFuture) -> Result<Bytes, Status> {
-    let (head, mut stream) = response.await.map_err(broken)?.into_parts();
+    let (head, mut stream) = response.await.map_err(unanswered)?.into_parts();
     let mut body = Vec::new();
     while let Some(chunk) = stream.data().await {
         let chunk = chunk.map_err(broken)?;

@@ -43,3 +43,42 @@ async fn only_one_whole_message_with_a_status_succeeds_and_a_closed_connection_i
         assert_eq!(answer.map_err(|status| status.code()), expected, "{body:?} {status:?}");
     }
 }
+
+#[tokio::test]
+async fn only_a_stream_that_is_refused_before_its_answer_has_certainly_failed() {
+    use workloads::ErrorClass::{Definite, Indefinite};
+    for (reason, sends_headers, expected, why) in [
+        (Reason::REFUSED_STREAM, false, Definite, "the server has not processed it"),
+        (Reason::CANCEL, false, Indefinite, "the handler may have run"),
+        (Reason::REFUSED_STREAM, true, Indefinite, "a handler has begun to answer"),
+    ] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let connection = UnaryConnection::new(Connector::default(), listener.local_addr().unwrap());
+        let server = tokio::spawn(async move {
+            let (socket, _) = listener.accept().await.unwrap();
+            let mut server = h2::server::handshake(socket).await.unwrap();
+            let (_request, mut responder) = server.accept().await.unwrap().unwrap();
+            let mut answer = None;
+            if sends_headers {
+                answer = responder.send_response(Response::new(()), false).ok();
+                // A reset would drop headers that are still queued. The answer to a ping follows them.
+                let mut pings = server.ping_pong().unwrap();
+                for _ in 0..2 {
+                    tokio::select! {
+                        _ = pings.ping(h2::Ping::opaque()) => {}
+                        _ = server.accept() => {}
+                    }
+                }
+            }
+            responder.send_reset(reason);
+            server.accept().await;
+            drop(answer);
+        });
+
+        let call = connection.call::<u32>("/test.Numbers/Get", tonic::Request::new(()));
+        let ended = tokio::time::timeout(std::time::Duration::from_secs(60), call).await;
+        let error = crate::etcd::answer::of_status(&ended.unwrap().unwrap_err());
+        assert_eq!(error.row.class, expected, "{why}");
+        server.abort();
+    }
+}

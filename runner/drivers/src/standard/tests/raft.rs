@@ -89,3 +89,9 @@ fn streams_groups_and_misspelled_names_are_refused() {
     let message = load("client = 'c'\nraft = 'a.proto'", &[]).err().unwrap().message;
     assert!(message.contains("add `grpc_peers = true`"), "{message}");
 }
+
+#[test]
+fn an_answer_without_fields_is_refused_without_a_list_of_them() {
+    let message = layout("int64 term = 1; bool is_success = 2;", "", "").unwrap_err();
+    assert!(message.contains("`Reply` has no fields, so "), "{message}");
+}

@@ -17,8 +17,8 @@ pub(crate) use raft::raft_layout;
 
 use super::super::routing::{ANSWER_LIMIT_BYTES, NOT_PROCESSED};
 use super::response::{ServerAnswer, TOO_LONG, unpack};
+use crate::grpc::is_unprocessed;
 use bytes::Bytes;
-use h2::Reason;
 use h2::client::SendRequest;
 use hyper::header::HeaderValue;
 use hyper::{HeaderMap, Request};
@@ -100,13 +100,8 @@ pub(super) async fn call(
 }
 
 /// Describes an error before the headers of the answer.
-///
-/// A server has not processed a refused stream, nor one above the last stream of its GOAWAY (RFC 9113, 8.7). h2 gives
-/// an orderly GOAWAY only to such streams.
 fn unanswered(error: h2::Error) -> String {
-    let harmless = if error.is_go_away() { Reason::NO_ERROR } else { Reason::REFUSED_STREAM };
-    let is_unprocessed = error.is_remote() && error.reason() == Some(harmless);
-    if is_unprocessed { NOT_PROCESSED.to_owned() } else { error.to_string() }
+    if is_unprocessed(&error) { NOT_PROCESSED.to_owned() } else { error.to_string() }
 }
 
 fn success(

@@ -269,11 +269,18 @@ impl RaftNames<'_> {
 
     fn missing(&self, message: &MessageDescriptor, paper: &str) -> String {
         let fields = Vec::from_iter(message.fields().map(|field| field.name().to_owned()));
-        self.table.get(paper).unwrap_or(self.table).wrong(&format!(
-            "`{}` has no field that is clearly {paper}; name one of {} as `raft.{paper}`",
-            message.name(),
-            fields.join(", ")
-        ))
+        let name = message.name();
+        let why = if fields.is_empty() {
+            format!(
+                "`{name}` has no fields, so {paper} cannot be read; if it travels in another call, the rules cannot be judged: remove `raft`"
+            )
+        } else {
+            let fields = fields.join(", ");
+            format!(
+                "`{name}` has no field that is clearly {paper}; name one of {fields} as `raft.{paper}`"
+            )
+        };
+        self.table.get(paper).unwrap_or(self.table).wrong(&why)
     }
 }
 
