@@ -48,6 +48,12 @@ pub trait Workload: Sync {
     /// Creates the generator for a run. Returns `None` if the workload can only judge histories.
     fn generator(&self, settings: &Settings) -> Option<Box<dyn Generator>>;
 
+    /// Returns why the generator needs ever new keys, if it cannot keep a bound. The text follows "because".
+    #[doc(hidden)]
+    fn why_keys_grow(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Returns whether clients can run this workload. Some workloads can only judge histories.
     fn runs(&self) -> bool {
         let settings = Settings { seed: 0, keys: 1, retire_operations: 1, retire_unknown: 1 };

@@ -36,6 +36,8 @@ pub(super) struct Candidate {
     pub(super) clients: usize,
     pub(super) rate: u32,
     pub(super) keys: usize,
+    /// Whether no new key may replace these.
+    pub(super) has_bounded_keys: bool,
     /// The fewest keys that a variant may have.
     pub(super) least_keys: usize,
     pub(super) nodes: u16,
@@ -84,7 +86,7 @@ fn whole_seconds(time: Duration) -> Duration {
 }
 
 /// Returns when the nodes of a fault are back, at the latest.
-fn healed(entry: &Entry) -> Duration {
+pub(super) fn healed(entry: &Entry) -> Duration {
     let class = faults::registry::by_name(&entry.fault);
     entry.latest_end() + class.map_or(Duration::ZERO, Fault::heal_time)
 }
@@ -192,6 +194,7 @@ impl Candidate {
             // The user's programs ignore the rate and the keys, so there is nothing to shrink.
             rate: if plan.has_only_programs() { 1 } else { plan.rate_per_second },
             keys: if plan.has_only_programs() { 1 } else { plan.keys },
+            has_bounded_keys: plan.has_bounded_keys(),
             least_keys: 1,
             nodes: plan.nodes,
             time: FIRST_TIME,
@@ -306,7 +309,7 @@ impl Candidate {
         command
             .with("clients", self.clients)
             .with("rate", self.rate)
-            .with("keys", self.keys)
+            .with("keys", format!("{}{}", self.keys, if self.has_bounded_keys { "" } else { "+" }))
             .with("nodes", self.nodes)
     }
 

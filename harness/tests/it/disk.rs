@@ -193,7 +193,7 @@ fn an_ordinary_user_gets_disk_faults() {
 }
 
 /// With many keys, some lost value is read before it is overwritten.
-const STORE_RUN: &str = "run --system tiny.toml --nodes 3 --clients 6 --keys 100 --rate 200 --min-time 1s --seed 5 --schedule loss.toml";
+const STORE_RUN: &str = "run --system tiny.toml --nodes 3 --clients 6 --keys 100+ --rate 200 --min-time 1s --seed 5 --schedule loss.toml";
 const SYNCFS: &str = "__import__('ctypes').CDLL(None).syncfs(log.fileno())";
 
 /// Writes the files of [`STORE_RUN`], for a store that makes this call before it acknowledges a write.

@@ -67,7 +67,7 @@ fn etcd_serves_transactions_ranges_locks_and_watches() {
         let place = Place::new();
         place.valid(&format!(
             "run --system etcd --workload {workload} --nodes 1 --heartbeat 20ms --election 100ms \
-             --faults none --min-time {seconds}s --clients 4 --keys 2 --attempt 20s --seed 1"
+             --faults none --min-time {seconds}s --clients 4 --keys 2+ --attempt 20s --seed 1"
         ));
         assert_eq!(find_check(&place.latest("verdict.json"), "revisions")["verdict"], "valid");
     });

@@ -54,7 +54,7 @@ fn a_run_of_a_causal_store_is_valid_and_ends_with_final_reads() {
     place.file("store.toml", file);
     place.file("replica.py", include_str!("../../../examples/models/replica.py"));
     place.valid(
-        "run --system store.toml --faults none --min-time 1s --clients 6 --keys 2 --fail-fast",
+        "run --system store.toml --faults none --min-time 1s --clients 6 --keys 2+ --fail-fast",
     );
     assert!(place.read("results/latest/history.jsonl").contains(r#""value":"final""#));
     assert_eq!(place.harness("check results/latest --consistency eventual").code, 0);

@@ -64,7 +64,7 @@ fn a_wiped_node_is_prepared_again_and_the_loss_of_the_only_copy_is_found() {
     let Some(place) = place_with(KEYS) else { return };
     place.file("my.toml", schedule(&[(1200, "wipe", "n1")]));
     // With many keys, some lost value is read before it is overwritten.
-    let first = format!("{RUN} --min-time 1s --keys 100 --seed 1 --schedule my.toml");
+    let first = format!("{RUN} --min-time 1s --keys 100+ --seed 1 --schedule my.toml");
     for words in [&first, "run --replay results/latest"] {
         let left = place.harness(words);
         assert_eq!(left.code, 1, "{} {}", left.stdout, left.stderr);

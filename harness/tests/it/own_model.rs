@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 use std::path::Path;
 
 const RUN: &str =
-    "run --system new/system.toml --model new/model.py --faults none --clients 6 --keys 2";
+    "run --system new/system.toml --model new/model.py --faults none --clients 6 --keys 2+";
 
 const HISTORY: &str = r#"{"history":1,"workload":"model","initial":null}
 {"index":0,"time":1,"process":0,"type":"invoke","f":"get","value":null}

@@ -36,7 +36,7 @@ fn a_server_that_cannot_be_used_is_refused_with_advice() {
 fn read_committed_survives_a_kill_and_is_not_serializable() {
     let place = Place::new();
     place.file("kill.toml", "[[entry]]\nat = '1500ms'\nfault = 'kill'\nfor = '200ms'\n");
-    let left = place.harness("run --system postgres --isolation read-committed --schedule kill.toml --min-time 2s --rate 2000 --clients 8 --keys 3 --attempt 20s");
+    let left = place.harness("run --system postgres --isolation read-committed --schedule kill.toml --min-time 2s --rate 2000 --clients 8 --keys 3+ --attempt 20s");
     if left.stderr.contains("apt-get install postgresql") {
         return writeln!(std::io::stderr().lock(), "skipped: {}", left.stderr).unwrap();
     }
@@ -68,7 +68,7 @@ fn other_spellings_and_schemas_are_serializable_too() {
 #[test]
 fn repeatable_read_keeps_its_promise_and_has_phantoms() {
     let place = Place::new();
-    let left = place.harness("run --system postgres --workload predicate --isolation repeatable-read --faults checkpoint,vacuum,reindex --min-time 2s --rate 2000 --clients 8 --keys 1 --attempt 20s");
+    let left = place.harness("run --system postgres --workload predicate --isolation repeatable-read --faults checkpoint,vacuum,reindex --min-time 2s --rate 2000 --clients 8 --keys 1+ --attempt 20s");
     if left.stderr.contains("apt-get install postgresql") {
         return writeln!(std::io::stderr().lock(), "skipped: {}", left.stderr).unwrap();
     }

@@ -49,7 +49,7 @@ fn harness(place: &Place, words: &str, variables: &[(&str, &str)]) -> Left {
 
 fn run(place: &Place, flags: &str, failure: &str) {
     let run =
-        "run --system store.toml --clients 1 --keys 1 --rate 100 --time 2m --fail-fast --verbose";
+        "run --system store.toml --clients 1 --keys 1+ --rate 100 --time 2m --fail-fast --verbose";
     let left =
         harness(place, &format!("{run} {flags} -- failure={failure} {}", TYPED.join(" ")), &[]);
     assert_eq!(left.code, 1, "{left:?}");

@@ -541,6 +541,7 @@ pub fn about(path: &str) -> &'static str {
         "assertions.jsonl" => "what nodes and programs asserted, and how the programs ended",
         "disks.json" => "where the simulated disks differed from real ones",
         "growth.json" => "the nodes whose memory or descriptors only grew",
+        "rates.json" => "the rates that the run tried before its planned time",
         "limits.jsonl" => "the limits of the harness that the run has met",
         "inventory.json" => "how many entries each judged file had at the verdict",
         "deployment.json" => "ports, processes and versions",

@@ -247,6 +247,12 @@ impl PlanRecord {
         classes.any(|class| faults::registry::needs(class, capability))
     }
 
+    /// Returns whether no new key ever replaces an old one.
+    #[doc(hidden)]
+    pub fn has_bounded_keys(&self) -> bool {
+        self.retire_operations == workloads::Settings::NEVER
+    }
+
     /// Returns the main schedule, followed by the schedule of each round and each replayed strike.
     pub fn schedules(&self) -> impl Iterator<Item = &faults::Schedule> {
         std::iter::once(&self.schedule)

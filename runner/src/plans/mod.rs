@@ -5,6 +5,7 @@
 //! | module | answers |
 //! |---|---|
 //! | `ranges` | which numbers may a request hold |
+//! | `key_bound` | may the run add keys |
 //! | `subject`, `scaling` | which system runs, and with which shards or relays |
 //! | `machines` | where do the nodes run, and what is possible there |
 //! | `workload`, `programs` | what do the clients and the user's programs do |
@@ -16,6 +17,7 @@
 
 mod choice;
 mod classes;
+mod key_bound;
 mod machines;
 mod programs;
 mod ranges;

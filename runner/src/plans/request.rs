@@ -3,6 +3,7 @@
 //! The command line and the builder for tests both fill in a [`Request`]. Its doc comments are the help of
 //! `harness run`, and its defaults are declared once, for both.
 
+use super::key_bound::{KeyBound, key_count};
 use crate::systems::{self, Isolation, Profile, Selection};
 use clap::builder::ArgPredicate;
 use clap::{Args, FromArgMatches};
@@ -20,7 +21,7 @@ pub(super) const USUAL_RATE: u32 = 500;
 /// The default of `--clients` with shards. More clients mostly wait for each other's locks until they time out.
 const SHARDED_CLIENTS: &str = "12";
 /// The value of `--keys` that `scaling::complete` replaces by a number for each shard.
-pub(super) const CHOSEN_KEYS: &str = "4294967295";
+pub(super) const CHOSEN_KEYS: &str = "4294967295+";
 
 /// The settings of a run, as the user gave them.
 #[derive(Clone, Debug, Args)]
@@ -102,10 +103,12 @@ pub struct Request {
     /// Start every node with a seeded bug; `harness list bugs`
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
-    /// Number of keys in use at a time
+    #[command(flatten)]
+    pub(crate) key_bound: KeyBound,
+    /// Use only N keys, at least 2; with `N+`, use N at a time, and replace them by new ones
     ///
-    /// With shards, the default is three keys for each shard, and at least 8.
-    #[arg(long, value_name = "N", default_value = "8")]
+    /// The first write and each node have one further key. With shards, the default is three keys for each shard, and at least 8.
+    #[arg(long, value_name = "N", default_value = "8+", value_parser = key_count)]
     #[arg(default_value_ifs = with_shards(CHOSEN_KEYS))]
     pub keys: usize,
     /// Timeout of one attempt of an operation [default: 500ms; in fast rounds less]

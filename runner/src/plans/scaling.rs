@@ -1,5 +1,6 @@
 //! The settings of a run with shards or relays, and what cannot be combined with them.
 
+use super::key_bound::key_count;
 use super::ranges::check_range;
 use super::request::CHOSEN_KEYS;
 use super::{Plan, Request};
@@ -67,7 +68,7 @@ pub(super) fn complete(request: &Request, system: &dyn System) -> Result<Request
     if let Some(shards) = request.shards {
         request.rate.get_or_insert(SHARDED_RATE);
         // With shards, the default of `--keys` is the placeholder `CHOSEN_KEYS`.
-        let has_default_keys = request.keys.to_string() == CHOSEN_KEYS;
+        let has_default_keys = key_count(CHOSEN_KEYS) == Ok(request.keys);
         if has_default_keys {
             request.keys = Request::default().keys.max(KEYS_PER_SHARD * shards as usize);
         }
@@ -126,7 +127,9 @@ impl Plan {
     }
 
     pub fn tuning(&self) -> Tuning {
-        if self.shards.is_some() { SHARDED } else { ONE_GROUP }
+        let usual = if self.shards.is_some() { SHARDED } else { ONE_GROUP };
+        // Each handover is probed on a new key.
+        Tuning { follows_handovers: usual.follows_handovers && !self.has_bounded_keys(), ..usual }
     }
 
     /// Checks that the workload, the faults and the number of nodes fit the layers.

@@ -87,6 +87,48 @@ mod tests {
         assert_eq!(all().iter().filter(|workload| workload.name() == "kv").count(), 1);
     }
 
+    /// Returns the keys that an operation names, by itself or in the steps of a transaction.
+    fn keys_of(invocation: &crate::Invocation) -> Vec<String> {
+        let steps = invocation.value.as_array().filter(|_| invocation.f == "txn");
+        let of_steps = steps.into_iter().flatten().map(|step| step[1].to_string());
+        of_steps.chain(invocation.key.clone()).collect()
+    }
+
+    #[test]
+    fn a_generator_keeps_a_bound_on_its_keys_or_says_why_not() {
+        use crate::{Completion, Emphasis};
+        const NEVER: u64 = Settings::NEVER;
+        let settings =
+            Settings { seed: 1, keys: 4, retire_operations: NEVER, retire_unknown: NEVER };
+
+        for workload in all().iter().filter(|workload| workload.why_keys_grow().is_none()) {
+            let Some(mut generator) = workload.generator(&settings) else { continue };
+            generator.preserve_writes();
+            let mut keys = std::collections::BTreeSet::new();
+            for turn in 0..4_000 {
+                let caller = Caller { worker: turn % 5, reads_only: turn % 5 == 0 };
+                let invocation = generator.next(&caller);
+                let completion = match turn % 7 {
+                    0 => Completion::Info { error: "timeout".to_owned() },
+                    _ => Completion::Ok(serde_json::json!(3)),
+                };
+                generator.complete(&caller, &invocation, &completion);
+                keys.extend(keys_of(&invocation));
+
+                // Each of these gives a run without a bound further keys.
+                match turn {
+                    1_000 => generator.note_inquiry(),
+                    2_000 => generator.emphasize(Emphasis::Growth),
+                    3_000 => generator.retire("k1"),
+                    _ => {}
+                }
+            }
+
+            keys.extend(generator.final_reads().iter().flat_map(keys_of));
+            assert!(keys.len() <= 4, "{}: {keys:?}", workload.name());
+        }
+    }
+
     /// Each generator uses exactly the functions that its workload lists.
     #[test]
     fn generators_issue_the_functions_they_name() {

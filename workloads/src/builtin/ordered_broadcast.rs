@@ -53,6 +53,10 @@ impl Workload for OrderedBroadcast {
         }
     }
 
+    fn why_keys_grow(&self) -> Option<&'static str> {
+        Some("each read returns all messages of its key")
+    }
+
     fn generator(&self, settings: &Settings) -> Option<Box<dyn Generator>> {
         let mix = [("broadcast", 2, Argument::Unique), ("read", 1, Argument::None)];
         let generator = MixGenerator::new(settings, &mix, Some("read"));

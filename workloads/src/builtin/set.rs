@@ -44,6 +44,10 @@ impl Workload for Sets {
         }
     }
 
+    fn why_keys_grow(&self) -> Option<&'static str> {
+        Some("its sets, and so each read, would grow for ever")
+    }
+
     fn generator(&self, settings: &Settings) -> Option<Box<dyn Generator>> {
         let mix = [
             ("add", 5, Argument::Unique),
@@ -52,7 +56,7 @@ impl Workload for Sets {
             ("read", 1, Argument::None),
         ];
         let generator = MixGenerator::new(settings, &mix, Some("read"));
-        Some(Box::new(Opening::new(script, generator.with_stock("add", "remove"))))
+        Some(Box::new(Opening::new(script, generator.with_stock("add", "remove"), settings)))
     }
 
     fn recovery(&self, node: NodeId, attempt: u64) -> Vec<Invocation> {

@@ -260,7 +260,7 @@ impl Generator for KeyedGenerator {
     }
 
     fn preserve_writes(&mut self) {
-        self.shared.resting = Some(RestingKeys::new(self.seed));
+        self.shared.resting = Some(RestingKeys::new(self.seed, &mut self.shared.keys));
     }
 
     fn note_inquiry(&mut self) {

@@ -3,6 +3,8 @@
 //! The cost of a check grows with the number of operations on one key, and steeply with the number of unknown outcomes.
 //! So a key *retires* when either number reaches a limit, and a new key takes its place. Retired keys are remembered in
 //! the order of first use. The final phase reads them all, so a write that was lost on any of them is still detected.
+//!
+//! If the user has bounded the keys, none is replaced.
 
 use crate::generator::random::Random;
 use crate::{Emphasis, Settings};
@@ -19,12 +21,15 @@ const SHORTEST_LIFE: u64 = 4;
 const GROWTH_UNIT: u64 = 100;
 /// How many of the latest keys are read again.
 const RECENT_KEYS: usize = 200;
+/// Under a bound, one in so many keys is set aside to rest.
+const RESTING_ONE_IN: usize = 4;
 
 /// The active keys and all keys used before.
 #[derive(Clone, Debug)]
 pub(crate) struct ActiveKeys {
     retire_operations: u64,
     retire_unknown: u64,
+    is_bounded: bool,
     active: Vec<ActiveKey>,
     place_of: HashMap<String, usize>,
     used: Vec<String>,
@@ -46,6 +51,7 @@ impl ActiveKeys {
         let mut keys = Self {
             retire_operations: settings.retire_operations.max(1),
             retire_unknown: settings.retire_unknown.max(1),
+            is_bounded: settings.has_bounded_keys(),
             active: Vec::new(),
             place_of: HashMap::new(),
             used: Vec::new(),
@@ -91,11 +97,33 @@ impl ActiveKeys {
         self.count(key, |active| &mut active.unknown, self.retire_unknown);
     }
 
-    /// Lets a new key take the place of `key`.
+    /// Lets a new key take the place of `key`. Under a bound, the other keys take over its work, if there are any.
     pub(crate) fn retire(&mut self, key: &str) {
-        if let Some(place) = self.place_of.remove(key) {
+        if self.is_bounded && self.active.len() == 1 {
+            return;
+        }
+        let Some(place) = self.place_of.remove(key) else { return };
+
+        if self.is_bounded {
+            self.active.swap_remove(place);
+            if let Some(moved) = self.active.get(place) {
+                self.place_of.insert(moved.key.clone(), place);
+            }
+        } else {
             self.active[place] = self.new_key(place);
         }
+    }
+
+    /// Under a bound, takes some keys out of use and returns them. They stay among the [used](Self::used) keys.
+    pub(crate) fn set_aside(&mut self) -> Option<Vec<String>> {
+        if !self.is_bounded {
+            return None;
+        }
+
+        let kept = (self.active.len() - self.active.len().div_ceil(RESTING_ONE_IN)).max(1);
+        let aside = Vec::from_iter(self.active.drain(kept..).map(|active| active.key));
+        self.place_of.retain(|_, place| *place < kept);
+        Some(aside)
     }
 
     /// Returns the name of a key that no operation has used.
@@ -110,7 +138,7 @@ impl ActiveKeys {
     }
 
     fn count(&mut self, key: &str, counter: fn(&mut ActiveKey) -> &mut u64, limit: u64) {
-        let Some(&place) = self.place_of.get(key) else { return };
+        let Some(&place) = self.place_of.get(key).filter(|_| !self.is_bounded) else { return };
         let count = counter(&mut self.active[place]);
         *count += 1;
         if *count >= limit {
@@ -153,6 +181,16 @@ mod tests {
         keys.count_unknown("k2");
         keys.count_unknown("k2");
         assert!(!keys.is_active("k2"));
+        assert_eq!(keys.used(), ["k1", "k2", "k3"]);
+    }
+
+    #[test]
+    fn under_a_bound_a_key_with_a_wrong_answer_is_spared_unless_it_is_the_last() {
+        let settings =
+            Settings { seed: 1, keys: 3, retire_operations: Settings::NEVER, retire_unknown: 1 };
+        let mut keys = ActiveKeys::new(&settings);
+        ["k1", "k3", "k2"].into_iter().for_each(|key| keys.retire(key));
+        assert_eq!(keys.draw(&mut Random::new(1, 1)), "k2");
         assert_eq!(keys.used(), ["k1", "k2", "k3"]);
     }
 

@@ -6,12 +6,12 @@
 //! In a slow run each worker has few turns, so the next step goes to whichever worker asks first. A worker whose last
 //! change ended with an error is passed over, because it may be pinned to a node that refuses changes. After
 //! an error, the script starts again on a new key. Each attempt waits for twice as many changes as the one before, so
-//! a script that can never finish costs little.
+//! a script that can never finish costs little. A run with bounded keys has no key to spare, and no opening.
 
 use crate::client::is_unsupported;
 use crate::{
     Caller, Completion, Emphasis, Generator, Invocation, MISMATCH, OPTIONAL_FUNCTIONS, Properties,
-    WeightFactors,
+    Settings, WeightFactors,
 };
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -53,12 +53,14 @@ pub(crate) struct Opening<G> {
 }
 
 impl<G: Generator> Opening<G> {
-    pub(crate) fn new(script: Script, usual: G) -> Self {
+    pub(crate) fn new(script: Script, usual: G, settings: &Settings) -> Self {
+        // The first attempt begins after one successful change.
+        let state =
+            if settings.has_bounded_keys() { OpeningState::Done } else { OpeningState::Waiting(1) };
         Self {
             usual,
             script,
-            // The first attempt begins after one successful change.
-            state: OpeningState::Waiting(1),
+            state,
             attempts: 0,
             excluded: Vec::new(),
             has_one_player: false,

@@ -2,6 +2,8 @@
 //!
 //! A resting key is written once. Half of them get one more change later, which shows a store that brings old values
 //! back. The run reads the new keys after each recovery, so their share shrinks the longer it has not done so.
+//!
+//! If the keys are bounded, a fixed few rest. Each is written once between two inquiries.
 
 use crate::generator::keys::ActiveKeys;
 use crate::generator::random::Random;
@@ -36,10 +38,15 @@ pub(super) struct RestingKeys {
     written: Vec<String>,
     /// Every second one of them, until it gets its second change.
     changeable: Vec<String>,
+    /// Under a bound, the only keys that may rest.
+    reused: Option<Vec<String>>,
+    /// Those of them that hold no acknowledged write which the run has yet to read.
+    free: Vec<String>,
 }
 
 impl RestingKeys {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(super) fn new(seed: u64, keys: &mut ActiveKeys) -> Self {
+        let reused = keys.set_aside();
         Self {
             draw: Random::new(seed, STREAM),
             gap: 0,
@@ -47,6 +54,8 @@ impl RestingKeys {
             opened: HashSet::new(),
             written: Vec::new(),
             changeable: Vec::new(),
+            free: reused.clone().unwrap_or_default(),
+            reused,
         }
     }
 
@@ -56,6 +65,13 @@ impl RestingKeys {
             self.gap -= 1;
             return None;
         }
+        if self.reused.is_some() {
+            self.gap = SHORTEST_GAP;
+            let key = self.free.pop()?;
+            self.opened.insert(key.clone());
+            return Some(RestingChange::First(key));
+        }
+
         self.changes_since_inquiry += 1;
         self.gap = SHORTEST_GAP + (self.changes_since_inquiry / GAP_UNIT).pow(2);
         if !self.changeable.is_empty() && self.draw.below(SECOND_CHANGE_ONE_IN) == 0 {
@@ -69,7 +85,12 @@ impl RestingKeys {
 
     pub(super) fn complete(&mut self, invocation: &Invocation, completion: &Completion) {
         let Some(key) = self.opened.take(invocation.key_text()) else { return };
-        if matches!(completion, Completion::Ok(_)) {
+        let is_acknowledged = matches!(completion, Completion::Ok(_));
+        if let Some(reused) = &self.reused {
+            if !is_acknowledged && reused.contains(&key) {
+                self.free.push(key);
+            }
+        } else if is_acknowledged {
             self.written.push(key.clone());
             if self.written.len().is_multiple_of(2) {
                 self.changeable.push(key);
@@ -80,11 +101,15 @@ impl RestingKeys {
     pub(super) fn note_inquiry(&mut self) {
         self.changes_since_inquiry = 0;
         self.gap = self.gap.min(SHORTEST_GAP);
+        let idle = self.reused.iter().flatten().filter(|key| !self.opened.contains(*key));
+        self.free = idle.cloned().collect();
     }
 
-    /// Keeps `key` from getting a second change.
+    /// Keeps `key` from getting a further change.
     pub(super) fn retire(&mut self, key: &str) {
-        self.changeable.retain(|other| other != key);
+        for keys in [&mut self.changeable, &mut self.free].into_iter().chain(&mut self.reused) {
+            keys.retain(|other| other != key);
+        }
     }
 
     /// Returns the keys for the final reads: an even sample of the earlier ones, and then the latest.
@@ -123,6 +148,33 @@ mod tests {
         }
         changes.retain(|key, _| !["k1", "k900001"].contains(&key.as_str()));
         (generator, changes)
+    }
+
+    #[test]
+    fn under_a_bound_one_acknowledged_write_rests_between_two_inquiries() {
+        let settings =
+            Settings { seed: 1, keys: 4, retire_operations: Settings::NEVER, retire_unknown: 1 };
+        let mut generator = crate::by_name("kv").unwrap().generator(&settings).unwrap();
+        generator.preserve_writes();
+        let caller = Caller { worker: 0, reads_only: false };
+
+        for (refusals, why) in [(0, "the first write rests"), (2, "a refused one is repeated")] {
+            let mut uses = 0;
+            for _ in 0..500 {
+                let invocation = generator.next(&caller);
+                let is_resting = invocation.key_text() == "k4";
+                uses += usize::from(is_resting);
+                let completion = if is_resting && uses <= refusals {
+                    Completion::Fail { error: "no-leader".to_owned() }
+                } else {
+                    Completion::Ok(invocation.value.clone())
+                };
+                generator.complete(&caller, &invocation, &completion);
+            }
+            assert_eq!(uses, refusals + 1, "{why}");
+            generator.note_inquiry();
+        }
+        assert!(generator.final_reads().iter().any(|read| read.key_text() == "k4"));
     }
 
     #[test]

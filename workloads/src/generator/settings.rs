@@ -14,3 +14,13 @@ pub struct Settings {
     /// After this many unknown outcomes on a key, a new key replaces it.
     pub retire_unknown: u64,
 }
+
+impl Settings {
+    /// As `retire_operations`, this bounds the keys: a generator then adds none. It is small enough for any reader of JSON.
+    #[doc(hidden)]
+    pub const NEVER: u64 = u32::MAX as u64;
+
+    pub(crate) fn has_bounded_keys(&self) -> bool {
+        self.retire_operations == Self::NEVER
+    }
+}

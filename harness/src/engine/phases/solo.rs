@@ -23,8 +23,9 @@ const TIME_LIMIT: Duration = Duration::from_secs(10);
 pub(super) async fn compare(run: &RunContext<'_>) -> Result<(), Failure> {
     let Some(model) = run.plan.subject.own.model else { return Ok(()) };
     let seed = run.plan.seed.derive("solo");
-    let settings =
-        Settings { seed, keys: 1, retire_operations: OPERATIONS_PER_KEY, retire_unknown: 1 };
+    let retire_operations =
+        if run.plan.has_bounded_keys() { Settings::NEVER } else { OPERATIONS_PER_KEY };
+    let settings = Settings { seed, keys: 1, retire_operations, retire_unknown: 1 };
     let Some(mut generator) = model.generator(&settings) else { return Ok(()) };
     let caller = Caller { worker: 0, reads_only: false };
     let began = Instant::now();

@@ -31,7 +31,7 @@ fn only_an_outage_after_writes_of_the_work_tests_durability() {
 #[test]
 fn a_run_goes_on_until_a_kill_has_put_a_write_at_risk() {
     for seed in 1..=4 {
-        let flags = format!("--nodes 1 --keys 1 --faults kill --min-time 1s --seed {seed}");
+        let flags = format!("--nodes 1 --keys 1+ --faults kill --min-time 1s --seed {seed}");
         // No key rests before the first kill, and what that could lose is overwritten before anybody reads it.
         let system = Simulation::of_file("durable = true").replying(|call| {
             let is_write = matches!(call.operation, KvOperation::Write { .. });
@@ -64,7 +64,7 @@ fn a_single_outage_tests_durability_although_writes_come_first_after_it() {
         if is_blind && !is_write { Reply::Refuse("rejected") } else { Reply::Serve }
     });
     let outage = "[[entry]]\nat = '500ms'\nfault = 'kill'\ntarget = 'all'\nfor = '100ms'\n";
-    let run = system.schedule(outage).run("--nodes 1 --keys 1 --rate 100 --time 9s");
+    let run = system.schedule(outage).run("--nodes 1 --keys 1+ --rate 100 --time 9s");
     assert_eq!(run.expect(Exit::Valid).check("coverage").facts["durability"], "crash");
 }
 

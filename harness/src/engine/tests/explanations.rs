@@ -13,7 +13,7 @@ use serde_json::json;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-const FLAGS: &str = "--nodes 5 --clients 10 --keys 3 --faults all --time 60s";
+const FLAGS: &str = "--nodes 5 --clients 10 --keys 3+ --faults all --time 60s";
 /// Sentences round their times by less than this, in seconds.
 const ROUNDING: f64 = 0.000_6;
 /// The harness sees that a node is ready within this time, in seconds.

@@ -8,7 +8,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-const FLAGS: &str = "--keys 2 --faults partition,kill --time 12s";
+const FLAGS: &str = "--keys 2+ --faults partition,kill --time 12s";
 
 fn kinds(run: &SimulatedRun) -> String {
     let found = failures(run.verdict());
@@ -84,7 +84,7 @@ fn nodes_that_all_lag_for_a_while_have_lost_nothing() {
         .fold(Simulation::default().replying(|_| Reply::Stale), |system, (time, is_lagging)| {
             system.at(Duration::from_secs(time), set_lagging(is_lagging))
         });
-    let run = system.run("--keys 2 --faults none --time 12s --seed 1").expect(Exit::Invalid);
+    let run = system.run("--keys 2+ --faults none --time 12s --seed 1").expect(Exit::Invalid);
     assert_eq!(kinds(&run), "stale-read");
 }
 
@@ -110,7 +110,7 @@ fn a_key_is_not_written_after_a_wrong_answer() {
     let system = Simulation::default()
         .at(Duration::from_secs(3), |nodes| nodes.set_lagging(NodeId(2), true))
         .replying(|_| Reply::Stale);
-    let run = system.run("--keys 1 --faults none --time 8s --seed 1").expect(Exit::Invalid);
+    let run = system.run("--keys 1+ --faults none --time 8s --seed 1").expect(Exit::Invalid);
     let history = run.lines("history.jsonl");
     let violations = &run.check("linearizable").violations;
     assert!(violations.len() > 3);
@@ -122,4 +122,17 @@ fn a_key_is_not_written_after_a_wrong_answer() {
             .find(|event| event["key"] == key && event["type"] == "invoke" && event["f"] != "read");
         assert_eq!(change, None);
     }
+}
+
+#[test]
+fn a_run_with_bounded_keys_adds_only_those_of_the_nodes_and_finds_a_loss() {
+    let flags = "--keys 4 --faults partition,kill --time 12s --rate 200";
+    let run = Simulation::default().run(flags).expect(Exit::Valid);
+    let history = run.lines("history.jsonl");
+    let keys = BTreeSet::from_iter(history.iter().filter_map(|event| event["key"].as_str()));
+    let own = ["recovery-n1", "recovery-n2", "recovery-n3"];
+    assert_eq!(Vec::from_iter(keys), [&["k1", "k2", "k3", "k4"][..], &own].concat());
+
+    let lossy = Simulation::default().losing_writes().run(flags).expect(Exit::Invalid);
+    assert!(kinds(&lossy).contains("lost-write"), "{}", kinds(&lossy));
 }

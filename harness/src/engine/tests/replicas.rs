@@ -92,7 +92,7 @@ fn a_loss_shows_although_only_one_node_serves() {
         .replying(|call| if call.node.0 == 1 { Reply::Serve } else { Reply::Refuse("not-leader") })
         .schedule(&KILL.replace("n2", "n1").replace("1s", "100ms"))
         .losing_writes()
-        .run("--time 6s --keys 30")
+        .run("--time 6s --keys 30+")
         .expect(Exit::Invalid);
     let told = serde_json::to_string(run.verdict()).unwrap();
     assert!(told.contains(r#""id":"lost-write-"#), "{told}");

@@ -27,8 +27,6 @@ const SEGMENT_BYTES: u64 = 4 << 20;
 /// seventy bytes a second. A node therefore rolls over to a new segment about every second. Some disk faults only have
 /// an effect if nodes create new files so often.
 const SMALL_SEGMENT_BYTES: u64 = 8 << 10;
-const RETIRE_OPERATIONS: u64 = 300;
-const RETIRE_UNKNOWN: u64 = 10;
 
 impl Plan {
     /// Resolves a request. All random choices come from `seed`.
@@ -85,6 +83,8 @@ impl Plan {
         let drift = find_lease_drift(request, system)?.or_else(|| bug.as_ref()?.lease_drift_ppm);
         let selected =
             find_faults(request, system, workload, &machines, nodes, seed, has_fast_rounds)?;
+        let (retire_operations, retire_unknown) =
+            request.key_bound.retirement(workload, request.keys);
 
         let record = PlanRecord {
             plan: PlanRecord::FORMAT,
@@ -113,8 +113,8 @@ impl Plan {
             rate_per_second: request.rate.unwrap_or(USUAL_RATE),
             time: request.time,
             keys: request.keys,
-            retire_operations: RETIRE_OPERATIONS,
-            retire_unknown: RETIRE_UNKNOWN,
+            retire_operations,
+            retire_unknown,
             deadline: find_deadline(request, &machines),
             attempt: request.attempt.unwrap_or(machines.attempt()),
             heartbeat: timing.heartbeat,
@@ -145,9 +145,18 @@ impl Plan {
         };
         let mut plan = Self { record, subject };
         plan.add_faults(request, system, has_fast_rounds)?;
+        plan.settle_keys(request, workload);
         plan.admit_programs()?;
         machines.admit_timeouts(&plan, system)?;
         Ok(plan)
+    }
+
+    /// Keeps the rounds from adding keys beyond a bound, or warns that the workload cannot keep it.
+    fn settle_keys(&mut self, request: &Request, workload: &dyn Workload) {
+        self.pacing.keeps_keys |= self.has_bounded_keys();
+        let of_keys = request.key_bound.warning(workload, self.keys);
+        let warnings = self.warning.take().into_iter().chain(of_keys);
+        self.warning = warnings.reduce(|first, second| format!("{first}; {second}"));
     }
 
     /// Loads or draws the schedule, and adapts the settings of the nodes to it.

@@ -83,6 +83,10 @@ impl Workload for Api {
         }
     }
 
+    fn why_keys_grow(&self) -> Option<&'static str> {
+        Some("it compares objects that have come to rest")
+    }
+
     fn generator(&self, settings: &Settings) -> Option<Box<dyn Generator>> {
         Some(generator(settings.seed, Vec::new()))
     }

@@ -63,7 +63,7 @@ impl Workload for Locks {
 
     fn generator(&self, settings: &Settings) -> Option<Box<dyn Generator>> {
         Some(Box::new(
-            Opening::new(evidence::opening, generate::LockGenerator::new(settings))
+            Opening::new(evidence::opening, generate::LockGenerator::new(settings), settings)
                 .with_one_player(),
         ))
     }

@@ -67,6 +67,10 @@ impl Workload for Predicates {
         }
     }
 
+    fn why_keys_grow(&self) -> Option<&'static str> {
+        Some("each row is inserted only once")
+    }
+
     fn generator(&self, settings: &Settings) -> Option<Box<dyn Generator>> {
         Some(Box::new(generate::PredicateGenerator::new(settings)))
     }

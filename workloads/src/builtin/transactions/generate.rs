@@ -76,6 +76,8 @@ pub(super) struct MixedTransactions {
     /// The keys in use, each with the number of writes that it has left.
     active: Vec<(u64, u64)>,
     next_key: u64,
+    /// Whether the first keys stay in use.
+    has_bounded_keys: bool,
     last_value: u64,
     /// The keys that the last acknowledged transaction wrote, if readers follow the writes.
     last_written: Option<Vec<u64>>,
@@ -95,6 +97,7 @@ impl MixedTransactions {
             streams,
             active,
             next_key,
+            has_bounded_keys: settings.has_bounded_keys(),
             last_value: 0,
             last_written: None,
             emphasis,
@@ -133,6 +136,9 @@ impl MixedTransactions {
             }
             self.last_value += 1;
             steps.push(json!([self.write, key, self.last_value]));
+            if self.has_bounded_keys {
+                continue;
+            }
             self.active[place] = (key, writes_left - 1);
             // That was the last write of this key, so a new key replaces it.
             if writes_left == 1 {
@@ -164,7 +170,8 @@ impl Generator for MixedTransactions {
         }
         let may_write = !caller.reads_only && self.factors.write > 0;
         // One in `BULK_STEPS` transactions is a bulk transaction, which has as many writes.
-        if self.emphasis == Emphasis::Growth && may_write && random.below(BULK_STEPS) == 0 {
+        let grows = self.emphasis == Emphasis::Growth && !self.has_bounded_keys;
+        if grows && may_write && random.below(BULK_STEPS) == 0 {
             return self.fill_new_key();
         }
         self.draw_transaction(caller, may_write)

@@ -144,6 +144,14 @@ impl Workload for Transactions {
         }
     }
 
+    fn why_keys_grow(&self) -> Option<&'static str> {
+        match self {
+            Self::Append => Some("its lists, and so each read, would grow for ever"),
+            Self::LongFork => Some("each key is written only once"),
+            Self::RwRegister | Self::Causal => None,
+        }
+    }
+
     fn generator(&self, settings: &Settings) -> Option<Box<dyn Generator>> {
         Some(match self {
             Self::LongFork => Box::new(generate::LongForkTransactions::new(settings)),
