@@ -1,6 +1,6 @@
 //! A fake environment that records all calls, in virtual time.
 
-use crate::fake_machines::FakeMachines;
+use super::fake_machines::FakeMachines;
 use faults::disk::{DiskCommand, DiskCounters, DiskReply, Disks, FlippedBit, LostData};
 use faults::message::{MessageCounts, MessageRule, Messages};
 use faults::{

@@ -3,12 +3,12 @@
 //! An episode is a round, or else a group of faults that overlap. Most failures come from the episode of one of their
 //! suspects. A state may also have gone wrong long before it showed, so the search then widens to the earlier faults.
 
-use super::candidate::{delayed, lead_in};
-use faults::{Counting, Entry, NodeKind, Receipt, Target, Trigger};
+use super::candidate::{delayed, healed, lead_in};
+use faults::{Capability, Counting, Entry, NodeKind, Receipt, Target, Trigger};
 use history::{Nanos, NodeId};
 use records::{Observation, Role};
 use runner::plans::Plan;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -51,12 +51,8 @@ pub(super) fn outages(
         !receipt.cut.is_empty() || class.is_some_and(faults::Fault::takes_down)
     };
     let outages = Vec::from_iter(receipts.iter().filter(is_outage).cloned());
-    let last = |count: usize| {
-        let mut entries =
-            entries(plan, &outages[outages.len().saturating_sub(count)..], observations);
-        fit_claims(&mut entries, plan);
-        entries
-    };
+    let last =
+        |count: usize| entries(plan, &outages[outages.len().saturating_sub(count)..], observations);
     OUTAGE_COUNTS.map(last).into()
 }
 
@@ -257,14 +253,45 @@ fn as_written(mut entries: Vec<Entry>, plan: &Plan) -> Vec<Entry> {
             faults::PowerLoss::include_first_start(&mut loss.how);
         }
     }
-    if plan.pacing.explores {
-        fit_claims(&mut entries, plan);
-    }
     entries
 }
 
-fn fit_claims(entries: &mut [Entry], plan: &Plan) {
-    plan.system().own_classes().sync_scope(|| space_out(entries, |near| is_claimed(near, plan)));
+/// Makes `entries` a schedule that a run accepts: the system claims to survive it, and each fault can hit its target.
+pub(super) fn fit_claims(entries: &mut [Entry], plan: &Plan) {
+    plan.system().own_classes().sync_scope(|| {
+        // The leader is only polled for, so the node of a transfer may have seemed to lead already.
+        for entry in entries.iter_mut().filter(|entry| entry.target == Target::Leader) {
+            let class = faults::registry::by_name(&entry.fault);
+            if class.is_some_and(|class| class.power() == Capability::Transfer) {
+                entry.target = Target::Follower;
+            }
+        }
+
+        let recorded = entries.to_vec();
+        space_out(entries, |near| is_claimed(near, plan));
+        if !is_claimed(entries, plan) {
+            entries.clone_from_slice(&recorded);
+            name_followed_nodes(entries);
+            space_out(entries, |near| is_claimed(near, plan));
+        }
+    });
+}
+
+/// Replaces each `same_as` that leads to a named node by that name.
+///
+/// Faults that name one node count once against the budget, but only while no `same_as` follows them. So a link can put
+/// two earlier faults beyond the claims, and no delay of the later fault helps.
+fn name_followed_nodes(entries: &mut [Entry]) {
+    let mut named = HashMap::new();
+    for entry in entries {
+        if let Some(node) = entry.same_as.and_then(|id| named.get(&id)) {
+            entry.target = Target::Node(*node);
+            entry.same_as = None;
+        }
+        if let (Target::Node(node), None) = (entry.target, entry.same_as) {
+            named.insert(entry.id, node);
+        }
+    }
 }
 
 /// Returns whether the system claims to survive these faults. Each kind of node has its own budget.
@@ -280,24 +307,28 @@ fn is_claimed(entries: &[Entry], plan: &Plan) -> bool {
     })
 }
 
-/// Delays faults until the schedule stays within the claims. A theme goes on as soon as a heal is complete, but a
+/// Delays faults until the schedule stays within the claims. A run goes on as soon as a heal is complete, but a
 /// schedule must allow for the longest usual heal.
 pub(super) fn space_out(entries: &mut [Entry], is_claimed: impl Fn(&[Entry]) -> bool) {
     const STEP: Duration = Duration::from_millis(200);
-    const MOST_STEPS: usize = 25;
-    /// How many earlier entries can still be in effect.
-    const NEIGHBOURS: usize = 12;
     let mut delay = Duration::ZERO;
+    // The entries from `first` on follow each other without a pause, so each may affect how the next one counts.
+    let mut first = 0;
+    let mut busy_until = Duration::ZERO;
     for position in 0..entries.len() {
         let recorded = entries[position].trigger;
-        for _ in 0..MOST_STEPS {
+        loop {
             entries[position].trigger = delayed(recorded, |time| time + delay);
-            let near = &entries[position.saturating_sub(NEIGHBOURS)..=position];
-            if is_claimed(near) {
+            if busy_until <= entries[position].trigger.earliest() {
+                first = position;
+            }
+            // No delay helps a fault that is too much by itself.
+            if first == position || is_claimed(&entries[first..=position]) {
                 break;
             }
             delay += STEP;
         }
+        busy_until = busy_until.max(healed(&entries[position]));
     }
 }
 

@@ -22,19 +22,22 @@ mod steps;
 mod trial;
 
 #[cfg(test)]
+mod replay_tests;
+#[cfg(test)]
 mod tests;
 
 use crate::args::ShrinkArgs;
 use crate::batch::{Jobs, TrialLog, choose_failure};
 use candidate::Candidate;
 use execution::{Ending, RealTrials};
+use faults::Receipt;
 use publish::FailedRun;
 use reader::output::terminal::announce;
 use reader::verdicts::failures::{DistinctFailure, Gravity};
 use reader::verdicts::judging;
-use records::RunFolder;
 use records::values::exit::{Exit, Failure};
 use records::values::text::shell_path;
+use records::{Observation, RunFolder};
 use runner::plans::Plan;
 
 /// How many of the likeliest schedules are first tried in a coarse form.
@@ -85,7 +88,6 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
     if let Some(first_sign) = wanted.time {
         receipts.retain(|receipt| receipt.injected <= first_sign);
     }
-    receipts.sort_by_key(episodes::due);
     let mut calm = Candidate::from_plan(plan);
     // With fewer keys, a lost value is soon overwritten, and the loss looks like a stale read.
     if wanted.gravity == Gravity::DataLoss {
@@ -94,10 +96,22 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
     if plan.workload == workloads::api::NAME {
         calm = requests::of_failure(&calm, folder, wanted);
     }
-    let schedules = episodes::schedules(plan, &receipts, &wanted.suspects, &observations);
+    ranked_starts(&calm, plan, wanted, receipts, &observations)
+}
+
+/// Returns variants of `calm` with some of the faults in `receipts`. The system claims to survive each variant.
+fn ranked_starts(
+    calm: &Candidate,
+    plan: &Plan,
+    wanted: &DistinctFailure,
+    mut receipts: Vec<Receipt>,
+    observations: &[Observation],
+) -> Vec<Candidate> {
+    receipts.sort_by_key(episodes::due);
+    let schedules = episodes::schedules(plan, &receipts, &wanted.suspects, observations);
     let exact = Vec::from_iter(schedules.iter().map(|entries| calm.with_faults(entries.clone())));
     let mut coarse = exact.iter().take(LIKELIEST_STARTS).map(|start| start.coarsened(plan));
-    let outages = episodes::outages(plan, &receipts, &observations);
+    let outages = episodes::outages(plan, &receipts, observations);
     let mut outages = outages.iter().map(|entries| calm.with_faults(entries.clone()).hurried());
 
     let mut ranked = Vec::new();
@@ -110,7 +124,9 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
     ranked.push(calm.clone());
     ranked.extend(coarse.chain(outages).chain(calm.stretch(plan)));
     let mut starts = Vec::new();
-    for start in ranked.iter().chain(&exact).map(|start| start.lasting(calm.time)) {
+    for mut start in ranked.into_iter().chain(exact.iter().cloned()) {
+        episodes::fit_claims(&mut start.faults, plan);
+        let start = start.lasting(calm.time);
         if !starts.contains(&start) {
             starts.push(start);
         }

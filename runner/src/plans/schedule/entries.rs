@@ -8,18 +8,23 @@ use std::time::Duration;
 
 /// Checks the entries of a schedule, and their references to each other.
 pub(in crate::plans) fn check_entries(schedule: &Schedule, work: Duration) -> Result<(), Failure> {
-    let mut starts = BTreeMap::new();
-    for entry in &schedule.entries {
-        if starts.insert(entry.id, entry.trigger.earliest()).is_some() {
+    let mut places = BTreeMap::new();
+    for (place, entry) in schedule.entries.iter().enumerate() {
+        if places.insert(entry.id, place).is_some() {
             return Err(Failure::usage(format!("two entries have the id {}", entry.id)));
         }
         check_entry(entry, work)
             .map_err(|why| Failure::usage(format!("entry {}: {why}", entry.id)))?;
     }
-    for entry in &schedule.entries {
+
+    for (place, entry) in schedule.entries.iter().enumerate() {
         let Some(other) = entry.same_as else { continue };
-        let is_other_earlier =
-            starts.get(&other).is_some_and(|start| *start < entry.trigger.latest());
+        let is_other_earlier = places.get(&other).is_some_and(|&other_place| {
+            let trigger = schedule.entries[other_place].trigger;
+            // The nemesis begins the entries of one instant in the order of the schedule.
+            let wins_tie = other_place < place && trigger.latest() <= entry.trigger.earliest();
+            wins_tie || trigger.earliest() < entry.trigger.latest()
+        });
         if !is_other_earlier {
             let id = entry.id;
             let why = "no entry with this id strikes earlier";
@@ -62,4 +67,26 @@ pub(in crate::plans) fn find_fault(name: &str, flag: &str) -> Result<&'static dy
         let known: Vec<&str> = faults::registry::in_scope().into_iter().map(Fault::name).collect();
         Failure::unknown_name("fault", name, flag, &known)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plans::schedule_file::parse;
+
+    #[test]
+    fn same_as_names_an_entry_that_begins_first() {
+        for (first, second, is_accepted, why) in [
+            ("at = '1s'", "at = '2s', same_as = 1", true, "it is earlier"),
+            ("at = '1s'", "at = '1s', same_as = 1", true, "it comes first within the instant"),
+            ("at = '1s', same_as = 2", "at = '1s'", false, "it comes second within the instant"),
+            ("at = '1s'", "at = '1s', same_as = 2", false, "it is the entry itself"),
+            ("on = 'leader-change', from = '1s'", "at = '1s', same_as = 1", false, "it waits"),
+        ] {
+            let entry = |keys| format!("{{ fault = 'slow', for = '1s', {keys} }}");
+            let written = parse(&format!("entry = [{}, {}]", entry(first), entry(second))).unwrap();
+            let checked = check_entries(&written.schedule, Duration::from_secs(60));
+            assert_eq!(checked.is_ok(), is_accepted, "{why}");
+        }
+    }
 }
