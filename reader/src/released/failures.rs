@@ -2,10 +2,13 @@
 //! change.
 
 use crate::verdicts::fact::FactKey;
+use crate::verdicts::failures::crash::{detail, error_words};
 use crate::verdicts::failures::{
     DistinctFailure, FailureKind, Gravity, Signature, without_details,
 };
 use crate::verdicts::{Check, CheckName};
+use records::fatal_error::is_rust_panic;
+use records::logs::crash::Cause;
 use records::released::crash;
 use records::values::exit_status::ExitStatus;
 use records::{Crash, CrashKind, RecordedStatus};
@@ -56,24 +59,57 @@ impl Check {
 }
 
 impl DistinctFailure {
-    /// Adds the id that 0.7.0 gave to a crash of the live run.
-    pub(crate) fn with_former_id_of(self, Crash { kind, mut log, .. }: Crash<'_>) -> Self {
+    /// Adds the ids that 0.7.0 and 0.8.0 gave to a crash of the live run.
+    pub(crate) fn with_former_id_of(self, crash: Crash<'_>) -> Self {
+        let Crash { kind, mut log, .. } = crash;
+        // Of a survived panic of Rust, these releases recorded a backtrace only if the message had one line.
+        if let (CrashKind::SurvivedPanic, [heading, _, third, ..]) = (kind, log)
+            && is_rust_panic(heading)
+            && third != "stack backtrace:"
+        {
+            log = &log[..2];
+        }
+        let whole_log = log;
+
         let is_of_go =
             |line: &String| line.starts_with("panic: ") || line.starts_with("fatal error: ");
         if kind == CrashKind::SurvivedPanic && log.first().is_some_and(is_of_go) {
             log = &log[..1];
         }
-        match kind {
-            CrashKind::Exit(RecordedStatus::Signal(signal)) => {
-                self.with_former_id(log, Some(*signal))
-            }
-            _ => self.with_former_id(log, None),
-        }
+        let signal = match kind {
+            CrashKind::Exit(RecordedStatus::Signal(signal)) => Some(*signal),
+            _ => None,
+        };
+        self.with_id_of_0_7(log, signal).with_id_of_0_8(whole_log, crash.signal())
     }
 
-    /// Adds the id that 0.7.0 gave to a crash with this log and signal.
-    pub(crate) fn with_former_id(mut self, log: &[String], signal: Option<i32>) -> Self {
-        let excerpt = crash::excerpt(&Vec::from_iter(log.iter().map(String::as_str)));
+    /// Adds the ids that 0.7.0 and 0.8.0 gave to a crash with this log and signal.
+    pub(crate) fn with_former_id(self, log: &[String], signal: Option<i32>) -> Self {
+        self.with_id_of_0_7(log, signal).with_id_of_0_8(log, signal)
+    }
+
+    fn with_id_of_0_8(mut self, log: &[String], signal: Option<i32>) -> Self {
+        let log = crash::shortened(log);
+        let cause = crash::cause(&log, signal).unwrap_or_else(|| {
+            let error = match signal {
+                Some(signal) if signal != libc::SIGABRT => ExitStatus::Signal(signal).to_string(),
+                _ => log.last().copied().unwrap_or_default().to_owned(),
+            };
+            Cause { error, ..Cause::default() }
+        });
+
+        let error = error_words(&cause.error);
+        let is_silent = error.is_empty() && cause.functions.is_empty();
+        let detail = if is_silent { String::new() } else { detail(&error, &cause) };
+        let id = Signature::new(FailureKind::Crash, detail).id();
+        if !self.has_id(&id) {
+            self.former_ids.push(id);
+        }
+        self
+    }
+
+    fn with_id_of_0_7(mut self, log: &[String], signal: Option<i32>) -> Self {
+        let excerpt = crash::excerpt(&crash::shortened(log));
         let mut functions = Vec::new();
         let mut detail = match (crash::message(&excerpt), signal) {
             (Some(message), _) => {

@@ -1,14 +1,20 @@
 //! What a run records of a crash, and what names it. These items are apart from `fatal_error`, which is released.
 
 use super::fatal_error::{FatalError, Source, find, is_rust_panic};
-use super::logged_error::{has_survived, until_next_record};
+use super::frames::{self, Origin};
+use super::logged_error::{self, error_message, has_survived, until_next_record};
 use crate::released;
 use crate::values::exit_status::ExitStatus;
+use std::ops::Range;
+
+pub use super::unread::continues_panic;
 
 /// How many lines show a crash.
 pub const CRASH_LINES: usize = 20;
 /// How many lines are recorded at each end of a long report.
 const REPORT_END_LINES: usize = 150;
+/// How many unindented lines are recorded of a crash that was not understood. They show what the process usually logs.
+const LAST_LINES: usize = 100;
 
 /// What tells a fatal error from those at other places in the code.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,12 +25,42 @@ pub struct Cause {
     pub functions: Vec<String>,
     /// The source text that has failed, if the runtime prints it.
     pub statement: Option<String>,
+    /// The innermost error at its full length, without the file.
+    pub message: String,
+    /// The lines of the message that the parser has not read.
+    pub further_lines: Vec<String>,
+    /// The index of the line after the trace, if the program may have survived this error and ended for a later one.
+    pub after_trace: Option<usize>,
+    /// Whether the error is only a record in the log, which does not say that the program ends.
+    pub is_only_logged: bool,
+}
+
+/// Returns whether a line is a record of an error, or `None` if it has no level.
+pub fn is_error_record(line: &str) -> Option<bool> {
+    if error_message(line).is_some() {
+        Some(true)
+    } else {
+        logged_error::is_notice(line).then_some(false)
+    }
+}
+
+/// Returns whether these lines have a frame that names a function of the program's own code.
+pub fn names_function(lines: &[&str]) -> bool {
+    !frames::own(&frames::read(lines, 0)).is_empty()
+}
+
+/// Returns whether a line is a frame of a runtime or a dependency.
+pub fn is_foreign_frame(line: &str) -> bool {
+    line.starts_with([' ', '\t']) && frames::origin(line) != Origin::Own
 }
 
 /// Like [`find`], for a process of which the `signal` is known. Only an exit and an abort are the program's own decision,
 /// so no other signal follows from an error that it may have survived.
 pub fn find_before(lines: &[String], signal: Option<i32>) -> Option<FatalError> {
-    let mut error = find(lines)?;
+    before_signal(find(lines)?, signal)
+}
+
+pub(crate) fn before_signal(mut error: FatalError, signal: Option<i32>) -> Option<FatalError> {
     let Some(signal) = signal else { return Some(error) };
     if error.source == Source::Handler {
         error.cause.error = ExitStatus::Signal(signal).to_string();
@@ -32,18 +68,29 @@ pub fn find_before(lines: &[String], signal: Option<i32>) -> Option<FatalError> 
     (signal == nix::libc::SIGABRT || !error.source.is_survivable()).then_some(error)
 }
 
-/// Returns the lines that a run records of a crash. They give the same error as all `lines`, also by the released rule.
+/// Returns the lines that a run records of a crash. They give the same error as all `lines`, also by the released rules.
 pub fn record<'a>(lines: &[&'a str]) -> Vec<&'a str> {
     let lines = after_survived_panics(lines);
-    let last_lines = lines.len().saturating_sub(CRASH_LINES)..lines.len();
-    let report = find(lines).map_or(last_lines, |error| error.report);
+    let error = find(lines);
+    let mut parts = Vec::from_iter(error.iter().map(|error| error.report.clone()));
+    let needs_last_lines = error.is_none_or(|error| {
+        let is_complete =
+            error.source == Source::Sanitizer || is_rust_panic(lines[error.report.start]);
+        (error.cause.functions.is_empty() || error.cause.message.is_empty()) && !is_complete
+    });
+    if needs_last_lines {
+        let unindented = (0..lines.len()).filter(|index| !lines[*index].starts_with([' ', '\t']));
+        parts.push(unindented.rev().nth(LAST_LINES - 1).unwrap_or(0)..lines.len());
+    }
+
     let released = released::crash::excerpt(lines);
     let is_kept = |(index, line): &(usize, &&str)| {
-        let is_at_an_end =
-            index.abs_diff(report.start).min(index.abs_diff(report.end)) <= REPORT_END_LINES;
+        let is_at_an_end = |part: &Range<usize>| {
+            let distance = index.abs_diff(part.start).min(index.abs_diff(part.end));
+            part.contains(index) && distance <= REPORT_END_LINES
+        };
         // Equal lines at other positions are not meant.
-        (report.contains(index) && is_at_an_end)
-            || released.iter().any(|kept| std::ptr::eq(*kept, **line))
+        parts.iter().any(is_at_an_end) || released.iter().any(|kept| std::ptr::eq(*kept, **line))
     };
     lines.iter().enumerate().filter(is_kept).map(|(_, line)| *line).collect()
 }

@@ -6,10 +6,12 @@
 
 use super::crash::Cause;
 use super::frames::{self, Frame, Origin};
-use super::logged_error::{self, has_survived};
+use super::helpers::{self, FUNCTIONS};
+use super::logged_error::{self, error_message, has_survived, is_notice};
 use super::prefix::is_prefix;
 use super::report::{self, Report};
 use super::sanitizer::is_sanitizer_report;
+use super::unread;
 use std::ops::Range;
 
 /// A message is cut after this many characters, and `…` marks the cut.
@@ -19,8 +21,6 @@ const MESSAGE_LINES: usize = 3;
 
 /// How many characters of a wrapping error are quoted before its cause.
 const WRAPPER_LIMIT: usize = 100;
-/// The innermost function may only be a helper that raises errors. Further callers would split one bug by its paths.
-const FUNCTIONS: usize = 2;
 
 /// An uncaught error gives way to an error that was logged more than this many lines later, because the program has
 /// survived it.
@@ -95,30 +95,54 @@ impl Source {
 #[must_use]
 pub fn find<T: AsRef<str>>(lines: &[T]) -> Option<FatalError> {
     let lines = &Vec::from_iter(lines.iter().map(|line| line.as_ref().trim_end()));
-    let (source, report) = match lines.iter().position(|line| is_rust_panic(line)) {
-        Some(first) => {
-            let (message, first, last) = rust(lines, first);
-            (Source::Panic, Report::new(lines, message, first, last))
-        }
-        None => last_error(lines)?,
-    };
+    let (source, mut report) = choose(lines, is_rust_panic)?;
+    helpers::remove_logger(&mut report.frames);
+    Some(FatalError::new(lines, source, &report, &helpers::place(&report.frames)))
+}
+
+/// Like [`find`] in 0.8.0, which knew neither hooks nor helpers.
+pub(crate) fn find_as_released(lines: &[&str]) -> Option<FatalError> {
+    let (source, report) = choose(lines, is_panic_of_thread)?;
     let own = Vec::from_iter(frames::own(&report.frames).into_iter().take(FUNCTIONS));
-    let words = report.class.filter(|_| !own.is_empty()).unwrap_or(&report.message);
-    // Compilers number the closures of a file or a function.
-    let name = |frame: &&Frame| frame.function.trim_end_matches(char::is_numeric).to_owned();
-    let cause = Cause {
-        error: match own.first().filter(|frame| !frame.place.is_empty()) {
-            Some(frame) => format!("{} ({})", limited(words), frame.place),
-            None => limited(words),
-        },
-        functions: own.iter().map(name).collect(),
-        statement: report.statement.map(limited),
+    Some(FatalError::new(lines, source, &report, &own))
+}
+
+fn choose<'a>(lines: &[&'a str], is_panic: fn(&str) -> bool) -> Option<(Source, Report<'a>)> {
+    let Some(first) = lines.iter().position(|line| is_panic(line)) else {
+        return last_error(lines);
     };
-    // The file of a Rust frame follows its function. Only what follows a survivable error shows that it was fatal.
-    let trace_end = own.last().map_or(0, |frame| frame.line + 2).max(report.last + 1);
-    let end = if source.is_survivable() { lines.len() } else { trace_end.min(lines.len()) };
-    let Report { start, first, last, .. } = report;
-    Some(FatalError { message: describe(&report), cause, source, first, last, report: start..end })
+    let (message, first, last) = rust(lines, first);
+    Some((Source::Panic, Report::new(lines, message, first, last)))
+}
+
+impl FatalError {
+    /// `own` are the frames that tell the place of the error.
+    fn new(lines: &[&str], source: Source, report: &Report<'_>, own: &[&Frame]) -> Self {
+        let words = report.class.filter(|_| !own.is_empty()).unwrap_or(&report.message);
+        // Compilers number the closures of a file or a function.
+        let name = |frame: &&Frame| frame.function.trim_end_matches(char::is_numeric).to_owned();
+        let rest = unread::rest_of_message(lines, report);
+        // Other threads may log in the middle of a message.
+        let further_lines = lines[rest.clone()].iter().filter(|line| !is_notice(line));
+        let cause = Cause {
+            error: match own.first().filter(|frame| !frame.place.is_empty()) {
+                Some(frame) => format!("{} ({})", limited(words), frame.place),
+                None => limited(words),
+            },
+            functions: own.iter().map(name).collect(),
+            statement: report.statement.map(limited),
+            message: words.to_owned(),
+            further_lines: further_lines.map(|line| (*line).to_owned()).collect(),
+            after_trace: unread::after_trace(lines, report).filter(|_| source.is_survivable()),
+            is_only_logged: source == Source::Record,
+        };
+
+        // The file of a Rust frame follows its function. Only what follows a survivable error shows that it was fatal.
+        let trace_end = own.last().map_or(0, |frame| frame.line + 2).max(rest.end);
+        let end = if source.is_survivable() { lines.len() } else { trace_end.min(lines.len()) };
+        let Report { start, first, last, .. } = *report;
+        Self { message: describe(report), cause, source, first, last, report: start..end }
+    }
 }
 
 /// Returns the last report of a runtime. A logged error takes its place if there is none, or if it comes well after it.
@@ -204,9 +228,29 @@ fn shorten(text: &str, limit: usize) -> String {
     text
 }
 
-/// Returns whether a line starts a Rust panic message.
+/// Returns whether a line starts a Rust panic message, as the runtime prints it or as a hook logs it.
 #[must_use]
 pub fn is_rust_panic(line: &str) -> bool {
+    is_panic_of_thread(line) || is_panic_of_hook(line)
+}
+
+/// Returns whether a line is like `ERROR db: panicked at src/log.rs:3:5:`. A sentence that only mentions a panic is not.
+fn is_panic_of_hook(line: &str) -> bool {
+    let Some((start, rest)) =
+        line.split_once("panicked at ").or(line.split_once("panic.location="))
+    else {
+        return false;
+    };
+    let has_place =
+        rest.split(".rs:").skip(1).any(|after| after.starts_with(|c: char| c.is_ascii_digit()));
+    // A level and a target, as in `WARN db: `, are the words of the logger.
+    let plain_words = start.split_whitespace().filter(|word| !word.contains(char::is_numeric));
+    let follows_target = start.ends_with(": ") && plain_words.count() <= 2 && rest.ends_with(':');
+    has_place && (is_prefix(start) || follows_target || error_message(line).is_some())
+}
+
+/// Returns whether a line starts a panic message of Rust's default hook. Released ids depend on this rule.
+pub(crate) fn is_panic_of_thread(line: &str) -> bool {
     line.split_once("thread '")
         .is_some_and(|(start, rest)| is_prefix(start) && rest.contains("panicked at"))
 }
@@ -338,7 +382,7 @@ pub(crate) fn rust(lines: &[&str], first: usize) -> Found {
 /// If the lines begin with a panic in Rust's library, returns the first frame of its backtrace that is outside the library.
 fn rust_caller<'a>(lines: &[&'a str]) -> Option<&'a str> {
     let (heading, rest) = lines.split_first()?;
-    if !is_rust_panic(heading) || !is_in_library(heading) {
+    if !is_panic_of_thread(heading) || !is_in_library(heading) {
         return None;
     }
     let mut trace = rest.iter().copied().take_while(|line| !is_rust_panic(line));
@@ -439,6 +483,22 @@ mod tests {
             ("ERROR cannot open the log", None),
         ] {
             assert_eq!(uncaught(&Vec::from_iter(output.lines())), expected, "{output}");
+        }
+    }
+
+    #[test]
+    fn a_panic_that_a_hook_has_logged_is_a_panic() {
+        for (line, is_panic, why) in [
+            ("12:00:01 ERROR db: panicked at src/a.rs:4:8:", true, "the hook logs an error"),
+            ("12:00:01 WARN db: panicked at src/a.rs:4:8:", true, "the level is the hook's choice"),
+            ("[crash] panicked at src/a.rs:4:8:", true, "the hook prints"),
+            ("ERROR db: thread 'a' panicked at 'boom': src/a.rs:4", true, "the crate log-panics"),
+            (r#"ERROR A panic occurred panic.location="src/a.rs:4:8""#, true, "tracing-panic"),
+            (r#"{"level":"ERROR","message":"panicked at a.rs:4:8:\nboom"}"#, true, "JSON"),
+            ("INFO the last process had panicked at src/a.rs:4:8", false, "it is only mentioned"),
+            ("ERROR the client panicked at noon", false, "it has no place"),
+        ] {
+            assert_eq!(is_rust_panic(line), is_panic, "{line}: {why}");
         }
     }
 

@@ -146,7 +146,7 @@ fn frame(lines: &[&str], index: usize) -> Option<Frame> {
     new(function.trim_end(), place.split(')').next()?, origin(line))
 }
 
-fn origin(line: &str) -> Origin {
+pub(super) fn origin(line: &str) -> Origin {
     if DEPENDENCY_MARKS.iter().any(|mark| line.contains(mark)) {
         Origin::Dependency
     } else if is_in_library(line) || RUNTIME_MARKS.iter().any(|mark| line.contains(mark)) {

@@ -81,6 +81,11 @@ pub(super) fn is_fatal(line: &str) -> bool {
     level(line) == Some(Level::Fatal) || redis_cause(&[line]).is_some()
 }
 
+/// Returns whether a line has a level below that of an error.
+pub(super) fn is_notice(line: &str) -> bool {
+    level(line) == Some(Level::Lower)
+}
+
 /// Cuts the lines off before the first record after line `index`.
 pub(super) fn until_next_record<'a, 'b>(lines: &'a [&'b str], index: usize) -> &'a [&'b str] {
     let is_record = |at: &usize| !is_in_trace(lines, *at) && level(lines[*at]).is_some();

@@ -70,9 +70,9 @@ impl LogReader {
 fn stamps(log: &LogFile) -> Vec<(u64, u64)> {
     let Ok(file) = File::open(log.index()) else { return Vec::new() };
     // After the header, each line is a stamp: a time, and the log's length at that time.
-    let lines = BufReader::new(file).lines().map_while(Result::ok).skip(1);
+    let lines = crate::log_lines(BufReader::new(file)).map_while(Result::ok).skip(1);
     let mut stamps: Vec<(u64, u64)> = Vec::new();
-    for (time, length) in lines.map_while(|line| serde_json::from_str(&line).ok()) {
+    for (time, length) in lines.map_while(|line| serde_json::from_slice(&line).ok()) {
         // A shell's `>/dev/stderr` empties the log, and the earlier stamps belong to lines that are gone.
         if stamps.last().is_some_and(|(_, before)| length < *before) {
             stamps.clear();

@@ -1,14 +1,16 @@
-//! How 0.7.0 read a crash. Plans list the resulting ids, so the results of this module may not change.
+//! How 0.7.0 and 0.8.0 read a crash. Plans list the resulting ids, so the results of this module may not change.
 
+use crate::logs::crash::{Cause, before_signal};
 use crate::logs::fatal_error::{
-    Found, LINES_AFTER_UNCAUGHT, cut, is_in_library, is_own_rust_function, is_rust_panic, limited,
-    rust, rust_function,
+    Found, LINES_AFTER_UNCAUGHT, cut, find_as_released, is_in_library, is_own_rust_function,
+    is_panic_of_thread, limited, rust, rust_function,
 };
 use crate::logs::frames::without_hash;
 use crate::logs::report::{LINES_AFTER_TRACE, TRACEBACK, is_caret, is_single_line_error};
 use crate::logs::sanitizer::sanitizer_place;
 use crate::logs::{is_sanitizer_report, logged_error};
 
+const LINE_LIMIT: usize = 500;
 const EXCERPT_LINES: usize = 20;
 const DEPENDENCY_MARKS: [&str; 9] = [
     "/src/runtime/",
@@ -22,6 +24,18 @@ const DEPENDENCY_MARKS: [&str; 9] = [
     "\"<frozen ",
 ];
 
+/// Cuts recorded lines to the length at which 0.7.0 and 0.8.0 recorded them.
+pub fn shortened(lines: &[String]) -> Vec<&str> {
+    let end = |line: &str| line.char_indices().nth(LINE_LIMIT).map_or(line.len(), |(at, _)| at);
+    lines.iter().map(|line| &line[..end(line)]).collect()
+}
+
+/// Returns the cause that 0.8.0 found before this signal.
+pub fn cause(lines: &[&str], signal: Option<i32>) -> Option<Cause> {
+    let lines = Vec::from_iter(lines.iter().map(|line| line.trim_end()));
+    Some(before_signal(find_as_released(&lines)?, signal)?.cause)
+}
+
 /// Returns the lines that 0.7.0 recorded of a crash.
 pub fn excerpt<'a>(lines: &[&'a str]) -> Vec<&'a str> {
     cut(lines, find(lines).map(|(_, first, last)| (first, last)), EXCERPT_LINES)
@@ -34,7 +48,7 @@ pub fn message<T: AsRef<str>>(lines: &[T]) -> Option<String> {
 
 fn find<T: AsRef<str>>(lines: &[T]) -> Option<Found> {
     let lines = &Vec::from_iter(lines.iter().map(|line| line.as_ref().trim_end()));
-    if let Some(first) = lines.iter().position(|line| is_rust_panic(line)) {
+    if let Some(first) = lines.iter().position(|line| is_panic_of_thread(line)) {
         return Some(rust(lines, first));
     }
     let uncaught = (0..lines.len()).rev().find_map(|first| other_language(lines, first));
@@ -122,7 +136,7 @@ pub fn own_functions<'a>(excerpt: &[&'a str]) -> Vec<&'a str> {
     let mut functions = Vec::new();
     let mut has_frames = false;
     for (index, line) in excerpt.iter().enumerate() {
-        if has_frames && (is_rust_panic(line) || line.starts_with("goroutine ")) {
+        if has_frames && (is_panic_of_thread(line) || line.starts_with("goroutine ")) {
             break;
         }
         let next = excerpt.get(index + 1).copied().unwrap_or_default();

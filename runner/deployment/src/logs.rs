@@ -20,6 +20,8 @@ use systems::ProtocolMarks;
 const TAIL_BYTES: u64 = 1 << 20;
 /// The maximum length of a line in a report, in characters.
 const LINE_LIMIT: usize = 500;
+/// The same for the lines of a crash. A long error often has its cause at its end.
+const CRASH_LINE_LIMIT: usize = 2_000;
 /// The maximum number of panics to report per node.
 const PANIC_LIMIT: usize = 30;
 /// After this many panics, only new ones are reported, so that a frequent panic hides no other.
@@ -72,17 +74,18 @@ pub struct ProtocolReport {
 /// Returns up to `count` lines that best explain why a process ended: its fatal error, or else its
 /// last lines. Empty if the log cannot be read.
 pub(super) fn exit_lines(output: ProcessOutput<'_>, count: usize) -> Vec<String> {
-    chosen_lines(output, |lines| fatal_error::excerpt(lines, count))
+    chosen_lines(output, |lines| fatal_error::excerpt(lines, count), LINE_LIMIT)
 }
 
 /// Returns the lines that are recorded of a crash. Its signature is made from them, so they are the same wherever it is seen.
 pub(super) fn crash_lines(output: ProcessOutput<'_>) -> Vec<String> {
-    chosen_lines(output, crash::record)
+    chosen_lines(output, crash::record, CRASH_LINE_LIMIT)
 }
 
 fn chosen_lines(
     output: ProcessOutput<'_>,
     choose: impl for<'a> Fn(&[&'a str]) -> Vec<&'a str>,
+    line_limit: usize,
 ) -> Vec<String> {
     let ProcessOutput { log, start, token } = output;
     let text = tail(log, start).unwrap_or_default();
@@ -98,7 +101,7 @@ fn chosen_lines(
     {
         excerpt.push(line);
     }
-    excerpt.into_iter().map(shorten).collect()
+    excerpt.into_iter().map(|line| cut(line, line_limit)).collect()
 }
 
 /// Leaves out the errors that were printed before the server's first record with a time, as by a repair tool. The server
@@ -263,15 +266,22 @@ fn next_sanitizer_report(node: NodeId, log: &File) -> Option<Panic> {
     Some(sanitizer_report(node, &plain(&heading), lines))
 }
 
-/// Reads the message of a Rust panic from the next line, and the start of its backtrace.
+/// Reads the message of a Rust panic from the next lines, and the start of its backtrace.
 fn rust_panic(
     node: NodeId,
     heading: &str,
     marks: &[String],
     rest: &mut Peekable<impl Iterator<Item = Vec<u8>>>,
 ) -> Panic {
-    let mut lines = vec![shorten(heading)];
-    lines.extend(rest.next().map(|line| shorten(&plain(&line))));
+    let mut lines = vec![cut(heading, CRASH_LINE_LIMIT)];
+    // A hook may log the whole panic in one line.
+    if heading.trim_end().ends_with(':') {
+        lines.extend(rest.next().map(|line| cut(&plain(&line), CRASH_LINE_LIMIT)));
+    }
+    let further = std::iter::from_fn(|| rest.next_if(|line| crash::continues_panic(&plain(line))));
+    let further = further.take(BACKTRACE_LINES).map(|line| shorten(&plain(&line)));
+    lines.extend(further.filter(|line| !line.is_empty()));
+
     if let Some(title) = rest.next_if(|line| line.starts_with(b"stack backtrace:")) {
         lines.push(plain(&title));
         // Other threads may log between the frames.
@@ -282,7 +292,7 @@ fn rust_panic(
         lines.extend(frames.map(|line| shorten(&plain(&line))));
     }
     let all = Vec::from_iter(lines.iter().map(String::as_str));
-    Panic { node, lines: crash::record(&all).into_iter().map(shorten).collect() }
+    Panic { node, lines: crash::record(&all).into_iter().map(str::to_owned).collect() }
 }
 
 fn sanitizer_report(node: NodeId, heading: &str, rest: impl Iterator<Item = Vec<u8>>) -> Panic {
@@ -356,7 +366,11 @@ fn strip_traceback_prefix(mut lines: &mut [&str]) {
 }
 
 fn shorten(line: &str) -> String {
-    line.trim_end().chars().take(LINE_LIMIT).collect()
+    cut(line, LINE_LIMIT)
+}
+
+fn cut(line: &str, limit: usize) -> String {
+    line.trim_end().chars().take(limit).collect()
 }
 
 #[cfg(test)]

@@ -39,7 +39,8 @@ fn add_windows(checks: &mut [Check], evidence: &Evidence<'_>) {
         let windows = failures.iter().map(|failure| Window::of_failure(failure, check, facts));
         let mut windows = Vec::from_iter(windows).into_iter();
         check.annotate_failures(|failure| {
-            if let Some(window) = windows.next().flatten() {
+            let window = windows.next().flatten();
+            if let Some(window) = &window {
                 failure.time = Some(window.seen_wrong);
                 failure.seen_right = window.seen_right;
                 let suspects = window.suspects(&effects, facts.observations);
@@ -50,6 +51,10 @@ fn add_windows(checks: &mut [Check], evidence: &Evidence<'_>) {
             let end = failure.time.unwrap_or(Nanos(u64::MAX));
             let earlier = effects.iter().filter(|fault| fault.began <= end);
             failure.faults_before.extend(earlier.map(|fault| fault.fault.clone()));
+            failure.faults_in_window = match window {
+                Some(window) => window.classes(&effects),
+                None => failure.faults_before.clone(),
+            };
         });
     }
 }

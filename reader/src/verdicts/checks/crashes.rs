@@ -1,8 +1,9 @@
 //! The check `crashes`: no node may exit unless a fault explains it.
 
-use crate::verdicts::evidence::facts::Facts;
+use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::explanation::SANITIZER;
-use crate::verdicts::failures::DistinctFailure;
+use crate::verdicts::failures::crash::last_error;
+use crate::verdicts::failures::{DistinctFailure, is_of_network};
 use crate::verdicts::{Check, CheckName, Verdict, fact};
 use faults::{DiskError, Fault, Membership, registry};
 use history::{Nanos, NodeId};
@@ -25,10 +26,6 @@ const BUILT_IN_RESTART_LIMIT: Duration = Duration::from_secs(10);
 const UNRELATED: &str = "a fault let it stop, but may not have caused this uncaught error";
 const RESTARTED: &str = "`restart_on` allows the exit code, but the error may be uncaught; \
     a server that gives up on purpose should exit with a code of its own, such as 3";
-
-/// Parts of the errors of a server that cannot reach another one, in lower case.
-const NETWORK_ERRORS: [&str; 6] =
-    ["connect", "econn", "timeout", "timed out", "unreachable", "broken pipe"];
 
 /// Parts of the errors that a failed sync or a damaged file causes, in lower case.
 const STORAGE_ERRORS: [&str; 14] = [
@@ -166,13 +163,19 @@ impl Exits {
             self.doubtful.push(format!("{text}; but a machine of the run was starved"));
         } else {
             self.first_crashed.get_or_insert(crash.node);
-            let lines = Vec::from_iter(crash.log.iter().map(String::as_str));
-            let lines = released::crash::excerpt(&lines);
+            let lines = released::crash::excerpt(&released::crash::shortened(crash.log));
             let last_line = lines.last().map(|line| (*line).to_owned());
             self.unexplained.push(describe(crash, released::crash::message(&lines).or(last_line)));
+            let code = match crash.kind {
+                CrashKind::Exit(RecordedStatus::Code(code)) if crash.signal().is_none() => {
+                    Some(*code)
+                }
+                _ => None,
+            };
             let failure = match crash.kind {
                 CrashKind::NotReady => DistinctFailure::not_ready(),
-                _ => DistinctFailure::of_crash(crash.log, crash.signal()).with_former_id_of(crash),
+                _ => DistinctFailure::of_exit(crash.log, crash.signal(), code)
+                    .with_former_id_of(crash),
             };
             self.failures.push(DistinctFailure {
                 headline: text,
@@ -315,7 +318,7 @@ fn reason(crash: Crash<'_>) -> Option<String> {
     // The last line before a processor fault may be an error that the node has survived.
     let is_fault =
         crash.signal().is_some_and(|signal| ExitStatus::Signal(signal).is_processor_fault());
-    error.or_else(|| crash.log.last().filter(|_| !is_fault).cloned())
+    error.or_else(|| last_error(crash.log).filter(|_| !is_fault))
 }
 
 fn uncaught_error(log: &[String]) -> Option<String> {
@@ -331,29 +334,35 @@ fn error_words(error: &str) -> String {
 fn is_of_absent_peer(facts: &Facts<'_>, time: Nanos, error: &str) -> bool {
     let is_disturbed = facts.phase(Phase::Work).is_none_or(|work| time < work)
         || facts.injections.iter().any(|fault| fault.began <= time);
-    is_disturbed && NETWORK_ERRORS.iter().any(|part| error_words(error).contains(part))
+    is_disturbed && is_of_network(&error_words(error))
 }
 
-/// Returns whether a fault explains an uncaught error: the node had just been removed or its files damaged, or its disk
+/// Returns whether a fault explains an uncaught error: the node's files had just been damaged, or its disk
 /// has had a fault and the error is about storage.
 fn is_related(facts: &Facts<'_>, node: NodeId, time: Nanos, error: &str) -> bool {
     // These contain "sync", but say nothing about storage.
     let words = error_words(error).replace("async", " ").replace(": sync: ", " ");
-    // The built-in etcd logs the error of the disk apart from the panic.
+    let is_in_effect = |fault: &Injection| {
+        // A node may refuse its files before the fault counts as in effect.
+        fault.nodes.contains(&node)
+            && fault.began <= time
+            && fault.end.is_none_or(|end| time <= end)
+    };
+    let is_being_removed = facts
+        .injections
+        .iter()
+        .any(|fault| fault.fault == Membership.name() && is_in_effect(fault));
+    // The built-in etcd logs the error of the disk apart from the panic. It has the same words for a panic in a removal.
     let is_of_storage = STORAGE_ERRORS.iter().any(|part| words.contains(part))
-        || facts.own_clients && words.contains("failed to");
+        || facts.own_clients && words.contains("failed to") && !is_being_removed;
+
     facts.injections.iter().any(|fault| {
         if !fault.nodes.contains(&node) || fault.began > time {
             return false;
         }
         let damages = registry::by_name(&fault.fault).is_some_and(Fault::damages_files);
-        // The harness keeps polling a removed member of a built-in system, which no operator would.
-        let removes = facts.own_clients && fault.fault == Membership.name();
-        // A node may refuse its files before the fault counts as in effect.
-        let is_unhealed = fault.end.is_none_or(|end| time <= end);
-        let may_end_node = (damages || removes) && is_unhealed;
         let breaks_storage = damages || fault.fault == DiskError.name();
-        may_end_node || (is_of_storage && breaks_storage)
+        (damages && is_in_effect(fault)) || (is_of_storage && breaks_storage)
     })
 }
 

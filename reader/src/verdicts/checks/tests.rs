@@ -153,7 +153,7 @@ fn only_a_related_fault_excuses_an_uncaught_error() {
         ("disk-error", 6, python("KeyError: 3"), Verdict::Unknown),
         ("disk-error", 6, go("sync: negative counter"), Verdict::Unknown),
         ("disk-error", 2, go("input/output error"), Verdict::Unknown),
-        ("membership", 6, go("no such member"), Verdict::Valid),
+        ("membership", 6, go("failed to find the member"), Verdict::Unknown),
         ("bit-flip", 6, go("index out of range"), Verdict::Valid),
         ("bit-flip", 20, go("index out of range"), Verdict::Unknown),
         ("bit-flip", 20, go("wrong checksum"), Verdict::Valid),

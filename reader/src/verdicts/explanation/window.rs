@@ -13,6 +13,7 @@ use faults::{Fault, OwnClass, registry};
 use history::{Nanos, NodeId};
 use records::{Observation, Observed};
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::mem::discriminant;
 use workloads::Rule;
 
@@ -145,6 +146,23 @@ impl Window {
         }
         ranked.sort_by(|(a, _), (b, _)| b.cmp(a));
         ranked.into_iter().take(SUSPECT_LIMIT).map(|(_, fault)| fault.clone()).collect()
+    }
+
+    /// Returns the classes of the `effects` in the window. A fault that cuts nodes off or ends them also counts in its
+    /// aftermath, except for a loss: that fault was over before the lost change was made.
+    pub(in crate::verdicts) fn classes(&self, effects: &[Injection]) -> BTreeSet<String> {
+        let is_loss = self.symptom == Symptom::Loss;
+        let from = self.seen_right.unwrap_or(Nanos(0));
+        let is_in_window = |fault: &Injection| {
+            let lingers = !is_loss && Harm::of(fault) > Harm::Disturbs;
+            let aftermath = if lingers { AFTERMATH_NANOS } else { 0 };
+            fault.overlaps(Nanos(from.0.saturating_sub(aftermath)), self.seen_wrong)
+        };
+        self.earlier_faults(effects)
+            .into_iter()
+            .filter(is_in_window)
+            .map(|fault| fault.fault)
+            .collect()
     }
 
     /// Returns `None` for a fault that had ended before the window, and is unlikely to have had consequences in it.
@@ -303,10 +321,9 @@ mod tests {
 
     const SECOND: u64 = 1_000_000_000;
 
-    /// Ranks faults, each written as `class node start end` in seconds, and returns the positions of the suspects. The
-    /// failure showed at n1 and has the window from 20 to 30 s. The leader is n2.
-    fn suspects(symptom: Symptom, faults: &str) -> Vec<u64> {
-        let effects = Vec::from_iter((0..).zip(faults.split("; ")).map(|(id, fault)| {
+    /// Parses faults, each written as `class node start end` in seconds.
+    fn effects(faults: &str) -> Vec<Injection> {
+        Vec::from_iter((0..).zip(faults.split("; ")).map(|(id, fault)| {
             let words = Vec::from_iter(fault.split(' '));
             let time = |word: &str| Nanos(word.parse::<u64>().unwrap() * SECOND);
             Injection {
@@ -318,19 +335,42 @@ mod tests {
                 end: Some(time(words[3])),
                 ..Injection::default()
             }
-        }));
-        let poll = json!({"time": 0, "type": "status", "node": "n2", "role": "leader", "term": 1, "commit": 0, "last": 0});
-        let window = Window {
+        }))
+    }
+
+    /// Returns the window from 20 to 30 s of a failure that showed at n1.
+    fn window(symptom: Symptom) -> Window {
+        Window {
             seen_right: Some(Nanos(20 * SECOND)),
             seen_wrong: Nanos(30 * SECOND),
             nodes: vec![NodeId(1)],
             symptom,
-        };
-        window
-            .suspects(&effects, &[from_value(poll).unwrap()])
+        }
+    }
+
+    /// Ranks faults, and returns the positions of the suspects. The leader is n2.
+    fn suspects(symptom: Symptom, faults: &str) -> Vec<u64> {
+        let poll = json!({"time": 0, "type": "status", "node": "n2", "role": "leader", "term": 1, "commit": 0, "last": 0});
+        window(symptom)
+            .suspects(&effects(faults), &[from_value(poll).unwrap()])
             .iter()
             .map(|fault| fault.id)
             .collect()
+    }
+
+    #[test]
+    fn a_window_has_the_faults_in_it_and_those_that_linger() {
+        for (symptom, fault, is_in_window, why) in [
+            (Symptom::Loss, "slow n3 19 21", true, "it overlaps the window"),
+            (Symptom::Loss, "power-loss n1 17 19", false, "it was over before the lost change"),
+            (Symptom::Loss, "kill n1 31 32", false, "it came after the first sign"),
+            (Symptom::Crash, "kill n1 17 19", true, "the nodes are still catching up"),
+            (Symptom::Crash, "slow n1 17 19", false, "it leaves nothing behind"),
+            (Symptom::Crash, "kill n1 1 2", false, "it is only the last fault before the window"),
+        ] {
+            let classes = window(symptom).classes(&effects(fault));
+            assert_eq!(!classes.is_empty(), is_in_window, "{fault}: {why}");
+        }
     }
 
     #[test]

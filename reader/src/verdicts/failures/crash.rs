@@ -1,37 +1,114 @@
 //! The signature of a crash: its innermost error without numbers, and its place in the server's own code.
 //!
-//! Lines and folders are left out, so that a fix elsewhere and a build on another machine keep the signature.
+//! Lines and folders are left out, so that a fix elsewhere and a build on another machine keep the signature. If the
+//! error or the place is unknown, the shapes of the process's last words take their place; see `last_words`.
+//!
+//! The detail of the signature is `error · functions`, which is all that 0.8.0 had. If anything else may tell the crash
+//! from others, three more parts follow: a hash of these words, their source lines, and a hash of their context.
 
+use super::crash_output::CrashOutput;
+use super::last_words::{LastWords, OutputLine};
+use super::shape::{shape, source_lines, with_one_eof, without_keys};
 use super::{DistinctFailure, FailureKind, Gravity, Signature};
-use records::logs::crash::{Cause, find_before};
+use records::fatal_error::{FatalError, is_rust_panic};
+use records::logs::crash::{Cause, find_before, names_function};
 use records::values::exit_status::ExitStatus;
+use records::values::hash::fnv1a;
+use records::values::text::label;
 use regex::Regex;
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-/// A long error is cut at a place that depends on its numbers, so only its first words count.
+/// How many words of an error the title and the first part of the signature have.
 const WORDS: usize = 24;
+/// How many of the last words a title quotes, in lines and in characters.
+const TITLE_LINES: usize = 3;
+const TITLE_LIMIT: usize = 240;
+/// How many characters of a line a headline quotes.
+const HEADLINE_LIMIT: usize = 500;
 /// Follows the error, also if no functions do. So no crash has the id that 0.7.0 gave to another.
 pub(super) const BEFORE_FUNCTIONS: &str = " ·";
+/// Precedes each further part of a signature.
+const BEFORE_PART: &str = " ‖ ";
+
+/// What tells a crash from others.
+#[derive(Default)]
+struct Identity {
+    /// The error without details, or else the signal. Empty if neither is known.
+    error: String,
+    /// The shapes of the lines that `error` and the functions do not stand for.
+    words: Vec<String>,
+    /// The numbers of the source lines that stand for unknown functions.
+    source_lines: Vec<String>,
+    /// What may be a part of the crash, or may have come with it by chance.
+    context: Vec<String>,
+    /// What the title says in place of `error`.
+    quotation: Option<String>,
+    /// The indexes of the lines of the crash, and of those among them that a pattern for it needs.
+    own: BTreeSet<usize>,
+    telling: BTreeSet<usize>,
+}
 
 impl DistinctFailure {
     /// Returns the crash that the recorded lines of a log show, without its former ids. `signal` is the signal that ended
     /// the process.
     pub(in crate::verdicts) fn of_crash(log: &[String], signal: Option<i32>) -> Self {
-        let Cause { error, functions, statement } = cause(log, signal);
-        // Go has two words for a file that is cut off, depending on where.
-        let error = without_details(&error).replace("unexpected EOF", "EOF");
-        let mut title = format!("a node crashed: {error}");
-        if !functions.is_empty() {
-            title += &format!(" · in {}", functions.join(", called by "));
+        Self::of_exit(log, signal, None)
+    }
+
+    /// Like [`Self::of_crash`]. The exit `code` tells crashes apart that have printed nothing specific.
+    pub(in crate::verdicts) fn of_exit(
+        log: &[String],
+        signal: Option<i32>,
+        code: Option<i32>,
+    ) -> Self {
+        let lines = OutputLine::read_all(log);
+        let error = find_before(log, signal);
+        let cause = error.as_ref().map(|error| error.cause.clone()).unwrap_or_default();
+        let is_understood = !cause.error.is_empty() && !cause.functions.is_empty();
+        let identity = match &error {
+            Some(error) if is_understood => Identity::of_report(&lines, error),
+            Some(error) if is_rust_panic(&log[error.report.start]) => {
+                Identity::of_bare_panic(&lines, error)
+            }
+            _ => Identity::of_last_words(&lines, &cause, signal, code),
+        };
+
+        // An error in the log that is not among the last words was survived.
+        let is_survived = cause.is_only_logged
+            && error.is_some_and(|error| !identity.own.contains(&error.report.start));
+        let unknown = match (cause.error.is_empty() || is_survived, cause.functions.is_empty()) {
+            (false, false) => None,
+            (false, true) => Some("function"),
+            (true, false) => Some("cause"),
+            (true, true) => Some("cause and function"),
+        };
+        let mut title =
+            format!("a node crashed: {}", identity.quotation.as_ref().unwrap_or(&identity.error));
+        if !cause.functions.is_empty() {
+            title += &format!(" · in {}", cause.functions.join(", called by "));
         }
-        title.extend(statement.iter().map(|source| format!(": `{source}`")));
-        let place = Vec::from_iter(functions.into_iter().chain(statement)).join(" ");
-        let mut detail = format!("{error}{BEFORE_FUNCTIONS} {place}").trim_end().to_owned();
-        if error.is_empty() && place.is_empty() {
-            title += "no output";
-            detail.clear();
+        title.extend(cause.statement.iter().map(|source| format!(": `{source}`")));
+        title.extend(
+            unknown.map(|what| format!(" · {what} unknown, so its last lines identify it")),
+        );
+
+        let mut detail = detail(&identity.error, &cause);
+        if unknown.is_some() || !identity.words.is_empty() {
+            let parts =
+                [hash(&identity.words), identity.source_lines.join(","), hash(&identity.context)];
+            detail.extend(parts.map(|part| format!("{BEFORE_PART}{part}")));
         }
-        Self::new(Signature::new(FailureKind::Crash, detail), Gravity::Crash, title)
+        Self {
+            outputs: vec![CrashOutput::new(&lines, &identity.own, &identity.telling, signal)],
+            ..Self::new(Signature::new(FailureKind::Crash, detail), Gravity::Crash, title)
+        }
+    }
+
+    /// Returns the crash of a process that has printed these lines and exited, with its former ids.
+    #[doc(hidden)]
+    pub fn of_output(log: &[String]) -> Self {
+        Self::of_crash(log, None).with_former_id(log, None)
     }
 
     /// Returns the failure of a server that runs after a restart, but does not become ready.
@@ -41,29 +118,182 @@ impl DistinctFailure {
     }
 }
 
-fn cause(log: &[String], signal: Option<i32>) -> Cause {
-    let error = match (find_before(log, signal), signal) {
-        (Some(error), _) => return error.cause,
-        // Only an exit and an abort are the program's own decision, which its last line may explain.
-        (None, Some(signal)) if signal != libc::SIGABRT => ExitStatus::Signal(signal).to_string(),
-        (None, _) => log.last().cloned().unwrap_or_default(),
-    };
-    Cause { error, ..Cause::default() }
-}
+impl Identity {
+    /// Identifies a crash by its error, and by what the parser of its report has left over.
+    fn of_report(lines: &[OutputLine<'_>], error: &FatalError) -> Self {
+        let cause = &error.cause;
+        let mut words = Vec::from_iter(cause.further_lines.iter().map(|line| shape(line)));
+        let is_cut = !cause.error.starts_with(&cause.message) && cause.error.contains('…');
+        if is_cut || with_placeholders(&cause.message).split_whitespace().count() > WORDS {
+            words.push(shape(&cause.message));
+        }
 
-impl Signature {
-    /// Returns whether the signatures are equal, or differ only because one crash was logged without a stack trace.
-    pub fn may_equal(&self, other: &Self) -> bool {
-        let extends = |long: &Self, short: &Self| {
-            let bare = short.detail.trim_end_matches(BEFORE_FUNCTIONS);
-            long.detail.split_once(BEFORE_FUNCTIONS).is_some_and(|(error, _)| error == bare)
+        // The process may have survived this error, and then ended for another.
+        let later = cause.after_trace.unwrap_or(lines.len())..lines.len();
+        let is_error = |line: &OutputLine<'_>| line.is_alarming && line.is_specific;
+        let later = Vec::from_iter(later.filter(|at| {
+            is_error(&lines[*at]) && !lines[*at].is_ordinary() && !lines[*at].is_detail
+        }));
+        words.extend(later.iter().map(|index| lines[*index].shape.clone()));
+        words.retain(|shape| !shape.is_empty());
+
+        let start = error.report.start;
+        let own = BTreeSet::from_iter(
+            (start..lines.len()).filter(|at| *at == start || !lines[*at].is_notice),
+        );
+        let of_message = own.iter().copied().filter(|index| {
+            let OutputLine { text, is_specific, .. } = lines[*index];
+            let is_quoted = cause.message.contains(text.trim().trim_start_matches("Caused by: "));
+            is_specific
+                && (is_quoted
+                    || text.contains(&cause.message)
+                    || cause.further_lines.iter().any(|line| line == text))
+        });
+        let of_functions = cause.functions.iter().filter_map(|function| {
+            own.iter()
+                .copied()
+                .find(|index| *index != start && lines[*index].text.contains(function))
+        });
+        let telling = of_message.chain(of_functions).chain(later).collect();
+        Self { error: error_words(&cause.error), words, own, telling, ..Self::default() }
+    }
+
+    /// Identifies a panic of Rust without a backtrace. Other panics often follow it, so the last lines would vary.
+    fn of_bare_panic(lines: &[OutputLine<'_>], error: &FatalError) -> Self {
+        let own = BTreeSet::from_iter(error.report.clone());
+        let heading = lines[error.report.start].text;
+        let mut identity = Self::of_report(lines, error);
+        identity.error = error_words(&without_keys(&error.cause.error));
+        identity.source_lines.extend(source_lines(heading).last().map(str::to_owned));
+        Self { telling: own.clone(), own, ..identity }
+    }
+
+    fn of_last_words(
+        lines: &[OutputLine<'_>],
+        cause: &Cause,
+        signal: Option<i32>,
+        code: Option<i32>,
+    ) -> Self {
+        let found = LastWords::of(lines, is_sudden(signal));
+        let shapes =
+            |indexes: &[usize]| Vec::from_iter(indexes.iter().map(|at| lines[*at].shape.clone()));
+        let mut words = shapes(&found.lines);
+        let mut context = shapes(&found.context);
+        let is_reported = !cause.error.is_empty() && !cause.is_only_logged;
+        if is_reported {
+            words.push(shape(&cause.message));
+        }
+
+        let specific =
+            Vec::from_iter(found.lines.iter().copied().filter(|at| lines[*at].is_specific));
+        if specific.is_empty() {
+            context.extend(code.map(|code| code.to_string()));
+        }
+
+        // A failed assertion of C quotes its function and its condition.
+        let texts = Vec::from_iter(found.lines.iter().map(|index| lines[*index].text));
+        let has_place = names_function(&texts) || cause.message.contains("Assertion `");
+        let numbers = texts.iter().filter(|_| !has_place).flat_map(|text| source_lines(text));
+
+        let own = BTreeSet::from_iter(found.lines.iter().chain(&found.context).copied());
+        let telling =
+            if specific.is_empty() { own.clone() } else { specific.into_iter().collect() };
+        let error = signal.map(signal_name).unwrap_or_default();
+        let quotation = match quote(lines, &telling) {
+            _ if is_reported && found.lines.len() <= 1 => error_words(&cause.error),
+            text if is_sudden(signal) && !text.is_empty() => format!("{error} after {text}"),
+            text if !text.is_empty() => text,
+            _ if error.is_empty() => "no output".to_owned(),
+            _ => error.clone(),
         };
-        self == other || self.kind == other.kind && (extends(self, other) || extends(other, self))
+        let source_lines = numbers.map(str::to_owned).collect();
+        Self { error, words, source_lines, context, quotation: Some(quotation), own, telling }
     }
 }
 
-/// Removes from a message what differs between two occurrences of one failure.
+/// Returns the line that best says why a process has exited, if no parser has found its error.
+pub(in crate::verdicts) fn last_error(log: &[String]) -> Option<String> {
+    let lines = OutputLine::read_all(log);
+    let words = LastWords::of(&lines, false).lines;
+    let mut errors = words.iter().map(|index| &lines[*index]);
+    let error = errors.rfind(|line| line.is_specific && line.is_alarming && !line.is_detail);
+    error.or(lines.last()).map(|line| line.text.chars().take(HEADLINE_LIMIT).collect())
+}
+
+/// Quotes the first of these lines for a title. Frames count only if there is nothing else.
+fn quote(lines: &[OutputLine<'_>], indexes: &BTreeSet<usize>) -> String {
+    let mut quoted = Vec::from_iter(indexes.iter().map(|index| &lines[*index]));
+    if !quoted.iter().all(|line| line.is_frame()) {
+        quoted.retain(|line| !line.is_frame());
+    }
+    let texts = quoted
+        .iter()
+        .take(TITLE_LINES)
+        .map(|line| with_placeholders(&without_keys(line.text.trim())).trim().to_owned());
+    label(&Vec::from_iter(texts).join(" / "), TITLE_LIMIT)
+}
+
+/// Returns the start of a signature's detail, which is all that 0.8.0 had.
+pub(crate) fn detail(error: &str, cause: &Cause) -> String {
+    let place = Vec::from_iter(cause.functions.iter().chain(&cause.statement).map(String::as_str));
+    format!("{error}{BEFORE_FUNCTIONS} {}", place.join(" ")).trim_end().to_owned()
+}
+
+pub(crate) fn error_words(error: &str) -> String {
+    with_one_eof(&without_details(error))
+}
+
+fn hash(shapes: &[String]) -> String {
+    format!("{:016x}", fnv1a(shapes.join("\n").as_bytes()))
+}
+
+pub(super) fn signal_name(signal: i32) -> String {
+    ExitStatus::Signal(signal).to_string()
+}
+
+/// Only an exit and an abort are the program's own decision, which its last lines may explain.
+pub(super) fn is_sudden(signal: Option<i32>) -> bool {
+    signal.is_some_and(|signal| signal != libc::SIGABRT)
+}
+
+impl Signature {
+    /// Returns whether two signatures may be those of one failure. Two crashes may be one if they differ only in their
+    /// source lines, in the ordinary lines before them, or because one was logged without a stack trace.
+    pub fn may_equal(&self, other: &Self) -> bool {
+        if (&self.kind, &other.kind) != (&FailureKind::Crash, &FailureKind::Crash) {
+            return self == other;
+        }
+        let [own, others] = [self, other].map(|signature| {
+            let mut parts = signature.detail.split(BEFORE_PART);
+            let start = parts.next().unwrap_or_default();
+            let (error, place) = start.split_once(BEFORE_FUNCTIONS).unwrap_or((start, ""));
+            (error, place, parts.next())
+        });
+        match (own, others) {
+            ((error, "", _), (other_error, place, _))
+            | ((other_error, place, _), (error, "", _))
+                if !place.is_empty() =>
+            {
+                !error.is_empty() && error == other_error
+            }
+            _ => own == others,
+        }
+    }
+
+    /// Like [`Self::may_equal`], for two failures of one build. No edit can have moved their source lines.
+    pub fn may_equal_in_one_build(&self, other: &Self) -> bool {
+        let [own, others] =
+            [self, other].map(|signature| signature.detail.split(BEFORE_PART).nth(2));
+        self.may_equal(other) && own.zip(others).is_none_or(|(own, others)| own == others)
+    }
+}
+
+/// Removes from a message what differs between two occurrences of one failure, and keeps its first words.
 pub(crate) fn without_details(message: &str) -> String {
+    Vec::from_iter(with_placeholders(message).split_whitespace().take(WORDS)).join(" ")
+}
+
+fn with_placeholders(message: &str) -> String {
     static REPLACEMENTS: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
         let months = "Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec";
         let dates = format!(r"(?-u:\b({months}|Mon|Tue|Wed|Thu|Fri|Sat|Sun)\b)");
@@ -89,5 +319,5 @@ pub(crate) fn without_details(message: &str) -> String {
     for (pattern, replacement) in &*REPLACEMENTS {
         text = pattern.replace_all(&text, *replacement).into_owned();
     }
-    Vec::from_iter(text.trim_start_matches('…').split_whitespace().take(WORDS)).join(" ")
+    text.trim_start_matches('…').to_owned()
 }

@@ -9,8 +9,8 @@ use std::path::Path;
 
 /// Each trace with the id that 0.7.0 printed for it, and its title.
 const TRACES: &str = r#"
-cpp-assert        fe1371 store: store.cc: void store::Log::Check(): Assertion `last' failed.
-cpp-exception     766c8c terminate called after throwing an instance of 'std::out_of_range' what(): vector::_M_range_check: __n (which is …) >= this->size() (which is …)
+cpp-assert        fe1371 store: store.cc: void store::Log::Check(): Assertion `last' failed. · function unknown
+cpp-exception     766c8c terminate called after throwing an instance of 'std::out_of_range' / what():  vector::_M_range_check: __n (which is …) >= this->size() (which is …) · function unknown
 cpp-sanitizer     66f523 ==…==ERROR: AddressSanitizer: SEGV on unknown address … (pc … bp … sp …) (store.cc) · in store::Log::Cut, called by store::Apply
 cpp-signal        e58d26 SIGSEGV · in _ZN5store3Log3CutEv, called by _ZN5store5ApplyEi
 erlang-boot       4ad68b init terminating in do_boot ({{badmatch · in store:cut, called by store:apply_entry
@@ -23,7 +23,7 @@ java-wrapped      25d79b java.lang.IndexOutOfBoundsException (Store.java) · in 
 node-assert       381640 AssertionError [ERR_ASSERTION]: Expected values to be strictly equal: (as.js) · in truncate, called by Timeout.apply [as _onTimeout]
 node-cause        ba742c TypeError: Cannot read properties of undefined (reading 'term') (cause.js) · in vote, called by step
 node-library      0d0e9b Error (fs.js) · in Timeout.load [as _onTimeout]
-node-string       381640 no log
+node-string       381640 str.js / setTimeout(() => { throw "no log"; }, …); / no log · function unknown
 python-destructor 2cc541 ValueError: bad state: (dtor.py) · in load, called by <module>: `raise ValueError("bad state:\nterm 3 is below 4")`
 python-handler    618403 KeyError (handler.py) · in fetch, called by read: `return {}["snapshot"]`
 python-signal     e14b7a Fatal Python error: Segmentation fault (segv.py) · in read, called by apply
@@ -49,7 +49,8 @@ fn crash(output: &str, signal: Option<i32>) -> DistinctFailure {
 }
 
 fn name(output: &str, signal: Option<i32>) -> String {
-    crash(output, signal).title.replace("a node crashed: ", "")
+    let title = crash(output, signal).title;
+    title.replace("a node crashed: ", "").replace(", so its last lines identify it", "")
 }
 
 #[test]
@@ -63,6 +64,8 @@ fn a_real_trace_is_named_by_its_innermost_cause_and_keeps_its_former_id() {
         let former_id = failure.former_ids[0].replace("crash-", "");
         table += &format!("{file:17} {former_id} {}\n", name(&output, signal));
         assert!(ids.insert(failure.id()), "{file}");
+        let has_id_of_0_8 = failure.former_ids.len() == 1;
+        assert_eq!(has_id_of_0_8, !failure.title.contains("unknown, so"), "{file}");
         assert!(signal.is_some() || uncaught(&recorded(&output)).is_some(), "{file}");
 
         let elsewhere =
@@ -88,15 +91,18 @@ fn the_trace_after_a_signal_names_the_functions() {
 fn an_error_that_the_node_survived_names_no_crash() {
     let served = "12:00:02 INFO applied\n".repeat(30);
     for error in ["12:00:01 ERROR cannot reach n2", "Exception in thread \"a\" a.Timeout"] {
-        assert_eq!(name(error, Some(libc::SIGSEGV)), "SIGSEGV");
-        assert_eq!(name(&format!("{error}\n{served}no space"), None), "no space");
+        assert!(name(error, Some(libc::SIGSEGV)).starts_with("SIGSEGV after "));
+        assert_eq!(
+            name(&format!("{error}\n{served}no space"), None),
+            "no space · cause and function unknown"
+        );
     }
-    assert_eq!(name("FATAL no term", Some(libc::SIGTRAP)), "FATAL no term");
-    assert_eq!(name("ERROR no term", Some(libc::SIGABRT)), "ERROR no term");
+    assert_eq!(name("FATAL no term", Some(libc::SIGTRAP)), "FATAL no term · function unknown");
+    assert_eq!(name("ERROR no term", Some(libc::SIGABRT)), "ERROR no term · function unknown");
     let former = Signature::new(FailureKind::Crash, "ERROR no peer").id();
     assert_eq!(
-        crash(&format!("ERROR no peer\n{served}"), Some(libc::SIGSEGV)).former_ids,
-        [former]
+        crash(&format!("ERROR no peer\n{served}"), Some(libc::SIGSEGV)).former_ids[0],
+        former
     );
 }
 
@@ -110,14 +116,14 @@ fn one_place_is_one_failure_with_all_its_former_ids() {
     let mut check = Check::of(CheckName::Crashes, Verdict::Invalid, "");
     check.set_failures(crashes);
     assert_eq!(Vec::from_iter(check.failures().iter().map(|one| &one.former_ids)), [&former_ids]);
-    assert_eq!(name("panic: unexpected EOF", None), name("panic: EOF", None));
+    assert_eq!(crash("panic: unexpected EOF", None).id(), crash("panic: EOF", None).id());
 }
 
 #[test]
 fn the_id_of_one_crash_never_accepts_another_with_the_same_former_id() {
     let [bare, traced] = ["elected".to_owned(), trace("cpp-signal")]
         .map(|output| crash(&output, Some(libc::SIGSEGV)));
-    assert_eq!(bare.former_ids, traced.former_ids);
+    assert_eq!(bare.former_ids[0], traced.former_ids[0]);
     assert!(!bare.shares_id(&traced));
 }
 
@@ -135,4 +141,157 @@ fn a_long_report_is_recorded_with_its_cause() {
     let output = trace("java-wrapped").replace("Caused by", &format!("{frames}Caused by"));
     assert!(recorded(&output).len() < 400);
     assert_eq!(name(&output, None), name(&trace("java-wrapped"), None));
+}
+
+/// What a server logs while it works. `%` stands for the start of a record, and `#` for a number.
+const USUAL_LINES: [&str; 4] =
+    ["%applied entry #", "%PUT /kv/k# took # ms", "%sent a vote to n#", "%term # began"];
+
+/// Pairs of different crashes, as real programs print them. No parser knows these forms.
+const PAIRS: [(&str, [&str; 2]); 9] = [
+    (
+        "%\nstore: giving up",
+        ["/srv/n#/wal: No such file or directory", "fsync: Bad file descriptor"],
+    ),
+    (
+        "%\nthe node cannot go on, see above",
+        ["term # is below the stored term", "peer # is of another cluster"],
+    ),
+    ("Can't call method \"cut\" on an undefined value at store.pl line %.", ["12", "31"]),
+    (
+        "divide by zero\n    while executing\n\"expr {$n / #}\"\n    (procedure \"%\")\n    invoked from within\n\"step\"",
+        ["cut", "vote"],
+    ),
+    (
+        "%\ndb: db.cc:12: void die(): Assertion `false' failed.",
+        ["entry # is past the end", "two leaders in term #"],
+    ),
+    ("Error: % {\n    index: #,\n}", ["Gap", "Overlap"]),
+    (
+        "Error: the node has stopped\nCaused by:\n    0: %",
+        ["checksum mismatch in record #", "no snapshot #"],
+    ),
+    (
+        "12:00:0# ERROR db: panicked at src/log.rs:%:9:\ncalled `Option::unwrap()` on a `None` value",
+        ["12", "31"],
+    ),
+    (
+        "a.Failure: no entry #\n\tat db.Log.%(Log.java:#)\n\tat db.Main.main(Main.java:3)\nShutting down",
+        ["cut", "vote"],
+    ),
+];
+
+#[test]
+fn crashes_that_no_parser_knows_differ_by_their_words_and_not_by_their_data() {
+    for (form, causes) in PAIRS {
+        for start in ["", "12:00:01 ", "12:00:01 INFO db: "] {
+            let ids = causes.map(|cause| {
+                BTreeSet::from_iter((0..USUAL_LINES.len()).map(|number| {
+                    let usual = USUAL_LINES
+                        .iter()
+                        .cycle()
+                        .take(20 + number)
+                        .map(|line| line.replace('%', start) + "\n");
+                    let output = usual.collect::<String>() + &form.replace('%', cause);
+                    let failure = crash(&output.replace('#', &number.to_string()), None);
+                    assert!(
+                        failure.title.ends_with("unknown, so its last lines identify it"),
+                        "{}",
+                        failure.title
+                    );
+                    failure.id()
+                }))
+            });
+            assert!(ids.iter().all(|ids| ids.len() == 1), "other data, after `{start}`: {form}");
+            assert_ne!(ids[0], ids[1], "after `{start}`: {form}");
+        }
+    }
+}
+
+#[test]
+fn a_proposed_pattern_fits_its_crash_with_other_data_and_no_other_crash() {
+    let fits = |pattern: &str, output: &str| {
+        crash(output, None).outputs[0].fits(&regex::bytes::Regex::new(pattern).unwrap())
+    };
+    // A pattern has no line numbers, so that it outlasts edits.
+    for (form, causes) in PAIRS.iter().filter(|(_, causes)| causes[0] != "12") {
+        let [own, other] = causes.map(|cause| form.replace('%', cause));
+        let pattern = &crash(&own.replace('#', "1"), None).outputs[0].pattern;
+        assert!(fits(pattern, &own.replace('#', "7")), "{pattern}");
+        assert!(!fits(pattern, &other.replace('#', "1")), "{pattern}");
+    }
+    for file in TRACES.lines().filter_map(|row| row.split(' ').next()).skip(1) {
+        let pattern = &crash(&trace(file), None).outputs[0].pattern;
+        assert!(!fits(pattern, "no space") && fits(pattern, &trace(file)), "{file}: {pattern}");
+    }
+}
+
+/// Returns a panic of Go with these functions, the innermost first.
+fn go_panic(message: &str, functions: &str) -> String {
+    let frames =
+        functions.split(' ').map(|function| format!("{function}(0x1)\n\t/src/db.go:7 +0x1d\n"));
+    format!("panic: {message}\ngoroutine 1 [running]:\n{}", frames.collect::<String>())
+}
+
+#[test]
+fn what_a_parser_has_left_over_tells_crashes_apart() {
+    let rust = "thread 'main' panicked at src/main.rs:3:5:\nthe node has stopped\nCaused by:\n    %\n\
+        stack backtrace:\n   0: db::main";
+    let survived = "12:00:01 ERROR no peer\na.Timeout\n\tat db.Peer.send(Peer.java:1)\n%";
+    for (form, why) in [
+        (go_panic("EOF", "main.fatal main.must main.% main.main"), "two helpers fill both places"),
+        (
+            go_panic("EOF", "zapcore.OnWrite zapcore.(*Entry).Write zap.(*Logger).Panic db.%"),
+            "a logger does",
+        ),
+        (go_panic(&("while reading: ".repeat(13) + "%"), "db.run"), "the cause follows many words"),
+        (rust.to_owned(), "the cause is in a further line of the message"),
+        (survived.to_owned(), "the process has survived the parsed error"),
+    ] {
+        let [one, other] = ["cannot_load_snapshot", "cannot_replay_wal"]
+            .map(|cause| crash(&form.replace('%', cause), None));
+        assert!(!one.signature.may_equal(&other.signature) && !one.shares_id(&other), "{why}");
+        assert_eq!(one.former_ids.last(), other.former_ids.last(), "0.8.0 gave both one id: {why}");
+    }
+}
+
+#[test]
+fn a_panic_is_placed_in_the_caller_of_its_logger() {
+    let output = go_panic(
+        "no member",
+        "zapcore.OnWrite zap.(*Logger).Panic db.isLearner db.Status db.serve",
+    );
+    assert_eq!(
+        name(&output, None),
+        "panic: no member (db.go) · in db.isLearner, called by db.Status"
+    );
+}
+
+#[test]
+fn a_long_trace_before_a_farewell_is_recorded_with_its_heading() {
+    let frames = "\tat db.Loop.run(Loop.java:1)\n".repeat(1_000);
+    let [one, other] =
+        ["a.Gap", "a.Overlap"].map(|error| crash(&format!("{error}\n{frames}bye"), None));
+    assert_ne!(one.id(), other.id());
+}
+
+#[test]
+fn a_moved_line_or_another_line_before_a_signal_may_be_the_same_crash() {
+    let died = |line: u32| {
+        crash(&format!("Illegal division by zero at db.pl line {line}."), None).signature
+    };
+    assert!(died(3).may_equal(&died(4)), "an edit may have moved the line");
+    assert!(!died(3).may_equal_in_one_build(&died(4)));
+
+    let [one, other] = ["INFO cutting the log", "INFO loading a snapshot"]
+        .map(|line| crash(line, Some(libc::SIGSEGV)).signature);
+    assert!(one != other && one.may_equal(&other), "the line may be there by chance");
+    assert!(!crash("no vote", None).signature.may_equal(&crash("no term", None).signature));
+}
+
+#[test]
+fn the_exit_code_tells_silent_exits_apart() {
+    let [one, other] =
+        [3, 4].map(|code| DistinctFailure::of_exit(&["bye".to_owned()], None, Some(code)));
+    assert_ne!(one.id(), other.id());
 }

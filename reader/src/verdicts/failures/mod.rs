@@ -5,19 +5,25 @@
 //!
 //! `kind` lists the kinds. `crash` makes the failure of a crash, `reasons` that of any other kind or check, and `json`
 //! adds the list to `verdict.json`. `reach` says whether another run has a failure too, and what a run has tested.
+//! A crash that was not understood is known by the `shape` of its `last_words`, and `crash_output` keeps what it printed.
 
-mod crash;
+pub(crate) mod crash;
+mod crash_output;
 #[cfg(test)]
 mod crash_tests;
 mod json;
 mod kind;
+mod last_words;
 mod reach;
 mod reasons;
+mod shape;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use crash::without_details;
+pub use crash_output::CrashOutput;
 pub use kind::FailureKind;
+pub(super) use last_words::is_of_network;
 pub use reach::Reach;
 
 use super::fact::FactKey;
@@ -100,6 +106,12 @@ pub struct DistinctFailure {
     /// The classes of the faults that began before the first sign, or of all faults if it has no time.
     #[serde(default)]
     pub faults_before: BTreeSet<String>,
+    /// The classes of the faults that were in effect in the failure's window. Without a window, these are `faults_before`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub faults_in_window: BTreeSet<String>,
+    /// For a crash, what the process printed. Each occurrence in the run that differs has an entry.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub outputs: Vec<CrashOutput>,
     /// For a loss in registers or sets, whether each write that seems lost was first missed after a later crash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follows_crash: Option<bool>,
@@ -128,6 +140,8 @@ impl DistinctFailure {
             has_all_resting_keys: false,
             violation: None,
             faults_before: BTreeSet::new(),
+            faults_in_window: BTreeSet::new(),
+            outputs: Vec::new(),
             follows_crash: None,
             repeated_line: None,
             logged_errors: Vec::new(),
@@ -165,6 +179,9 @@ impl DistinctFailure {
             if !self.has_id(&id) {
                 self.former_ids.push(id);
             }
+        }
+        for output in other.outputs {
+            output.add_to(&mut self.outputs);
         }
         if self.violation.is_none() && other.violation.is_some() {
             self.violation = other.violation;
@@ -266,7 +283,14 @@ pub(crate) fn failures_of(checks: &[Check]) -> Vec<DistinctFailure> {
     }
     // The sort is stable, so a crash of the live run is kept rather than the same crash on a crash state.
     failures.sort_by_key(|failure| Reverse(failure.gravity));
-    let mut seen = BTreeSet::new();
-    failures.retain(|failure| seen.insert(failure.signature.clone()));
-    failures
+    let mut distinct: Vec<DistinctFailure> = Vec::new();
+    for failure in failures {
+        match distinct.iter_mut().find(|kept| kept.signature == failure.signature) {
+            Some(kept) => {
+                failure.outputs.into_iter().for_each(|output| output.add_to(&mut kept.outputs))
+            }
+            None => distinct.push(failure),
+        }
+    }
+    distinct
 }

@@ -6,7 +6,7 @@ use workloads::Rule;
 
 fn crash(log: &str) -> DistinctFailure {
     let log = Vec::from_iter(log.lines().map(str::to_owned));
-    DistinctFailure::of_crash(&log, None).with_former_id(&log, None)
+    DistinctFailure::of_output(&log)
 }
 
 /// Each `%` stands for a number that differs between runs or builds.
@@ -37,11 +37,6 @@ fn a_crash_is_its_error_and_its_own_functions() {
             "==%==ERROR: AddressSanitizer: SEGV on 0x%\n    #0 0x% in memcpy libsanitizer/a.c:1\n    #1 0x% in cut /b/log.c:%",
             "==…==ERROR: AddressSanitizer: SEGV on … (log.c) · cut",
         ),
-        (
-            "db: src/log.c:%: cut: Assertion `a > b' failed.",
-            "db: log.c: cut: Assertion `a > b' failed. ·",
-        ),
-        ("ready\n%:M % Jan % %:%:% # bad byte '%' of n%", "# bad byte … of … ·"),
     ] {
         for number in ["7", "3"] {
             assert_eq!(crash(&log.replace('%', number)).signature.detail, expected);
@@ -50,9 +45,30 @@ fn a_crash_is_its_error_and_its_own_functions() {
 }
 
 #[test]
-fn the_last_line_before_a_segmentation_fault_is_no_part_of_the_signature() {
-    let after = |line: &str| DistinctFailure::of_crash(&[line.to_owned()], Some(libc::SIGSEGV));
-    assert_eq!(after("elected"), after("compacted"));
+fn a_crash_without_a_function_keeps_its_id_of_0_8_as_a_former_id() {
+    for (log, released) in [
+        (
+            "db: src/log.c:%: cut: Assertion `a > b' failed.",
+            "db: log.c: cut: Assertion `a > b' failed. ·",
+        ),
+        ("%:M % Jan % %:%:% # bad byte '%' of n%", "# bad byte … of … ·"),
+        (
+            "12:00:0% ERROR db: panicked at src/a.rs:1:2:\nno vote %",
+            "ERROR db: panicked at a.rs: ·",
+        ),
+        ("", ""),
+    ] {
+        let [one, other] = ["7", "3"].map(|number| crash(&log.replace('%', number)));
+        assert_eq!(one.id(), other.id(), "{log}");
+        assert!(
+            one.former_ids.contains(&Signature::new(FailureKind::Crash, released).id()),
+            "{log}"
+        );
+    }
+    assert!(
+        crash("").has_id(&Signature::new(FailureKind::Crash, "no output").id()),
+        "the id of 0.7.0"
+    );
 }
 
 #[test]
@@ -65,8 +81,8 @@ fn a_panic_without_a_backtrace_may_be_one_with_any() {
 
 #[test]
 fn ids_never_change() {
-    assert_eq!(crash("panic: entry 7").id(), "crash-4b28bd");
-    assert_eq!(crash("panic: entry 7").former_ids, ["crash-64fefd"]);
+    assert_eq!(crash("panic: entry 7").id(), "crash-5c06ba");
+    assert_eq!(crash("panic: entry 7").former_ids, ["crash-64fefd", "crash-4b28bd"]);
     assert_eq!(DistinctFailure::of_answer_kind(FailureKind::StaleRead).id(), "stale-read-d50ebf");
 }
 
@@ -89,7 +105,6 @@ fn a_failure_keeps_the_id_that_hashed_its_sentence() {
     for (failure, kind, sentence) in [
         (of(CheckName::Protocol, "n1: it is empty"), "protocol", "a node broke its protocol"),
         (of(CheckName::Replicas, "term 3 has two leaders"), "replicas", "term … has two leaders"),
-        (crash(""), "crash", "no output"),
     ] {
         let stored = serde_json::json!({"kind": kind, "detail": sentence});
         let signature = Signature::deserialize(stored).unwrap();
@@ -118,14 +133,15 @@ fn each_failure_is_listed_once_and_the_gravest_first() {
     let document = VerdictDocument::of("run", checks);
 
     let listed = failures(&document);
-    let text = |DistinctFailure { check, signature, time, .. }: &DistinctFailure| {
-        format!("{check} {} {} {:?}", signature.kind, signature.detail, time.map(|time| time.0))
+    let text = |DistinctFailure { check, signature, time, outputs, .. }: &DistinctFailure| {
+        let words = outputs.first().map_or("", |output| &output.pattern);
+        format!("{check} {} {words} {:?}", signature.kind, time.map(|time| time.0))
     };
     let expected = [
         "linearizable lost-write  None",
         "linearizable diverged  None",
-        "crashes crash gap … · Some(2)",
-        "crashes crash torn · Some(3)",
+        "crashes crash gap Some(2)",
+        "crashes crash torn Some(3)",
         "recovery not-served  None",
     ];
     assert_eq!(Vec::from_iter(listed.iter().map(text)), expected);

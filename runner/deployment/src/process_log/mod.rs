@@ -455,7 +455,7 @@ fn length(log: &Path) -> u64 {
 
 /// Returns the cause of an exit: the first intent that is consistent with its status and its `kind`.
 ///
-/// Only a failing disk or a removal permits a panic. The check `crashes` decides whether the fault explains the error.
+/// Only a failing disk permits a panic. The check `crashes` decides whether the fault explains the error.
 fn cause(intents: &[Intent], status: ExitStatus, kind: ExitKind) -> ExitCause {
     let killed = status == ExitStatus::Signal(libc::SIGKILL);
     let panicked = kind == ExitKind::Crash;
@@ -468,7 +468,6 @@ fn cause(intents: &[Intent], status: ExitStatus, kind: ExitKind) -> ExitCause {
     let permitted = if is_run_stopping { ExitCause::Stop } else { ExitCause::Permitted };
     let explained = intents.iter().find_map(|intent| match intent {
         Intent::Kill if killed => Some(ExitCause::Fault),
-        Intent::Remove if panicked && exited_with_error && may_exit => Some(ExitCause::Permitted),
         // These intents do not explain a panic, but a later intent still may.
         Intent::Shutdown | Intent::Remove | Intent::Leave | Intent::Stop if panicked => None,
         Intent::Restart if !panicked => Some(ExitCause::Permitted),

@@ -97,6 +97,21 @@ fn a_node_that_may_stop_must_not_panic() {
 }
 
 #[test]
+fn a_panic_is_a_crash_at_every_step_of_a_removal() {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(log.path(), GO_PANIC).unwrap();
+    for intents in [&[][..], &[Intent::Remove], &[Intent::Remove, Intent::Leave]] {
+        let mut process_log = process_log();
+        process_log.outputs.insert(NODE, (log.path().to_owned(), 0));
+        for intent in intents {
+            process_log.record_intent(NODE, *intent);
+        }
+        process_log.exited(exit(ExitStatus::Code(2)));
+        assert_eq!(process_log.exits()[0].cause, ExitCause::Unexplained, "{intents:?}");
+    }
+}
+
+#[test]
 fn a_node_on_damaged_files_may_refuse_until_they_are_mended() {
     let mut process_log = process_log();
     let status = ExitStatus::Code(255);

@@ -1,0 +1,64 @@
+//! Tells the functions that only raise an error, such as `must` or a logger's `Panic`, from the place of the error.
+
+use super::frames::{self, Frame};
+
+/// The innermost function may only be a helper that raises errors. Further callers would split one bug by its paths.
+pub(super) const FUNCTIONS: usize = 2;
+/// How many frames a logger may have, from its entry to the panic.
+const LOGGER_FRAMES: usize = 6;
+
+/// The methods with which loggers end a program, in lower case and without a suffix such as `f`.
+const LOGGER_METHODS: [&str; 4] = ["panic", "dpanic", "fatal", "critical"];
+/// The words of which the names of helpers are made.
+const HELPER_WORDS: &str = "abort and assert assertion bail bug check cond crash die do ensure eq equal err error \
+    exit expect fail failed failure fatal give halt handle if impl internal invariant is log new nil no not null ok on \
+    or panic raise report require that throw true unreachable unwrap up verify with";
+
+/// Removes a logger's method that ends the program, and the frames that it has called.
+pub(super) fn remove_logger(frames: &mut Vec<Frame>) {
+    let own = frames::own(frames);
+    let is_logger = |frame: &&Frame| matches!(&name_words(&frame.function)[..], [word] if is_among(word, LOGGER_METHODS));
+
+    // The logger must have a caller, and a helper of one frame leaves room for that caller anyway.
+    let called = &own[..own.len().saturating_sub(1).min(LOGGER_FRAMES)];
+    if let Some(entry @ 1..) = called.iter().rposition(is_logger) {
+        let line = own[entry].line;
+        let last = frames.iter().position(|frame| frame.line == line).unwrap_or_default();
+        frames.drain(..=last);
+    }
+}
+
+/// Returns the innermost frames of the program's own code, up to one that is no helper.
+pub(super) fn place(frames: &[Frame]) -> Vec<&Frame> {
+    let mut own = frames::own(frames);
+    let helpers = own.iter().skip(FUNCTIONS - 1).take_while(|frame| is_helper(&frame.function));
+    own.truncate(FUNCTIONS + helpers.count());
+    own
+}
+
+fn is_helper(function: &str) -> bool {
+    let words = name_words(function);
+    let Some(first) = words.first() else { return false };
+    first == "must" || words.iter().all(|word| is_among(word, HELPER_WORDS.split_whitespace()))
+}
+
+/// Returns whether a word is one of the `names`, or a variant that formats its arguments, such as `fatalf`.
+fn is_among<'a>(word: &str, names: impl IntoIterator<Item = &'a str>) -> bool {
+    let mut suffixes = names.into_iter().filter_map(|name| word.strip_prefix(name));
+    suffixes.any(|suffix| ["", "f", "ln", "w"].contains(&suffix))
+}
+
+/// Splits the last part of a name into words in lower case: `db.(*Log).orDie` has `or` and `die`.
+fn name_words(function: &str) -> Vec<String> {
+    let name = function.trim_end_matches("[...]").rsplit(['.', ':']).next().unwrap_or_default();
+    let mut spaced = String::new();
+    let mut follows_lower_case = false;
+    for c in name.chars() {
+        if c.is_uppercase() && follows_lower_case {
+            spaced.push(' ');
+        }
+        spaced.push(if c.is_alphabetic() { c.to_ascii_lowercase() } else { ' ' });
+        follows_lower_case = c.is_lowercase();
+    }
+    spaced.split_whitespace().map(str::to_owned).collect()
+}
