@@ -1,6 +1,151 @@
-//! The entries of `[[known]]` in a plan.
+//! The entries of `[[known]]` in a plan, and their conditions: a pattern for the log, and a class of faults.
 
+use records::values::exit::Failure;
+use regex::bytes::{Regex, RegexBuilder};
+use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use toml::{Table, Value};
+
+const KEYS: [&str; 4] = ["id", "reason", "log", "fault"];
 
 /// The reason for each entry.
-pub(crate) type KnownEntries = BTreeMap<String, String>;
+pub(crate) type KnownEntries = BTreeMap<KnownEntry, String>;
+
+/// Which failures an entry accepts.
+///
+/// A journal holds an entry as one string. Without conditions that is the id. With conditions it is a list in JSON, which
+/// an earlier release takes for an id that no failure has.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub(crate) struct KnownEntry {
+    pub(super) id: String,
+    pub(super) log: Option<LogPattern>,
+    /// The class of faults that the failure's window must have.
+    pub(super) fault: Option<String>,
+}
+
+/// A regular expression, in which `^` and `$` are the ends of a line. Patterns are compared by their text.
+#[derive(Clone, Debug)]
+pub(super) struct LogPattern(pub(super) Regex);
+
+impl KnownEntry {
+    pub(super) fn has_conditions(&self) -> bool {
+        self.log.is_some() || self.fault.is_some()
+    }
+
+    /// Returns the pattern, if the entry is for crashes. Their ids may vary, so the pattern takes the place of the id.
+    pub(super) fn crash_pattern(&self) -> Option<&Regex> {
+        self.log.as_ref().filter(|_| self.id.starts_with("crash-")).map(|log| &log.0)
+    }
+}
+
+impl From<&str> for KnownEntry {
+    /// Returns the entry for an id, without conditions.
+    fn from(id: &str) -> Self {
+        Self { id: id.to_owned(), log: None, fault: None }
+    }
+}
+
+impl From<KnownEntry> for String {
+    fn from(entry: KnownEntry) -> Self {
+        if !entry.has_conditions() {
+            return entry.id;
+        }
+        serde_json::json!([entry.id, entry.log.as_ref().map(LogPattern::text), entry.fault])
+            .to_string()
+    }
+}
+
+impl TryFrom<String> for KnownEntry {
+    type Error = Failure;
+
+    fn try_from(text: String) -> Result<Self, Failure> {
+        match serde_json::from_str::<(String, Option<String>, Option<String>)>(&text) {
+            Ok((id, log, fault)) => {
+                Ok(Self { id, log: log.as_deref().map(LogPattern::new).transpose()?, fault })
+            }
+            Err(_) => Ok(Self::from(text.as_str())),
+        }
+    }
+}
+
+impl LogPattern {
+    pub(super) fn new(text: &str) -> Result<Self, Failure> {
+        let regex = RegexBuilder::new(text).unicode(false).multi_line(true).build().map_err(|error| {
+            Failure::usage("`log` is not a regular expression")
+                .details([error.to_string()])
+                .hint(r"put `\` before each of `\.+*?()|[]{}^$` that stands for itself, and write the pattern in single quotes")
+        })?;
+        if regex.is_match(b"") {
+            return Err(Failure::usage(
+                "`log` also fits an empty log, so it would accept any other bug",
+            )
+            .hint("name words that only this failure prints, or remove the key"));
+        }
+        Ok(Self(regex))
+    }
+
+    pub(super) fn text(&self) -> &str {
+        self.0.as_str()
+    }
+}
+
+impl Ord for LogPattern {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.text().cmp(other.text())
+    }
+}
+
+impl PartialOrd for LogPattern {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for LogPattern {
+    fn eq(&self, other: &Self) -> bool {
+        self.text() == other.text()
+    }
+}
+
+impl Eq for LogPattern {}
+
+/// Parses the `[[known]]` tables. An id may have several entries, if their conditions differ.
+pub(super) fn parse_all(tables: Value) -> Result<KnownEntries, Failure> {
+    let tables: Vec<Table> = tables.try_into().map_err(|_| {
+        Failure::usage("`known` is a list of tables; write `[[known]]` above each entry")
+    })?;
+
+    let mut known = KnownEntries::new();
+    for (number, table) in (1..).zip(tables) {
+        let (entry, reason) =
+            parse(&table).map_err(|e| e.within(&format!("`[[known]]` {number}")))?;
+        let id = entry.id.clone();
+        if reason.trim().is_empty() || known.insert(entry, reason).is_some() {
+            return Err(Failure::usage(format!(
+                "list the known failure `{id}` once, with a reason"
+            )));
+        }
+    }
+    Ok(known)
+}
+
+fn parse(table: &Table) -> Result<(KnownEntry, String), Failure> {
+    if let Some(key) = table.keys().find(|key| !KEYS.contains(&key.as_str())) {
+        return Err(Failure::unknown_name("key", key, "[[known]]", &KEYS));
+    }
+    let optional = |key: &str| match table.get(key) {
+        None => Ok(None),
+        Some(Value::String(text)) => Ok(Some(text.clone())),
+        Some(_) => Err(Failure::usage(format!("`{key}` takes one text, in quotes"))),
+    };
+    let required = |key: &str| {
+        let missing =
+            || Failure::usage(format!("it has no `{key}`; each entry needs `id` and `reason`"));
+        optional(key)?.ok_or_else(missing)
+    };
+
+    let log = optional("log")?.as_deref().map(LogPattern::new).transpose()?;
+    Ok((KnownEntry { id: required("id")?, log, fault: optional("fault")? }, required("reason")?))
+}

@@ -2,11 +2,14 @@
 //!
 //! Two failures are the same if they have one signature and one subject, unless only one of them came after the faults
 //! that the failure was measured to need. A missed write is counted under a neighbour, if its night has or lists one.
+//! The occurrences that fit the conditions of an entry of `[[known]]` are a group of their own.
 
 use super::classes::TestedClasses;
+use super::entry::KnownEntry;
 use super::journal::{Measurement, NightJournal};
 use super::plan::{NightPlan, short_hash, subject};
 use super::record::{RecordedFailure, RunRecord};
+use super::released;
 use reader::verdicts::Verdict;
 use reader::verdicts::failures::{DistinctFailure, FailureKind};
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,6 +48,31 @@ impl<'a> Occurrence<'a> {
     pub(super) fn is_under_neighbour(&self) -> bool {
         *self.counted_as != self.failure.signature.kind
     }
+
+    /// Returns whether the failure's window has a fault of this class. `None` if the record may be too old to tell.
+    pub(super) fn has_fault(&self, class: &str) -> Option<bool> {
+        let DistinctFailure { faults_in_window, faults_before, .. } = self.failure;
+        let may_be_old =
+            self.is_converted() || (faults_in_window.is_empty() && faults_before.contains(class));
+        (!may_be_old).then(|| faults_in_window.contains(class))
+    }
+
+    /// Returns whether the log fits the entry's pattern. `None` if nothing was recorded that tells.
+    ///
+    /// The lines before a crash count only if the entry names the crash. They may be there by chance, or be those of
+    /// an error that the process has survived.
+    fn fits_log(&self, entry: &KnownEntry, is_named: bool) -> Option<bool> {
+        let Some(log) = &entry.log else { return Some(true) };
+        let mut outputs = self.failure.outputs.iter();
+        match self.failure.signature.kind {
+            FailureKind::Crash if outputs.len() == 0 => None,
+            FailureKind::Crash if is_named => {
+                Some(outputs.all(|output| output.fits_with_earlier_lines(&log.0)))
+            }
+            FailureKind::Crash => Some(outputs.all(|output| output.fits(&log.0))),
+            _ => self.run.logged.get(log.text()).copied(),
+        }
+    }
 }
 
 /// One distinct failure in all nights.
@@ -58,13 +86,19 @@ pub(super) struct FailureGroup<'a> {
     pub(super) lacked: String,
     pub(super) subject: String,
     pub(super) cause: Option<&'a Measurement>,
+    /// The entry with conditions, in the latest plan, that these occurrences fit.
+    pub(super) entry: Option<&'a KnownEntry>,
     /// The occurrences in each night, the oldest night first. In each night, the best example comes first.
     pub(super) nights: Vec<Vec<Occurrence<'a>>>,
 }
 
 impl<'a> FailureGroup<'a> {
     /// Creates the group to which `occurrence` belongs, without any occurrence.
-    fn new(occurrence: &Occurrence<'a>, causes: &'a [Measurement], nights: usize) -> Self {
+    fn new(
+        occurrence: &Occurrence<'a>,
+        causes: &'a [Measurement],
+        journals: &[&'a NightJournal],
+    ) -> Self {
         let mut failure = occurrence.failure.clone();
         if occurrence.is_under_neighbour() {
             let DistinctFailure { signature, title, gravity, .. } =
@@ -86,7 +120,74 @@ impl<'a> FailureGroup<'a> {
             lacked += &format!("-without-{}", needs.join("+"));
         }
         let id = if occurrence.is_converted() { occurrence.converted_name() } else { failure.id() };
-        Self { failure, id, lacked, subject, cause, nights: vec![Vec::new(); nights] }
+
+        let nights = vec![Vec::new(); journals.len()];
+        let group = Self { failure, id, lacked, subject, cause, entry: None, nights };
+        let entry = journals.last().and_then(|tonight| group.fitting_entry(occurrence, tonight));
+        Self { entry, ..group }
+    }
+
+    /// Returns the entry of the latest night whose conditions an occurrence fits. One with its id comes first.
+    fn fitting_entry(
+        &self,
+        seen: &Occurrence<'_>,
+        tonight: &'a NightJournal,
+    ) -> Option<&'a KnownEntry> {
+        let plan = &tonight.header.plan;
+        let entries = plan.known.keys().filter(|entry| entry.has_conditions());
+        let (named, others): (Vec<_>, Vec<_>) =
+            entries.partition(|entry| self.is_named_by(entry, seen, plan));
+
+        // What an old record does not tell counts for the entry, so that the failure keeps its past. Tonight it does not.
+        let is_past = !std::ptr::eq(seen.night, tonight);
+        let has_fault = |entry: &KnownEntry| {
+            entry.fault.as_ref().is_none_or(|class| seen.has_fault(class).unwrap_or(is_past))
+        };
+        let by_id = named
+            .iter()
+            .find(|entry| has_fault(entry) && seen.fits_log(entry, true).unwrap_or(is_past));
+        if by_id.is_some()
+            || self.failure.signature.kind != FailureKind::Crash
+            || self.entry_in(plan, &self.id).is_some()
+        {
+            return by_id.copied();
+        }
+
+        others.into_iter().find(|entry| {
+            let has_subject = match entry.id.split_once('@') {
+                Some((_, subject)) => subject == short_hash(&self.subject),
+                None => self.is_only_subject_of(plan),
+            };
+            entry.crash_pattern().is_some()
+                && has_subject
+                && has_fault(entry)
+                && seen.fits_log(entry, false) == Some(true)
+        })
+    }
+
+    /// Returns whether an entry of `plan` has an id that the occurrence has or had, whatever its conditions.
+    pub(super) fn is_named_by(
+        &self,
+        entry: &KnownEntry,
+        seen: &Occurrence<'_>,
+        plan: &NightPlan,
+    ) -> bool {
+        let mut ids = std::iter::once(&self.id).chain(&seen.failure.former_ids);
+        ids.any(|id| self.has_id_in(entry, id, plan)) || released::has_id(seen, &entry.id)
+    }
+
+    fn has_id_in(&self, entry: &KnownEntry, id: &str, plan: &NightPlan) -> bool {
+        let is_short_form = entry.id == format!("{id}{}", self.lacked);
+        entry.id == self.full_id(id) || (is_short_form && self.is_only_subject_of(plan))
+    }
+
+    /// Returns the entries of `plan` whose conditions the occurrences fit, those without conditions last.
+    pub(super) fn fitting_entries<'p>(
+        &self,
+        plan: &'p NightPlan,
+    ) -> impl Iterator<Item = &'p KnownEntry> {
+        let own = self.entry.and_then(|entry| Some(plan.known.get_key_value(entry)?.0));
+        own.into_iter().chain(plan.known.keys().filter(|entry| !entry.has_conditions()))
     }
 
     /// Returns the occurrences in the latest night that had any.
@@ -139,13 +240,11 @@ impl<'a> FailureGroup<'a> {
     }
 
     /// Returns the entry with which `plan` lists the failure, if its signature has or had this `id`.
-    pub(super) fn entry_in<'p>(&self, plan: &'p NightPlan, id: &str) -> Option<&'p str> {
-        let entry = |id: String| plan.known.get_key_value(&id).map(|(id, _)| id.as_str());
-        let short = entry(format!("{id}{}", self.lacked)).filter(|_| self.is_only_subject_of(plan));
-        short.or(entry(self.full_id(id)))
+    pub(super) fn entry_in<'p>(&self, plan: &'p NightPlan, id: &str) -> Option<&'p KnownEntry> {
+        self.fitting_entries(plan).find(|entry| self.has_id_in(entry, id, plan))
     }
 
-    fn is_only_subject_of(&self, plan: &NightPlan) -> bool {
+    pub(super) fn is_only_subject_of(&self, plan: &NightPlan) -> bool {
         let mut combinations = plan.combinations.iter();
         combinations.all(|planned| subject(&planned.command, &self.failure.check) == self.subject)
     }
@@ -156,7 +255,10 @@ impl<'a> FailureGroup<'a> {
     }
 
     fn key(&self) -> GroupKey {
-        (self.failure.verdict, self.full_id(&self.id))
+        // The crashes that fit one pattern are one failure, whatever their ids.
+        let has_any_id = self.entry.is_some_and(|entry| entry.crash_pattern().is_some());
+        let id = if has_any_id { short_hash(&self.subject) } else { self.full_id(&self.id) };
+        (self.failure.verdict, id, self.entry.cloned())
     }
 
     /// Returns whether an earlier release recorded this failure as `old`, whose own group would be `own`.
@@ -169,11 +271,13 @@ impl<'a> FailureGroup<'a> {
         }
         let mut occurrences = self.nights.iter().flatten();
         self.lacked == own.lacked
-            && occurrences.any(|seen| seen.failure.former_ids.contains(&own.id))
+            && occurrences.any(|seen| {
+                seen.failure.former_ids.contains(&own.id) && !seen.differs_from_old(old)
+            })
     }
 }
 
-type GroupKey = (Verdict, String);
+type GroupKey = (Verdict, String, Option<KnownEntry>);
 
 /// Returns whether most of these losses came only after a crash. `None` at a tie, or if the runs do not say.
 fn mostly_follow_crash(occurrences: &[Occurrence<'_>]) -> Option<bool> {
@@ -190,8 +294,7 @@ pub(super) fn group<'a>(
     causes: &'a [Measurement],
 ) -> Vec<FailureGroup<'a>> {
     let mut groups = BTreeMap::new();
-    let group_of =
-        |occurrence: &Occurrence<'a>| FailureGroup::new(occurrence, causes, journals.len());
+    let group_of = |occurrence: &Occurrence<'a>| FailureGroup::new(occurrence, causes, journals);
     // The newest night goes first, so that a failure in an old journal can join the one that continues it.
     for (index, night) in journals.iter().enumerate().rev() {
         let mut occurrences = Occurrence::all_in(night);

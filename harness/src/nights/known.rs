@@ -1,15 +1,19 @@
 //! Decides whether the `[[known]]` entries of a plan accept a failure.
+//!
+//! The conditions of an entry are judged for each occurrence, and `groups` keeps those that fit apart from the others.
+//! The ids are then judged for each group.
 
+use super::entry::KnownEntry;
 use super::groups::FailureGroup;
 use super::journal::NightJournal;
 use super::plan::NightPlan;
-use super::released;
+use super::{former_crashes, released};
 use std::collections::BTreeSet;
 
 /// The entries of a plan that refer to one failure.
 #[derive(Debug, Default)]
 pub(super) struct Listing<'a> {
-    pub(super) ids: Vec<&'a str>,
+    pub(super) entries: Vec<&'a KnownEntry>,
     /// The reason of the first entry, if the entries accept the failure.
     pub(super) reason: Option<&'a String>,
     /// What to change in the plan.
@@ -23,22 +27,47 @@ impl<'a> Listing<'a> {
         plan: &'a NightPlan,
         journals: &[&NightJournal],
     ) -> Self {
-        let own_id = group.id_in(plan);
-        if let Some(id) = group.entry_in(plan, &group.id) {
-            return Self { ids: vec![id], reason: plan.known.get(id), advice: None };
+        let by_pattern = group.entry.filter(|entry| entry.crash_pattern().is_some());
+        let by_pattern = by_pattern.and_then(|entry| Some(plan.known.get_key_value(entry)?.0));
+        if let Some(entry) = by_pattern.or_else(|| group.entry_in(plan, &group.id)) {
+            return Self { entries: vec![entry], reason: plan.known.get(entry), advice: None };
         }
-        let (ids, objection) = match plan.known.get_key_value(&group.name()) {
-            Some((id, _)) => (vec![id.as_str()], Some("does not say which system or workload")),
+
+        let without_subject = plan.known.keys().find(|entry| entry.id == group.name());
+        let (entries, objection) = match without_subject.filter(|_| !group.is_only_subject_of(plan))
+        {
+            Some(entry) => (vec![entry], Some("does not say which system or workload")),
             None => former_ids(group, plan, journals),
         };
-        let Some(&first) = ids.first() else { return Self::default() };
-        let listed = ids.join(", ");
+        let Some(&first) = entries.first() else { return Self::of_unmet_conditions(group, plan) };
+
+        let own_id = group.id_in(plan);
+        let listed = Vec::from_iter(entries.iter().map(|entry| entry.id.as_str())).join(", ");
         let advice = match objection {
             Some(why) => format!("{listed} {why}; to accept this failure, list {own_id}"),
             None => format!("replace {listed} with the id {own_id}"),
         };
         let reason = if objection.is_none() { plan.known.get(first) } else { None };
-        Self { ids, reason, advice: (!group.example().is_converted()).then_some(advice) }
+        Self { entries, reason, advice: (!group.example().is_converted()).then_some(advice) }
+    }
+
+    /// Says why the entries with the failure's id do not accept it, if there are any.
+    fn of_unmet_conditions(group: &FailureGroup<'_>, plan: &'a NightPlan) -> Self {
+        let example = group.example();
+        let entries = Vec::from_iter(
+            plan.known.keys().filter(|entry| group.is_named_by(entry, &example, plan)),
+        );
+        let unmet = entries.iter().map(|entry| match &entry.fault {
+            Some(class) if example.has_fault(class) != Some(true) => {
+                format!(
+                    "{} is listed with the fault {class}, which this failure's window lacks",
+                    entry.id
+                )
+            }
+            _ => format!("{} is listed with a `log` that this failure does not fit", entry.id),
+        });
+        let advice = (!entries.is_empty()).then(|| Vec::from_iter(unmet).join("; "));
+        Self { entries, reason: None, advice }
     }
 }
 
@@ -47,14 +76,25 @@ fn former_ids<'a>(
     group: &FailureGroup<'_>,
     plan: &'a NightPlan,
     journals: &[&NightJournal],
-) -> (Vec<&'a str>, Option<&'static str>) {
-    let entries = Vec::from_iter(group.latest().iter().map(|seen| {
+) -> (Vec<&'a KnownEntry>, Option<&'static str>) {
+    let mut entries = BTreeSet::new();
+    let mut objection = None;
+    let mut judged = BTreeSet::new();
+    for seen in group.latest() {
         let mut former = seen.failure.former_ids.iter();
-        former.find_map(|id| group.entry_in(plan, id))
-    }));
-    let ids = BTreeSet::from_iter(entries.iter().flatten().copied());
-    if ids.is_empty() {
+        let Some((id, entry)) = former.find_map(|id| Some((id, group.entry_in(plan, id)?))) else {
+            objection = Some("does not cover all of these runs");
+            continue;
+        };
+        entries.insert(entry);
+        // The runs of a group have one signature, so one of them stands for all with this id.
+        if judged.insert(id) {
+            objection = objection.or_else(|| former_crashes::objection(id, seen, journals));
+        }
+    }
+
+    if entries.is_empty() {
         return released::listed_ids(group, plan, journals);
     }
-    (Vec::from_iter(ids), entries.contains(&None).then_some("does not cover all of these runs"))
+    (Vec::from_iter(entries), objection)
 }

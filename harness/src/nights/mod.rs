@@ -8,6 +8,8 @@
 //! the ids of earlier releases working. `hunt` is a night that looks for the seeded bugs, and `series` summarizes the
 //! runs of `--count` as a night of one command.
 //!
+//! `entry` is an entry of `[[known]]`, `proposal` writes one, and `former_crashes` says which crash an old id stands for.
+//!
 //! Nothing here talks to another machine: a CI service starts the shards and collects their folders.
 
 mod classes;
@@ -16,6 +18,7 @@ mod counts;
 mod entry;
 pub(crate) mod execution;
 mod formats;
+mod former_crashes;
 mod groups;
 mod html;
 pub(crate) mod hunt;
@@ -24,6 +27,7 @@ mod known;
 pub(crate) mod merge;
 pub(crate) mod plan;
 pub(crate) mod plan_file;
+mod proposal;
 pub(crate) mod record;
 mod released;
 mod rows;

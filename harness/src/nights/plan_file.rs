@@ -3,14 +3,17 @@
 //! The keys are the flags of `harness run`, and the command-line parser validates their values. A new flag therefore
 //! needs no change here.
 
+use super::entry;
 use super::plan::{Combination, NightPlan};
 use crate::args::RunArgs;
 use crate::batch::RunCommand;
 use clap::{Args, Command};
+use faults::registry;
 use records::values::duration;
 use records::values::exit::Failure;
 use records::values::settings_file::{line_of, read_settings, toml_error};
-use std::collections::BTreeMap;
+use runner::plans::Subject;
+use std::collections::BTreeSet;
 use std::path::Path;
 use toml::{Table, Value};
 
@@ -50,7 +53,7 @@ pub(super) fn parse(name: &str, text: &str) -> Result<NightPlan, Failure> {
         duration::parse(&scalar("budget", &value)?)
             .map_err(|e| Failure::usage(format!("`budget`: {e}")))
     });
-    let known = defaults.remove("known").map(known_failures).transpose()?.unwrap_or_default();
+    let known = defaults.remove("known").map(entry::parse_all).transpose()?.unwrap_or_default();
     let tables: Vec<Table> = match defaults.remove("runs") {
         Some(runs) => runs.try_into().unwrap_or_default(),
         None => Vec::new(),
@@ -61,7 +64,10 @@ pub(super) fn parse(name: &str, text: &str) -> Result<NightPlan, Failure> {
         ));
     }
     let combinations = expand_all(tables, &defaults)?;
-    Ok(NightPlan { name: name.to_owned(), budget: budget.transpose()?, combinations, known })
+    let plan =
+        NightPlan { name: name.to_owned(), budget: budget.transpose()?, combinations, known };
+    check_classes(&plan)?;
+    Ok(plan)
 }
 
 /// Returns the combinations of all `[[runs]]` tables. Fails as soon as the night becomes too large.
@@ -78,24 +84,30 @@ fn expand_all(tables: Vec<Table>, defaults: &Table) -> Result<Vec<Combination>, 
     Ok(combinations)
 }
 
-/// Returns the reason for each id in the `[[known]]` tables.
-fn known_failures(tables: Value) -> Result<BTreeMap<String, String>, Failure> {
-    let malformed =
-        || Failure::usage("each `[[known]]` has exactly two keys with a text: `id` and `reason`");
-    let tables: Vec<BTreeMap<String, String>> = tables.try_into().map_err(|_| malformed())?;
-    let mut known = BTreeMap::new();
-    for table in tables {
-        let (Some(id), Some(reason), 2) = (table.get("id"), table.get("reason"), table.len())
-        else {
-            return Err(malformed());
-        };
-        if reason.trim().is_empty() || known.insert(id.clone(), reason.clone()).is_some() {
-            return Err(Failure::usage(format!(
-                "list the known failure `{id}` once, with a reason"
-            )));
+/// Fails if an entry of `[[known]]` names a class of faults that is neither built in nor defined by a system of the plan.
+fn check_classes(plan: &NightPlan) -> Result<(), Failure> {
+    let mut classes = BTreeSet::from_iter(registry::all().iter().map(|class| class.name()));
+    let mut combinations = plan.combinations.iter();
+    for (entry, class) in plan.known.keys().filter_map(|entry| Some((entry, entry.fault.as_ref()?)))
+    {
+        // Loading a system takes time, so that is done only as far as needed.
+        while !classes.contains(class.as_str()) {
+            let Some(combination) = combinations.next() else {
+                let failure = Failure::unknown_name(
+                    "class of faults",
+                    class,
+                    "fault",
+                    &Vec::from_iter(classes),
+                );
+                return Err(failure.within(&format!("the known failure `{}`", entry.id)));
+            };
+            // The night itself says why a combination cannot run.
+            let Ok(run) = combination.command.resolve(&mut Subject::default()) else { continue };
+            let of_system = run.system().own_classes().sync_scope(registry::in_scope);
+            classes.extend(of_system.iter().map(|class| class.name()));
         }
     }
-    Ok(known)
+    Ok(())
 }
 
 fn too_large() -> Failure {

@@ -1,5 +1,6 @@
 //! The record that a night keeps of each run. The summary page needs nothing else, so run folders may be deleted.
 
+use super::entry::KnownEntries;
 use super::plan::{RunId, system};
 use super::released::{FailureFields, RunFields};
 use crate::batch::RunCommand;
@@ -10,14 +11,18 @@ use reader::verdicts::failures::{DistinctFailure, FailureKind, Reach, failures};
 use reader::verdicts::judging::{read_cluster_events, read_plan};
 use reader::verdicts::{Check, CheckName, Verdict, VerdictDocument, Violation, explanation};
 use records::RunFolder;
-use records::values::text::label;
+use records::logs::LogReader;
+use records::values::text::{label, without_colours};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::OnceLock;
 
 /// How many lines of a proof are kept, and how many characters of each.
 const PROOF_LINES: usize = 8;
 const LINE_LIMIT: usize = 300;
+/// How many bytes of each line of a log are compared with a pattern.
+const SEARCHED_BYTES: u64 = 1 << 16;
 
 /// A failure of a run, with the start of its proof.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -31,6 +36,9 @@ pub(crate) struct RecordedFailure {
     /// The classes of the failure's suspects, which are the likeliest faults in or before its window.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) suspect_classes: BTreeSet<String>,
+    /// The lines of a crash that an earlier release has recorded. They are read when they are first needed.
+    #[serde(skip)]
+    pub(super) old_log: OnceLock<Vec<String>>,
     #[serde(flatten)]
     pub(super) released: FailureFields,
 }
@@ -56,6 +64,9 @@ pub(crate) struct RunRecord {
     /// The distinct failures, the gravest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) failures: Vec<RecordedFailure>,
+    /// For each pattern in the plan's `[[known]]`, whether a node has logged such a line. Crashes do not need that.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) logged: BTreeMap<String, bool>,
     /// Why the run is undecided, unless a failure says that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) obstacle: Option<RecordedFailure>,
@@ -133,6 +144,7 @@ impl RunRecord {
             faults: None,
             lowered_rates: Vec::new(),
             failures: recorded_failures(&found, document, workload, &receipts),
+            logged: BTreeMap::new(),
             obstacle: obstacle(&found, document),
             reach: Some(Reach::of(document)),
             classes: document.class_tests(),
@@ -154,6 +166,28 @@ impl RunRecord {
             is_bug_triggered: document.coverage.marks.values().any(|mark| mark.triggered > 0),
             released: RunFields::new(document, workload, failed_folder.as_ref()),
         }
+    }
+
+    /// Searches the logs of a failed run for the patterns of the `known` entries. The folder may be deleted later.
+    pub(crate) fn search_logs(&mut self, known: &KnownEntries, folder: &RunFolder) {
+        let entries = known.keys().filter(|entry| entry.crash_pattern().is_none());
+        let mut unseen = Vec::from_iter(entries.filter_map(|entry| entry.log.as_ref()));
+        if self.failures.is_empty() || unseen.is_empty() {
+            return;
+        }
+
+        self.logged.extend(unseen.iter().map(|log| (log.text().to_owned(), true)));
+        for mut reader in folder.logs().iter().flat_map(|log| LogReader::open(log, SEARCHED_BYTES))
+        {
+            while !unseen.is_empty()
+                && let Ok(Some(line)) = reader.next_line()
+            {
+                let text = String::from_utf8_lossy(&line.bytes);
+                let text = without_colours(text.trim_end());
+                unseen.retain(|log| !log.0.is_match(text.as_bytes()));
+            }
+        }
+        self.logged.extend(unseen.iter().map(|log| (log.text().to_owned(), false)));
     }
 
     pub(super) fn distinct_failures(&self) -> Vec<DistinctFailure> {
@@ -185,6 +219,7 @@ fn recorded_failures(
             proof: short_proof(failure.violation_in(document), exhibits),
             promise: broken_promise(failure, check, workload),
             suspect_classes: suspects.map(|receipt| receipt.fault.clone()).collect(),
+            old_log: OnceLock::new(),
             released: FailureFields::new(failure, &of_check, check, workload),
         });
     }
@@ -204,6 +239,7 @@ fn obstacle(found: &[DistinctFailure], document: &VerdictDocument) -> Option<Rec
         proof: short_proof(check.violations.first(), std::slice::from_ref(check)),
         promise: String::new(),
         suspect_classes: BTreeSet::new(),
+        old_log: OnceLock::new(),
         released: FailureFields::new(&failure, &[], check, ""),
         failure,
     })

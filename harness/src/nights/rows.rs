@@ -7,6 +7,7 @@ use super::counts::{NightCounts, count_runs};
 use super::groups::{FailureGroup, group};
 use super::journal::{EARLIER_NIGHTS, Measurement, NightJournal};
 use super::known::Listing;
+use super::proposal;
 use super::record::RunRecord;
 use super::released::RowFields;
 use super::shared;
@@ -14,7 +15,6 @@ use crate::batch::{FailureRate, undecided_note};
 use reader::output::terminal::status::count;
 use reader::verdicts::Verdict;
 use reader::verdicts::failures::{FailureKind, Signature};
-use records::values::text::printable;
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -174,7 +174,7 @@ impl<'a> FailureRow<'a> {
         // A failure may come back through another bug.
         let cause = episode.gone_before.map_or(group.cause, |gone| group.cause_since(gone));
         let id = match listing.reason {
-            Some(_) if example.is_converted() => listing.ids[0].to_owned(),
+            Some(_) if example.is_converted() => listing.entries[0].id.clone(),
             _ => group.id_in(&journals[tonight].header.plan),
         };
         let title = match journals[tonight].is_series {
@@ -223,10 +223,8 @@ impl<'a> FailureRow<'a> {
     /// Returns the entry of a plan that would accept the failure, unless the plan has one.
     pub(super) fn entry_to_paste(&self) -> Option<String> {
         let is_unlisted = self.occurs() && self.verdict == Verdict::Invalid && self.known.is_none();
-        // A string of JSON is a string of TOML too.
-        let id = serde_json::Value::from(printable(&self.id));
         (is_unlisted && self.signature.is_some() && self.tonight().can_advise())
-            .then(|| format!("[[known]]\nid = {id}\nreason = \"why it may stay for now\"\n"))
+            .then(|| proposal::entry(&self.id, &self.group))
     }
 
     fn has_just_gone(&self) -> bool {
@@ -286,12 +284,22 @@ impl<'a> FailureRow<'a> {
             }
             _ => "",
         };
-        notes.extend(self.known.map(|reason| ("Listed", format!("{reason}{advice}"))));
+        let conditions = self.conditions_note().unwrap_or_default();
+        notes.extend(self.known.map(|reason| ("Listed", format!("{reason}{conditions}{advice}"))));
         if can_advise && self.status != FailureStatus::Gone {
             notes.extend(self.listing.advice.clone().map(|text| ("Plan", text)));
         }
         notes.extend(self.hidden_failure_warning().map(|text| ("Warning", text)));
         notes
+    }
+
+    /// Says which conditions of its entry the failure fits. With a pattern, the entry may have another id.
+    fn conditions_note(&self) -> Option<String> {
+        let entry = self.listing.entries.first().filter(|entry| entry.has_conditions())?;
+        let log = entry.log.iter().map(|_| "its `log`".to_owned());
+        let conditions =
+            Vec::from_iter(log.chain(entry.fault.iter().map(|class| format!("the fault {class}"))));
+        Some(format!(" · as {}, with {}", entry.id, conditions.join(" and ")))
     }
 
     /// Says what was measured, or why an earlier cause may not apply.

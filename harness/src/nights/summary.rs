@@ -117,8 +117,9 @@ impl<'a> NightSummary<'a> {
         let mut gaps = untested_parts(journal, &planned, &combinations);
         combinations.retain(|combination| !combination.runs.is_empty());
         let rows = rows(journal, earlier);
-        let has_row = |id: &String| rows.iter().any(|row| row.listing.ids.contains(&id.as_str()));
-        let unseen_known = plan.known.keys().filter(|id| !has_row(id)).collect();
+        let has_row = |entry| rows.iter().any(|row| row.listing.entries.contains(&entry));
+        let unseen_known =
+            plan.known.keys().filter(|entry| !has_row(*entry)).map(|entry| &entry.id).collect();
         let (failures, others): (Vec<_>, Vec<_>) = rows.into_iter().partition(FailureRow::occurs);
         let (gone, absent) =
             others.into_iter().partition(|row| gaps.is_empty() && is_retested(row, journal));

@@ -5,6 +5,7 @@
 
 use super::is_loss;
 use super::symptom::Symptom;
+use crate::nights::entry::KnownEntry;
 use crate::nights::groups::{FailureGroup, Occurrence};
 use crate::nights::journal::NightJournal;
 use crate::nights::plan::NightPlan;
@@ -15,11 +16,17 @@ pub(in crate::nights) fn listed_ids<'a>(
     group: &FailureGroup<'_>,
     plan: &'a NightPlan,
     journals: &[&NightJournal],
-) -> (Vec<&'a str>, Option<&'static str>) {
-    let mut ids = Vec::from_iter(plan.known.keys().map(String::as_str));
-    ids.retain(|id| group.latest().iter().any(|seen| fault_of(id, seen).is_some()));
+) -> (Vec<&'a KnownEntry>, Option<&'static str>) {
+    let mut entries = Vec::from_iter(group.fitting_entries(plan));
+    entries.retain(|entry| group.latest().iter().any(|seen| has_id(seen, &entry.id)));
+    let ids = Vec::from_iter(entries.iter().map(|entry| entry.id.as_str()));
     let objection = objection(group, &ids, journals);
-    (ids, objection)
+    (entries, objection)
+}
+
+/// Returns whether an old id is of a symptom of the occurrence.
+pub(in crate::nights) fn has_id(occurrence: &Occurrence<'_>, id: &str) -> bool {
+    fault_of(id, occurrence).is_some()
 }
 
 /// Returns whether this is a loss, or a missing write of which that cannot be told.

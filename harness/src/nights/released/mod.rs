@@ -7,7 +7,7 @@
 mod ids;
 mod symptom;
 
-pub(super) use ids::listed_ids;
+pub(super) use ids::{has_id, listed_ids};
 
 use super::groups::Occurrence;
 use super::record::{RecordedFailure, RunRecord, headline_of, short_proof};
@@ -16,6 +16,7 @@ use reader::verdicts::{Check, Verdict, VerdictDocument};
 use records::RunFolder;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use std::sync::OnceLock;
 use symptom::Symptom;
 
 /// The released fields of a run in a journal.
@@ -127,6 +128,7 @@ impl RunRecord {
             proof: proof.to_vec(),
             promise: symptom.promise.clone(),
             suspect_classes: BTreeSet::new(),
+            old_log: OnceLock::new(),
             released: FailureFields { symptoms: vec![symptom.clone()] },
         }
     }

@@ -1,5 +1,6 @@
 //! Tests plans, journals and pages with synthetic records. `tests/it/nightly.rs` starts real runs.
 
+mod entries;
 mod failures;
 mod series;
 
@@ -126,7 +127,7 @@ fn six_nights_have_the_right_verdicts_words_and_commits() {
         earlier.insert(0, night);
     }
     let mut accepted = listed(8, bug.clone());
-    accepted.header.plan.known.insert(LOST.to_owned(), "bug 8".to_owned());
+    accepted.header.plan.known.insert(LOST.into(), "bug 8".to_owned());
     assert_eq!(NightSummary::new(&accepted, &earlier).verdict, Valid);
 }
 
@@ -140,7 +141,7 @@ fn a_failure_stays_back_when_its_fix_is_older_than_thirty_nights() {
     let compared = compared_nights(&tonight, earlier.iter().cloned());
     assert_eq!(NightSummary::new(&tonight, &compared).verdict, Verdict::Invalid);
 
-    tonight.header.plan.known.insert(LOST.to_owned(), "bug 8".to_owned());
+    tonight.header.plan.known.insert(LOST.into(), "bug 8".to_owned());
     let compared = compared_nights(&tonight, earlier.into_iter());
     assert_eq!(NightSummary::new(&tonight, &compared).verdict, Verdict::Valid);
     assert_eq!(compared.len(), 30);
@@ -288,7 +289,7 @@ fn the_text_of_a_system_stays_text() {
         night(1, vec![RunRecord { system: text.to_owned(), ..failed(text, &[text]) }]);
     journal.header.plan.name = text.to_owned();
     journal.header.commit = Some(text.to_owned());
-    journal.header.plan.known.insert(text.to_owned(), text.to_owned());
+    journal.header.plan.known.insert(text.into(), text.to_owned());
     journal.gaps.insert(text.to_owned());
     let summary = NightSummary::new(&journal, &[]);
     for page in [html::page(&summary), formats::junit(&summary), formats::markdown(&summary)] {

@@ -1,0 +1,234 @@
+//! Tests which failures an entry of `[[known]]` accepts: by its conditions, and by the id of an earlier release.
+
+use super::*;
+use reader::verdicts::failures::{DistinctFailure, FailureKind};
+use records::RunFolder;
+use serde_json::json;
+
+const GAP: &str = "a.Gap: no entry 7 after \"alpha\"\n\tat db.Log.cut(Log.java:4)\nShutting down";
+const NO_VOTE: &str = "a.NoVote: term 3\n\tat db.Raft.vote(Raft.java:9)\nShutting down";
+
+fn run_with(check: &str, failures: impl IntoIterator<Item = DistinctFailure>) -> RunRecord {
+    let mut check = Check::new(check, Verdict::Invalid, "");
+    check.set_failures(failures);
+    recorded(vec![check])
+}
+
+fn crash(output: &str) -> DistinctFailure {
+    DistinctFailure::of_output(&Vec::from_iter(output.lines().map(str::to_owned)))
+}
+
+fn crashed(output: &str) -> RunRecord {
+    run_with("crashes", [crash(output)])
+}
+
+/// Returns a run with a lost write, whose window has a fault of this class. A kill came earlier.
+fn lost(class: &str) -> RunRecord {
+    let failure = DistinctFailure {
+        faults_before: ["kill".to_owned(), class.to_owned()].into(),
+        faults_in_window: [class.to_owned()].into(),
+        ..DistinctFailure::of_answer_kind(FailureKind::LOST_WRITE)
+    };
+    run_with("linearizable", [failure])
+}
+
+fn id(run: &RunRecord) -> String {
+    run.failures[0].failure.id()
+}
+
+fn entry(id: &str, conditions: &str) -> String {
+    format!("[[known]]\nid = '{id}'\nreason = 'bug 7'\n{conditions}\n")
+}
+
+/// Returns a night with these entries, as it is read from its journal.
+fn with_entries(entries: &str, runs: Vec<RunRecord>) -> NightJournal {
+    let plan = parse("plan", &format!("[[runs]]\n{entries}")).unwrap();
+    let mut night = night(1, serde_json::from_value(json!(runs)).unwrap());
+    night.header.plan = serde_json::from_value(json!(plan)).unwrap();
+    night
+}
+
+/// Returns the verdict, and the status and the number of runs of each failure that occurred.
+fn judged(night: &NightJournal, earlier: &[NightJournal]) -> String {
+    let summary = NightSummary::new(night, earlier);
+    let rows = summary.failures.iter().map(|row| format!(" {} {}", row.badge().0, row.runs.len()));
+    format!("{}:{}", summary.verdict, rows.collect::<String>())
+}
+
+fn markdown(night: &NightJournal, earlier: &[NightJournal]) -> String {
+    formats::markdown(&NightSummary::new(night, earlier))
+}
+
+#[test]
+fn a_fault_is_judged_for_each_run() {
+    let loss = id(&lost("kill"));
+    let runs = || vec![lost("power-loss"), lost("power-loss"), lost("partition")];
+    let [power, partition, kill] = ["power-loss", "partition", "kill"]
+        .map(|class| entry(&loss, &format!("fault = '{class}'")));
+    for (entries, expected, why) in [
+        (power.clone(), "invalid: NEW 1 KNOWN 2", "one window has only a partition"),
+        (power.clone() + &partition, "valid: KNOWN 2 KNOWN 1", "two bugs share the id"),
+        (kill, "invalid: NEW 3", "the kill came before the windows"),
+        (entry(&loss, ""), "valid: KNOWN 3", "there is no condition"),
+    ] {
+        assert_eq!(judged(&with_entries(&entries, runs()), &[]), expected, "{why}");
+    }
+
+    let earlier = [with_entries("", vec![lost("power-loss")])];
+    let night = with_entries(&power, vec![lost("partition")]);
+    assert_eq!(
+        judged(&night, &earlier),
+        "invalid: NEW 1",
+        "no earlier night had it without the fault"
+    );
+    assert!(markdown(&night, &earlier).contains("window lacks"));
+}
+
+#[test]
+fn a_pattern_accepts_exactly_the_crashes_that_fit() {
+    let other_key = GAP.replace("alpha", "omega");
+    let after_load = format!("12:00:01 INFO loading\n{GAP}");
+    let survived = format!("12:00:01 INFO db.Log.cut is slow\n{NO_VOTE}");
+    assert_ne!(id(&crashed(GAP)), id(&crashed(&other_key)));
+
+    for (pattern, outputs, expected, why) in [
+        (r"db\.Log\.cut", vec![GAP, &other_key], "valid: KNOWN 2", "the ids vary"),
+        (r"db\.Log\.cut", vec![GAP, NO_VOTE], "invalid: NEW 1 KNOWN 1", "another crash"),
+        (
+            r"db\.Log\.cut",
+            vec![&survived],
+            "invalid: NEW 1",
+            "only an earlier line of another crash fits",
+        ),
+        (r"(?i)ENTRY \d\d", vec![GAP], "invalid: NEW 1", "the id alone is not enough"),
+        (
+            "INFO loading$",
+            vec![&after_load, GAP],
+            "invalid: NEW 1 KNOWN 1",
+            "one of two runs has the earlier line",
+        ),
+    ] {
+        let entries = entry(&id(&crashed(GAP)), &format!("log = '{pattern}'"));
+        let night = with_entries(&entries, outputs.into_iter().map(crashed).collect());
+        assert_eq!(judged(&night, &[]), expected, "{why}");
+    }
+}
+
+#[test]
+fn each_crash_of_a_run_must_fit_the_pattern() {
+    let run = run_with("crashes", ["no lease for key alpha", "no lease for key omega"].map(crash));
+    assert_eq!(run.failures.len(), 1);
+    let night = with_entries(&entry(&id(&run), "log = 'alpha'"), vec![run]);
+    assert_eq!(judged(&night, &[]), "invalid: NEW 1");
+}
+
+#[test]
+fn the_pattern_of_another_failure_is_sought_in_the_logs_of_its_run() {
+    let entries = entry(&id(&lost("kill")), r"log = 'dropping n\d$'");
+    let known = with_entries(&entries, Vec::new()).header.plan.known;
+    for (log, expected) in
+        [("ready\ndropping n2\n", "valid: KNOWN 1"), ("ready\n", "invalid: NEW 1")]
+    {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(folder.path().join("nodes/n1")).unwrap();
+        std::fs::write(folder.path().join("nodes/n1/log"), log).unwrap();
+        let mut run = lost("kill");
+        run.search_logs(&known, &RunFolder::at(folder.path()));
+        assert_eq!(judged(&with_entries(&entries, vec![run]), &[]), expected, "{log}");
+    }
+
+    let unsearched = with_entries(&entries, vec![lost("kill")]);
+    assert_eq!(judged(&unsearched, &[]), "invalid: NEW 1", "nothing shows that it fits");
+}
+
+#[test]
+fn the_proposed_conditions_accept_their_failure() {
+    for output in [GAP, "can't read \"C:\\db\" (a[+]) ``` '''"] {
+        let failure =
+            DistinctFailure { faults_in_window: ["kill".to_owned()].into(), ..crash(output) };
+        let run = run_with("crashes", [failure]);
+        let text = markdown(&with_entries("", vec![run.clone()]), &[]);
+        let proposed = text.split_once("```toml\n").unwrap().1.split_once("\n```").unwrap().0;
+        let entries = proposed.replace("# log", "log").replace("# fault", "fault");
+
+        let night = with_entries(&entries, vec![run, crashed(NO_VOTE)]);
+        let listed = night.header.plan.known.keys().next().unwrap();
+        assert!(listed.log.is_some() && listed.fault.is_some(), "{proposed}");
+        assert_eq!(judged(&night, &[]), "invalid: NEW 1 KNOWN 1", "{proposed}");
+    }
+}
+
+#[test]
+fn a_bad_condition_is_refused() {
+    for (conditions, expected) in [
+        ("log = 'cut('", "`log` is not a regular expression"),
+        ("log = 'cut|'", "also fits an empty log"),
+        ("fault = 'powerloss'", "did you mean `power-loss`"),
+        ("fault = ['kill']", "`fault` takes one text"),
+        ("logs = 'cut'", "did you mean `log`"),
+    ] {
+        let failure =
+            parse("plan", &format!("[[runs]]\n{}", entry("crash-1", conditions))).unwrap_err();
+        assert!(format!("{failure:?}").contains(expected), "{failure:?}");
+    }
+}
+
+/// The id that 0.8.0 gave to every crash that ends with `Shutting down`.
+const FAREWELL: &str = "crash-c409b2";
+
+/// Returns a crash as 0.8.0 recorded it, with its lines only in its proof.
+fn crashed_in_release(output: &str) -> RunRecord {
+    let mut run = crashed(output);
+    let recorded = &mut run.failures[0];
+    recorded.failure.signature.detail = "Shutting down ·".to_owned();
+    recorded.failure.former_ids.clear();
+    recorded.failure.outputs.clear();
+    recorded.proof = vec!["The last lines of n1 at 1.000 s".to_owned()];
+    recorded.proof.extend(output.lines().map(|line| format!("  {}", line.replace('\t', "    "))));
+    assert_eq!(id(&run), FAREWELL);
+    run
+}
+
+#[test]
+fn an_old_id_accepts_only_the_crash_for_which_it_was_listed() {
+    let entries = entry(FAREWELL, "");
+    let listed =
+        |outputs: &[&str]| with_entries(&entries, outputs.iter().copied().map(crashed).collect());
+    let pasted_from = || with_entries("", vec![crashed_in_release(GAP)]);
+    let hiding = with_entries(&entries, vec![crashed_in_release(NO_VOTE)]);
+    let other_data = GAP.replace('7', "123");
+
+    // The earlier nights are sorted newest first.
+    for (earlier, tonight, expected, advice) in [
+        (vec![], &[GAP][..], "valid: KNOWN 1", "replace crash-"),
+        (vec![], &[GAP, NO_VOTE], "invalid: NEW 1 NEW 1", "fits several different crashes"),
+        (vec![listed(&[GAP])], &[&other_data], "valid: KNOWN 1", "replace crash-"),
+        (vec![listed(&[GAP])], &[NO_VOTE], "invalid: NEW 1", "stood for another crash"),
+        (
+            vec![listed(&[NO_VOTE]), listed(&[GAP])],
+            &[NO_VOTE],
+            "invalid: OLD 1",
+            "stood for another crash",
+        ),
+        (
+            vec![listed(&[GAP, NO_VOTE])],
+            &[NO_VOTE],
+            "invalid: OLD 1",
+            "fits several different crashes",
+        ),
+        (vec![pasted_from()], &[&other_data], "valid: KNOWN 1", "in 1 earlier night"),
+        (vec![pasted_from()], &[NO_VOTE], "invalid: NEW 1", "was listed for another crash"),
+        (
+            vec![pasted_from()],
+            &[GAP, NO_VOTE],
+            "invalid: NEW 1 KNOWN 1",
+            "was listed for another crash",
+        ),
+        (vec![hiding, pasted_from()], &[NO_VOTE], "invalid: OLD 1", "was listed for another crash"),
+    ] {
+        let night = listed(tonight);
+        let text = markdown(&night, &earlier);
+        assert_eq!(judged(&night, &earlier), expected, "{text}");
+        assert!(text.contains(advice), "{text}");
+    }
+}
