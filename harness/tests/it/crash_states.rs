@@ -51,7 +51,24 @@ fn a_state_that_fails_ends_the_run_and_is_kept() {
         );
         let left = place.harness("shrink results/latest --budget 1s");
         assert!(left.stdout.contains("needs no schedule"), "{left:?}");
+        if sign == "(SIGABRT)" {
+            retest_starts_on_the_kept_files(&place, reaction);
+        }
     });
+}
+
+/// The server stops reacting to the files of the kept state, and notes that it has seen them.
+fn retest_starts_on_the_kept_files(place: &Place, reaction: &str) {
+    place.file("start", place.read("start").replace(reaction, "echo survived"));
+    let trials = || place.read_so_far("results/latest/trials.jsonl");
+    place.harness_until("retest results/latest --jobs 1", || {
+        trials().matches("crash state").count() == 6
+    });
+    let trial: Value =
+        serde_json::from_str(trials().lines().find(|line| line.contains("crash state")).unwrap())
+            .unwrap();
+    let log = format!("results/latest/{}/crash-state/log", trial["run"].as_str().unwrap());
+    assert!(place.read(&log).contains("survived"), "the server had the files of the state");
 }
 
 #[test]

@@ -74,11 +74,8 @@ impl PastRun {
         }
 
         // The next night moves the link `latest`.
-        let folder = &if folder.is_symlink() {
-            folder.canonicalize().unwrap_or(folder.into())
-        } else {
-            folder.to_owned()
-        };
+        let target = if folder.is_symlink() { folder.canonicalize().ok() } else { None };
+        let folder = target.as_deref().unwrap_or(folder);
         if NightJournal::is_in(folder) {
             let night = NightJournal::read(folder)?;
             let started = night.runs.iter().filter(|run| !run.folder.is_empty());
@@ -129,13 +126,12 @@ impl PastRun {
         Ok(Some(runs))
     }
 
+    pub(crate) fn has_failed(&self) -> bool {
+        !self.reach.failures().is_empty()
+    }
+
     pub(crate) fn length(&self) -> Duration {
         const LONGEST: Duration = Duration::from_secs(365 * 24 * 3600);
         Duration::try_from_secs_f64(self.seconds).unwrap_or_default().min(LONGEST)
-    }
-
-    /// Returns whether the run has failed, and its folder is still there.
-    pub(crate) fn can_replay(&self) -> bool {
-        !self.reach.failures().is_empty() && RunFolder::is_run(self.folder.root())
     }
 }

@@ -8,14 +8,14 @@ use serde::Serialize;
 /// The accepted chance of calling a failure fixed that is still there.
 const RISK: f64 = 0.01;
 /// The fewest passes for a fix. Even a failure of every run may be rarer under another load.
-pub(super) const MIN_PASSES: usize = 6;
+const MIN_PASSES: usize = 6;
 /// How many passes of the original plan a fix needs beside those of a shrunk schedule or of a crash state. These may
 /// stand for only one of several bugs with the same signature.
 pub(super) const ORIGINAL_RUNS: usize = 2;
 /// The most runs without `--count`.
 const MAX_RUNS: usize = 100;
 /// How many failures give a rate that is worth having.
-const FAILURES_FOR_RATE: usize = 4;
+pub(super) const FAILURES_FOR_RATE: usize = 4;
 /// By how many the runs that say nothing may outnumber the others.
 pub(super) const MAX_WASTED: usize = 3;
 

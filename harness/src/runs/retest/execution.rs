@@ -76,7 +76,8 @@ pub(crate) fn retest_series(runs: Vec<PastRun>, args: &RetestArgs) -> Result<Exi
         let is_shared =
             distinct.iter().any(|(its, other)| its != system && other.shares_id(failure));
         if !is_shared && wanted.is_none_or(|wanted| wanted.shares_id(failure)) {
-            let failed = runs.iter().filter(|run| run.system == *system && run.can_replay());
+            let failed =
+                runs.iter().filter(|run| run.system == *system && settings.can_replay(run));
             let folders = Vec::from_iter(failed.map(|run| &run.folder));
             let states = try_states(&mut player, &folders, failure, settings.log_of(system));
             settings.states.extend(states);
@@ -87,11 +88,8 @@ pub(crate) fn retest_series(runs: Vec<PastRun>, args: &RetestArgs) -> Result<Exi
     let mut retest = SeriesRetest::new(runs, wanted, &settings);
     let failures = count(retest.results().len() as u64, "failure");
     let budget = retest.budget().map(|budget| format!(", for at most {}", duration::short(budget)));
-    announce(
-        false,
-        "Looking for",
-        &format!("{failures} of {amount}{}", budget.unwrap_or_default()),
-    );
+    let text = format!("{failures} of {amount}{}", budget.unwrap_or_default());
+    announce(false, "Looking for", &text);
     for result in retest.results() {
         announce(false, "", &summary::forecast(&result));
     }
@@ -100,7 +98,7 @@ pub(crate) fn retest_series(runs: Vec<PastRun>, args: &RetestArgs) -> Result<Exi
     let took = player.began.elapsed();
     let text = match args.json {
         true => summary::series_json(&retest, took),
-        false => summary::series_text(&retest, took, &Style::stdout()),
+        false => summary::series_text(&retest, &args.run, took, &Style::stdout()),
     };
     Ok(terminal::print(&text, player.exit(&retest)))
 }
@@ -193,14 +191,17 @@ impl Player {
         let mut settings = RetestSettings::of_version("");
         let mut first = None;
         let mut refusals = Vec::new();
-        for run in runs.iter().filter(|run| !run.reach.failures().is_empty()) {
+        for run in runs.iter().filter(|run| run.has_failed()) {
             match self.plan(&run.folder) {
                 Ok(plan) => {
                     let log = settings.logs_of_systems.entry(run.system.clone());
                     log.or_insert_with(|| TrialLog::new(plan));
                     first.get_or_insert_with(|| run.folder.clone());
                 }
-                Err(failure) => refusals.push(Failure { exit: Exit::Unknown, ..failure }),
+                Err(failure) => {
+                    settings.refused.push(run.folder.clone());
+                    refusals.push(Failure { exit: Exit::Unknown, ..failure });
+                }
             }
         }
 

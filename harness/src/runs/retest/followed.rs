@@ -10,7 +10,7 @@
 //!   to fail, and its passes would then be free.
 
 use super::baseline::{planned_time, time_to_outlast};
-use super::counts::{MAX_WASTED, RunCounts};
+use super::counts::{FAILURES_FOR_RATE, MAX_WASTED, RunCounts};
 use super::original::Original;
 use super::result::Doubt;
 use super::{Replay, RetestResult, RetestSettings, states};
@@ -27,7 +27,7 @@ use std::time::Duration;
 pub(super) struct ReplayedRun {
     pub(super) past: PastRun,
     log: TrialLog,
-    /// `None` unless the run has failed, and its folder is still there.
+    /// `None` unless the run has failed, and can be replayed.
     original: Option<Original>,
     pub(super) planned_time: Duration,
     pub(super) started: usize,
@@ -40,13 +40,15 @@ pub(super) struct ReplayedRun {
 pub(super) struct FollowedFailure {
     result: RetestResult,
     pub(super) system: String,
-    witnesses: Vec<Witness>,
+    relevant_runs: Vec<RelevantRun>,
+    /// Whether the failure has shown on the files that are tested.
+    has_same_files: bool,
     /// How long a replay must work to come beyond the failure in all runs that had it.
     pub(super) time_to_outlast: Option<Duration>,
 }
 
 /// A failed run that had a failure or tested for it, and what its replays say about that failure.
-struct Witness {
+struct RelevantRun {
     /// The position among the runs.
     run: usize,
     has_failure: bool,
@@ -62,7 +64,7 @@ pub(super) fn counts_under(failure: &DistinctFailure, known: &DistinctFailure) -
 
 impl ReplayedRun {
     pub(super) fn new(past: PastRun, settings: &RetestSettings) -> Self {
-        let can_replay = past.can_replay();
+        let can_replay = settings.can_replay(&past);
         Self {
             log: settings.log_of(&past.system).clone(),
             original: can_replay.then(|| Original::read(&past.folder)),
@@ -90,16 +92,16 @@ impl FollowedFailure {
         sought.known_ids = all_failures().map(DistinctFailure::id).collect();
 
         let mut before = FailureRate::default();
-        let mut witnesses = Vec::new();
+        let mut relevant_runs = Vec::new();
         for (position, run) in of_system() {
             let outcome = sought.outcome(&run.reach, None);
             before = before + FailureRate::of([outcome].into_iter());
-            witnesses.extend(Witness::new(position, run, &sought, outcome));
+            relevant_runs.extend(RelevantRun::new(position, run, &sought, outcome));
         }
 
         // Earlier retests of code with the failure have measured its rate too.
-        let own = witnesses.iter().filter(|witness| witness.has_failure);
-        let folders = Vec::from_iter(own.clone().map(|witness| &runs[witness.run].folder));
+        let own = relevant_runs.iter().filter(|relevant| relevant.has_failure);
+        let folders = Vec::from_iter(own.clone().map(|relevant| &runs[relevant.run].folder));
         let trials = KeptTrials::read_all(&folders, failure);
         let has_same_files = trials.has_failed_on(settings.log_of(system));
         sought.known_ids.extend(trials.other_ids());
@@ -112,34 +114,29 @@ impl FollowedFailure {
             ..RunCounts::default()
         };
 
-        let times = own.map(|witness| time_to_outlast(&witness.sought));
+        let times = own.map(|relevant| time_to_outlast(&relevant.sought));
         let time_to_outlast =
             times.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().max());
         let mut result = RetestResult::new(sought, counts);
         result.doubt = has_same_files.then_some(Doubt::SameFiles);
-        Self { result, system: system.to_owned(), witnesses, time_to_outlast }
+        Self { result, system: system.to_owned(), relevant_runs, has_same_files, time_to_outlast }
     }
 
     /// Returns the runs that had the failure.
-    fn own(&self) -> impl Iterator<Item = &Witness> {
-        self.witnesses.iter().filter(|witness| witness.has_failure)
-    }
-
-    /// Returns the position of the first run that had the failure.
-    pub(super) fn first_run(&self) -> usize {
-        self.own().next().expect("a run has had the failure").run
+    fn own(&self) -> impl Iterator<Item = &RelevantRun> {
+        self.relevant_runs.iter().filter(|relevant| relevant.has_failure)
     }
 
     pub(super) fn is_waiting(&self, runs: &[ReplayedRun]) -> bool {
-        self.result.counts.failures == 0
-            && self.witnesses.iter().any(|witness| runs[witness.run].running > 0)
+        let is_open = self.result.counts.failures == 0 || self.has_same_files;
+        is_open && self.relevant_runs.iter().any(|relevant| runs[relevant.run].running > 0)
     }
 
     /// Notes that the series had the failures with these `ids`, if only in another form.
     pub(super) fn learn_ids(&mut self, ids: &[String]) {
         self.result.sought.known_ids.extend(ids.iter().cloned());
-        for witness in &mut self.witnesses {
-            witness.sought.known_ids.clone_from(&self.result.sought.known_ids);
+        for relevant in &mut self.relevant_runs {
+            relevant.sought.known_ids.clone_from(&self.result.sought.known_ids);
         }
     }
 
@@ -155,10 +152,11 @@ impl FollowedFailure {
         let reach = Reach::of(document);
         let reach = if is_limited { reach.cut_short() } else { reach };
         let result = &mut self.result;
-        let witness = self.witnesses.iter_mut().find(|witness| witness.run == replay.position);
+        let relevant =
+            self.relevant_runs.iter_mut().find(|relevant| relevant.run == replay.position);
 
-        let mut outcome = match &witness {
-            Some(witness) => witness.sought.outcome(&reach, Some(run)),
+        let mut outcome = match &relevant {
+            Some(relevant) => relevant.sought.outcome(&reach, Some(run)),
             None => TrialOutcome::Untested,
         };
         if result.sought.outcome(&reach, None) == TrialOutcome::Failed {
@@ -168,40 +166,42 @@ impl FollowedFailure {
             result.counts.failures += 1;
             result.example = Some(run.clone());
         }
-        let (Some(witness), Some(original)) = (witness, &replayed.original) else { return false };
+        let (Some(relevant), Some(original)) = (relevant, &replayed.original) else { return false };
         result.watch_for_successor(reach.failures());
 
-        if outcome == TrialOutcome::Passed {
-            let shortfall = original.shortfall(&witness.sought.failure, run, document);
-            result.shortfall = shortfall.or(result.shortfall);
-            // A replay that was cut for another failure may end before this one was due in some run.
-            let needed_time = self.time_to_outlast.unwrap_or(Duration::MAX);
-            let is_too_short = replay.work_limit.is_some_and(|limit| limit < needed_time);
-            if shortfall.is_some() || is_too_short {
-                outcome = TrialOutcome::Untested;
-            }
+        // A replay that was cut for another failure may end before this one was due in some run.
+        let needed_time = self.time_to_outlast.unwrap_or(Duration::MAX);
+        let is_too_short = replay.work_limit.is_some_and(|limit| limit < needed_time);
+        if is_too_short && outcome != TrialOutcome::Failed {
+            return false;
         }
-        witness.passes += usize::from(outcome == TrialOutcome::Passed);
-        witness.undecided += usize::from(outcome == TrialOutcome::Untested && !is_limited);
+        if outcome == TrialOutcome::Passed
+            && let Some(shortfall) = original.shortfall(&relevant.sought.failure, run, document)
+        {
+            result.shortfall = Some(shortfall);
+            outcome = TrialOutcome::Untested;
+        }
+        relevant.passes += usize::from(outcome == TrialOutcome::Passed);
+        relevant.undecided += usize::from(outcome == TrialOutcome::Untested && !is_limited);
 
-        if witness.has_failure || outcome == TrialOutcome::Failed {
+        if relevant.has_failure || outcome == TrialOutcome::Failed {
             let trial = (run, reach.failures());
             let failure = &result.sought.failure;
             replayed.log.keep(&replayed.past.folder, failure, &Played::default(), trial, outcome);
         }
-        witness.has_failure && outcome == TrialOutcome::Untested
+        relevant.has_failure && outcome == TrialOutcome::Untested
     }
 
-    /// Returns how many passes count, if each witness has so many `passes`.
-    fn counted(&self, passes: impl Fn(&Witness) -> usize) -> usize {
+    /// Returns how many passes count, if each run has so many `passes`.
+    fn counted(&self, passes: impl Fn(&RelevantRun) -> usize) -> usize {
         let level = self.own().map(&passes).min().unwrap_or(0);
-        let most = |witness: &Witness| level + usize::from(witness.has_failure);
-        self.witnesses.iter().map(|witness| passes(witness).min(most(witness))).sum()
+        let most = |relevant: &RelevantRun| level + usize::from(relevant.has_failure);
+        self.relevant_runs.iter().map(|relevant| passes(relevant).min(most(relevant))).sum()
     }
 
     /// Returns how many passes a fix still needs, if the replays in progress pass.
     pub(super) fn missing_passes(&self, runs: &[ReplayedRun]) -> usize {
-        let expected = self.counted(|witness| witness.expected_passes(runs));
+        let expected = self.counted(|relevant| relevant.expected_passes(runs));
         match self.result.counts.needed_passes() {
             Some(needed) => needed.saturating_sub(expected),
             None => usize::MAX,
@@ -210,31 +210,44 @@ impl FollowedFailure {
 
     /// Returns whether it is the turn of the run at `position` to test for this failure.
     pub(super) fn wants(&self, position: usize, runs: &[ReplayedRun]) -> bool {
-        let Some(witness) = self.own().find(|witness| witness.run == position) else {
+        let Some(relevant) = self.own().find(|relevant| relevant.run == position) else {
             return false;
         };
-        if self.result.counts.failures > 0 || witness.is_given_up(runs) {
+        if relevant.is_given_up(runs) {
             return false;
         }
+        let counts = &self.result.counts;
+        if counts.failures > 0 {
+            // The answer is known. But on the code without the fix, the user is measuring the rate.
+            let running = self.own().map(|relevant| runs[relevant.run].running).sum::<usize>();
+            let passes = self.own().map(|relevant| relevant.passes).sum::<usize>();
+            let has_turn =
+                self.own().all(|other| runs[position].started <= runs[other.run].started);
+            let lacks_rate = counts.before.failures + counts.failures + running < FAILURES_FOR_RATE;
+            return self.has_same_files
+                && has_turn
+                && lacks_rate
+                && passes < counts.planned_passes();
+        }
 
-        let expected = |witness: &Witness| witness.expected_passes(runs);
-        let has_turn = self.own().all(|other| expected(witness) <= expected(other));
-        let lacks_passes = self.counted(expected) < self.result.counts.planned_passes();
-        expected(witness) == 0 || (has_turn && lacks_passes)
+        let expected = |relevant: &RelevantRun| relevant.expected_passes(runs);
+        let has_turn = self.own().all(|other| expected(relevant) <= expected(other));
+        let lacks_passes = self.counted(expected) < counts.planned_passes();
+        expected(relevant) == 0 || (has_turn && lacks_passes)
     }
 
     pub(super) fn result(&self) -> RetestResult {
         let mut result = self.result.clone();
-        result.counts.passes = self.counted(|witness| witness.passes);
-        result.counts.undecided = self.own().map(|witness| witness.undecided).sum();
-        let unreplayed = self.own().filter(|witness| witness.passes == 0).count();
+        result.counts.passes = self.counted(|relevant| relevant.passes);
+        result.counts.undecided = self.own().map(|relevant| relevant.undecided).sum();
+        let unreplayed = self.own().filter(|relevant| relevant.passes == 0).count();
         result.doubt = result.doubt.or((unreplayed > 0).then_some(Doubt::Unreplayed(unreplayed)));
         result
     }
 }
 
-impl Witness {
-    /// Returns the run as a witness of the `followed` failure, about which it had this `outcome`.
+impl RelevantRun {
+    /// Returns the run if it is relevant to the `followed` failure, about which it had this `outcome`.
     fn new(
         position: usize,
         run: &PastRun,
@@ -244,16 +257,22 @@ impl Witness {
         let found = run.reach.failures();
         let mut sought = SoughtFailure { beside: found.to_vec(), ..followed.clone() };
         let own = followed.failure.among(found).filter(|_| outcome == TrialOutcome::Failed);
-        let own = own.or_else(|| found.iter().find(|seen| counts_under(seen, &followed.failure)));
-        match own {
-            Some(own) => {
-                sought.failure = own.clone();
-                sought.example = Some(run.folder.clone());
-            }
-            None if outcome == TrialOutcome::Passed && !found.is_empty() => {}
-            None => return None,
+        if let Some(own) = own {
+            sought.failure = own.clone();
+            sought.example = Some(run.folder.clone());
         }
-        Some(Self { run: position, has_failure: own.is_some(), sought, passes: 0, undecided: 0 })
+
+        // A missed write may have been this failure, so its run is replayed too.
+        let has_failure =
+            own.is_some() || found.iter().any(|seen| counts_under(seen, &followed.failure));
+        let has_tested = outcome == TrialOutcome::Passed && run.has_failed();
+        (has_failure || has_tested).then_some(Self {
+            run: position,
+            has_failure,
+            sought,
+            passes: 0,
+            undecided: 0,
+        })
     }
 
     fn expected_passes(&self, runs: &[ReplayedRun]) -> usize {

@@ -27,7 +27,6 @@ mod summary;
 #[cfg(test)]
 mod tests;
 
-#[cfg(test)]
 pub(crate) use crate::nights::series::PastRun;
 pub(crate) use execution::{PlaySettings, measure_rate, retest_run, retest_series};
 pub(crate) use result::RetestResult;
@@ -82,13 +81,26 @@ pub(crate) struct RetestSettings {
     /// The value of `--count`.
     count: Option<usize>,
     states: Vec<StateEvidence>,
+    /// The failed runs that cannot be replayed here.
+    refused: Vec<RunFolder>,
 }
 
 impl RetestSettings {
     /// `version` is a hash of the files that are tested.
     pub(crate) fn of_version(version: &str) -> Self {
         let log = TrialLog::of_version(version);
-        Self { log, logs_of_systems: BTreeMap::new(), count: None, states: Vec::new() }
+        Self {
+            log,
+            logs_of_systems: BTreeMap::new(),
+            count: None,
+            states: Vec::new(),
+            refused: Vec::new(),
+        }
+    }
+
+    fn can_replay(&self, run: &PastRun) -> bool {
+        let is_refused = self.refused.iter().any(|refused| refused.root() == run.folder.root());
+        run.has_failed() && RunFolder::is_run(run.folder.root()) && !is_refused
     }
 
     fn log_of(&self, system: &str) -> &TrialLog {

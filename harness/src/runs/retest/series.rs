@@ -21,6 +21,8 @@ const LEAST_BUDGET: Duration = Duration::from_secs(5 * 60);
 
 pub(crate) struct SeriesRetest {
     runs: Vec<ReplayedRun>,
+    /// The distinct failures of the series, each with its system.
+    listed: Vec<(String, DistinctFailure)>,
     followed: Vec<FollowedFailure>,
     /// The failures that the series lacks, each with its system.
     also_found: Vec<(String, RetestResult)>,
@@ -56,8 +58,10 @@ impl SeriesRetest {
         wanted: Option<&DistinctFailure>,
         settings: &RetestSettings,
     ) -> Self {
+        let mut listed = Vec::new();
         let mut followed = Vec::new();
         for (system, failure) in distinct_failures(&runs) {
+            listed.push((system.to_owned(), failure.clone()));
             if wanted.is_none_or(|wanted| wanted.shares_id(failure)) {
                 followed.push(FollowedFailure::new(&runs, system, failure, settings));
             }
@@ -66,7 +70,14 @@ impl SeriesRetest {
         let length: Duration = runs.iter().map(PastRun::length).sum();
         let budget = settings.count.is_none().then(|| LEAST_BUDGET.max(length * BUDGET_FACTOR));
         let runs = runs.into_iter().map(|past| ReplayedRun::new(past, settings)).collect();
-        Self { runs, followed, also_found: Vec::new(), budget, follows_one: wanted.is_some() }
+        Self {
+            runs,
+            listed,
+            followed,
+            also_found: Vec::new(),
+            budget,
+            follows_one: wanted.is_some(),
+        }
     }
 
     pub(super) fn budget(&self) -> Option<Duration> {
@@ -77,11 +88,6 @@ impl SeriesRetest {
     pub(super) fn played(&self) -> (usize, usize) {
         let ended = self.runs.iter().map(|run| run.started - run.running);
         (ended.clone().sum(), ended.filter(|replays| *replays > 0).count())
-    }
-
-    /// Returns the failed run that had each failure first, in the order of the results.
-    pub(super) fn examples(&self) -> impl Iterator<Item = &RunFolder> {
-        self.followed.iter().map(|failure| &self.runs[failure.first_run()].past.folder)
     }
 
     /// Returns how long the clients of a replay work, unless it plays the whole plan.
@@ -102,37 +108,33 @@ impl SeriesRetest {
         run.started == 0 || self.budget.is_none_or(|budget| elapsed + length <= budget)
     }
 
-    /// Counts the failures of a replay that the series lacks. Returns the ids of the others.
-    fn add_new_failures(
-        &mut self,
-        system: &str,
-        run: &RunFolder,
-        found: &[DistinctFailure],
-    ) -> Vec<String> {
-        let of_system = self.runs.iter().filter(|run| run.past.system == system);
-        let earlier = Vec::from_iter(of_system.flat_map(|run| run.past.reach.failures()));
-        let mut known_ids = Vec::new();
+    /// Counts the failures of a replay that repeat none of the series.
+    fn add_new_failures(&mut self, system: &str, run: &RunFolder, found: &[DistinctFailure]) {
         for failure in found {
-            let is_same = |known: &DistinctFailure| {
-                counts_under(failure, known) || counts_under(known, failure)
-            };
-            if earlier.iter().any(|known| is_same(known)) {
-                known_ids.push(failure.id());
+            let is_repeated =
+                |its: &str, known: &DistinctFailure| its == system && counts_under(known, failure);
+            if self.listed.iter().any(|(its, known)| is_repeated(its, known)) {
                 continue;
             }
 
-            let listed = self
-                .also_found
-                .iter()
-                .position(|(its, known)| its == system && is_same(&known.sought.failure));
-            let listed = listed.unwrap_or_else(|| {
+            let mut earlier = self.also_found.iter();
+            let position = earlier.position(|(its, known)| is_repeated(its, &known.sought.failure));
+            let position = position.unwrap_or_else(|| {
                 let result = RetestResult::also_found(failure.clone(), run);
                 self.also_found.push((system.to_owned(), result));
                 self.also_found.len() - 1
             });
-            self.also_found[listed].1.counts.add(TrialOutcome::Failed);
+            self.also_found[position].1.counts.add(TrialOutcome::Failed);
         }
-        known_ids
+    }
+
+    /// Returns the ids of the `found` failures that the series had too, if only as a neighbour.
+    fn known_ids(&self, system: &str, found: &[DistinctFailure]) -> Vec<String> {
+        let listed = || self.listed.iter().filter(|(its, _)| its == system);
+        let is_known = |failure: &&DistinctFailure| {
+            listed().any(|(_, known)| counts_under(failure, known) || counts_under(known, failure))
+        };
+        found.iter().filter(is_known).map(DistinctFailure::id).collect()
     }
 }
 
@@ -170,7 +172,8 @@ impl Retest for SeriesRetest {
     fn add(&mut self, replay: &Replay, run: &RunFolder, document: &VerdictDocument) -> String {
         let found = failures(document);
         let system = self.runs[replay.position].past.system.clone();
-        let known_ids = self.add_new_failures(&system, run, &found);
+        self.add_new_failures(&system, run, &found);
+        let known_ids = self.known_ids(&system, &found);
 
         let replayed = &mut self.runs[replay.position];
         replayed.running -= 1;

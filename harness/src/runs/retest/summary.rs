@@ -6,7 +6,6 @@ use super::run::RunRetest;
 use super::series::SeriesRetest;
 use super::{Retest, RetestResult};
 use crate::batch::FailureRate;
-use history::shell_word;
 use reader::output::terminal::status::count;
 use reader::output::terminal::style::{Style, escaped};
 use records::values::duration;
@@ -71,7 +70,10 @@ fn obstacle(result: &RetestResult) -> Option<String> {
             .to_owned(),
         (_, Some(shortfall)) => shortfall.to_owned(),
         (Some(Doubt::Unreplayed(runs)), None) => {
-            format!("no replay has tested for it in {} that had it", count(*runs as u64, "run"))
+            format!(
+                "{} with this failure had no replay that tested for it",
+                count(*runs as u64, "run")
+            )
         }
         (None, None) => return None,
     })
@@ -174,24 +176,22 @@ pub(super) fn forecast(result: &RetestResult) -> String {
     }
 }
 
-/// Formats the answers for a series, whose retest `took` so long.
-pub(super) fn series_text(retest: &SeriesRetest, took: Duration, style: &Style) -> String {
-    let results = retest.results();
-    let mut originals = retest.examples();
+/// Formats the answers for the series at `path`, whose retest `took` so long.
+pub(super) fn series_text(
+    retest: &SeriesRetest,
+    path: &Path,
+    took: Duration,
+    style: &Style,
+) -> String {
+    let measuring = format!("harness retest {}", escaped(&shell_path(&path.to_string_lossy())));
     let mut lines = vec![style.plain("────────────")];
-    for result in &results {
-        lines.extend(lines_of(result, "the series", style));
+    for result in &retest.results() {
+        lines.extend(lines_of(result, "the list of the series", style));
         if let Some(run) = &result.example {
             lines.push(style.labelled("Report", &style.path(&run.report().to_string_lossy())));
         }
-        if let Some(original) = originals.next()
-            && result.status() == Status::Unknown
-            && obstacle(result).is_none()
-        {
-            let run = escaped(&shell_path(&original.root().to_string_lossy()));
-            let id = shell_word(&result.sought.failure.id());
-            let remedy = remedy(&result.counts, &format!("harness shrink {run} --failure {id}"));
-            lines.push(style.labelled("hint:", &printable(&remedy)));
+        if result.status() == Status::Unknown && obstacle(result).is_none() {
+            lines.push(style.labelled("hint:", &printable(&remedy(&result.counts, &measuring))));
         }
     }
 

@@ -21,15 +21,26 @@ fn crash(error: &str) -> DistinctFailure {
     DistinctFailure { check: "crashes".to_owned(), ..crash }
 }
 
-/// Returns a complete run with a crash for each word. The word `slow` stands for a tenth of the usual successes.
+/// Returns a complete run with a failure for each word: a kind of wrong answer if it has a dash, or else the error of a
+/// crash. The word `slow` stands for a tenth of the usual successes.
 fn document(words: &str) -> VerdictDocument {
-    let errors = Vec::from_iter(words.split_whitespace().filter(|word| *word != "slow"));
-    let verdict = if errors.is_empty() { Verdict::Valid } else { Verdict::Invalid };
-    let mut check = Check::new("crashes", verdict, "");
-    check.set_failures(errors.into_iter().map(crash));
+    let failures = words.split_whitespace().filter(|word| *word != "slow");
+    let (kinds, errors): (Vec<_>, Vec<_>) = failures.partition(|word| word.contains('-'));
+    let answers =
+        kinds.iter().map(|kind| DistinctFailure::of_answer_kind((*kind).to_owned().into()));
+    let check = |name, found: Vec<DistinctFailure>| {
+        let verdict = if found.is_empty() { Verdict::Valid } else { Verdict::Invalid };
+        let mut check = Check::new(name, verdict, "");
+        check.set_failures(found);
+        check
+    };
+    let checks = vec![
+        check("linearizable", answers.collect()),
+        check("crashes", errors.into_iter().map(crash).collect()),
+        check("coverage", Vec::new()),
+    ];
 
-    let mut document =
-        VerdictDocument::of("", vec![check, Check::new("coverage", Verdict::Valid, "")]);
+    let mut document = VerdictDocument::of("", checks);
     let ok = if words.contains("slow") { 100 } else { 1_000 };
     document.counts.insert("write".to_owned(), OutcomeCounts { ok, ..OutcomeCounts::default() });
     document.seconds.run = PLAN.time.as_secs_f64();
@@ -166,6 +177,25 @@ fn a_partial_fix_raises_the_bar_for_the_next_retest_of_a_series() {
     play(&mut series.retest("half"), |_, replay| if replay == 5 { "a" } else { "" });
     let needed = series.retest("new").results()[0].counts.needed_passes();
     assert_eq!(needed, Some(26), "at a rate of 1 in 6, 25 passes are still too likely");
+}
+
+#[test]
+fn a_retest_before_the_fix_measures_the_rate_of_a_single_failure() {
+    let series = Series::of("a, , , ");
+    assert_eq!(play(&mut series.retest("old"), |_, _| "a"), 3, "four failures give a rate");
+
+    let mut retest = series.retest("new");
+    play(&mut retest, |_, _| "");
+    let before = retest.results()[0].counts.before;
+    assert_eq!((before, retest.exit()), (FailureRate { failures: 4, runs: 7 }, Exit::Valid));
+}
+
+#[test]
+fn a_missed_write_neither_accuses_a_loss_nor_goes_unreported() {
+    let series = Series::of("lost-write, lost-write, lost-write, lost-write, missed-write");
+    let mut retest = series.retest("new");
+    play(&mut retest, |_, replay| if replay == 4 { "missed-write" } else { "" });
+    assert_eq!((statuses(&retest), retest.exit()), (vec![Unknown, AlsoFound], Exit::Invalid));
 }
 
 #[test]
