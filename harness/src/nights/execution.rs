@@ -243,6 +243,7 @@ fn execute(
             RunRecord { faults, ..RunRecord::new(run, &shown, &document, &runs_folder) };
         let folder = writer.journal.run_folder(&record);
         record.lowered_rates = rates::lowered(&folder);
+        record.search_logs(&plan.known, &folder);
         steering.entry(run.combination).or_default().add(&folder, &record.distinct_failures());
         let line = result_line(&record, &shown);
         writer.append(JournalLine::Run(Box::new(record)))?;
