@@ -6,6 +6,7 @@
 use super::input;
 use super::limited::ReadLimits;
 use super::{CheckInput, CheckOptions, CheckOutput, judge_options, stop_reason, unread};
+use crate::verdicts::checks::coverage::files;
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::{self, Check, CheckName, OutcomeCounts, Seconds, VerdictDocument, fact};
 use history::{ForeignOptions, Format, Header, History, Order, read_foreign};
@@ -85,6 +86,9 @@ fn document(
 ) -> VerdictDocument {
     let counts =
         OutcomeCounts { ok: transactions.ok, fail: transactions.fail, info: transactions.info };
+    let period = |&(ok, other): &(u64, u64)| files::Period { ok, other };
+    let periods = Vec::from_iter(transactions.outcomes_by_period().iter().map(period));
+    let coverage = files::check(&check, &periods);
     VerdictDocument {
         counts: BTreeMap::from([("txn".to_owned(), counts)]),
         seconds: Seconds {
@@ -92,7 +96,7 @@ fn document(
             work: 0.0,
             check: started.elapsed().as_secs_f64(),
         },
-        ..VerdictDocument::of(&input::name(path), vec![check])
+        ..VerdictDocument::of(&input::name(path), [check].into_iter().chain(coverage).collect())
     }
 }
 

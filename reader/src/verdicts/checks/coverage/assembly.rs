@@ -12,7 +12,9 @@ use records::Observed;
 use records::plan::PlanRecord;
 
 pub(in crate::verdicts) fn check(evidence: &Evidence<'_>) -> Option<Check> {
-    let plan = evidence.plan?;
+    let Some(plan) = evidence.plan else {
+        return super::files::check_history(evidence.search?, evidence.facts.history);
+    };
     let Evidence { facts, watched, receipts, statements, .. } = evidence;
     let conditions = conditions(evidence, watched);
     let mut classes = of_requested(evidence, plan, &conditions);

@@ -4,11 +4,13 @@
 //!
 //! This file counts the faults that had an effect. `conditions` says what clients must have done around them, for
 //! which `writes` reads the history. `outages` reports on durability, and `unreached` on the states that a pass lacks.
+//! `files` has the whole check for a history without a run.
 
 mod assembly;
 pub(crate) mod classes;
 mod conditions;
 pub(crate) mod failover;
+pub(in crate::verdicts) mod files;
 pub(super) mod moments;
 mod optional;
 pub(super) mod outages;

@@ -57,6 +57,7 @@ pub struct StreamedTransactions {
     positions: Vec<u32>,
     /// Whether the file numbers its events.
     has_indexes: bool,
+    outcomes_by_period: Vec<(u64, u64)>,
 }
 
 impl StreamedTransactions {
@@ -164,6 +165,14 @@ impl StreamedTransactions {
         Some((verdict, history))
     }
 
+    /// Returns how many transactions ended with and without success before the first event of the nemesis, and after
+    /// each of its events.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn outcomes_by_period(&self) -> &[(u64, u64)] {
+        &self.outcomes_by_period
+    }
+
     /// Returns the number of transactions.
     #[must_use]
     pub fn len(&self) -> usize {
@@ -208,6 +217,7 @@ struct Reading {
     has_indexes: bool,
     last_index: Option<u64>,
     last_time: u64,
+    outcomes_by_period: Vec<(u64, u64)>,
 }
 
 impl Reading {
@@ -219,6 +229,7 @@ impl Reading {
             has_indexes: false,
             last_index: None,
             last_time: 0,
+            outcomes_by_period: vec![(0, 0)],
         }
     }
 
@@ -255,7 +266,17 @@ impl Reading {
             clock,
             positions,
             has_indexes: self.has_indexes,
+            outcomes_by_period: self.outcomes_by_period,
         })
+    }
+
+    /// Counts the end of a transaction, or begins a new period at an event of the nemesis.
+    fn count(&mut self, event: &EventLine<'_>) {
+        match (event.process, self.outcomes_by_period.last_mut()) {
+            (Some(_), Some((ok, _))) if event.kind == Kind::Ok => *ok += 1,
+            (Some(_), Some((_, other))) => *other += 1,
+            _ => self.outcomes_by_period.push((0, 0)),
+        }
     }
 
     /// Begins the transactions of a group of events with equal times. To preserve process order, a
@@ -296,6 +317,7 @@ impl Reading {
                 next_txn += 1;
             } else {
                 self.recorder.complete(event)?;
+                self.count(event);
             }
             self.position = self.position.checked_add(1)?;
         }
