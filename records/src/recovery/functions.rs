@@ -5,7 +5,7 @@
 //! mismatch or an empty queue is neither a success nor a failure, but it ends a row of failures. Many failures
 //! without any success count even so.
 
-use super::service::UNCONDITIONAL;
+use super::streak::UNCONDITIONAL;
 use super::{
     Access, Attempt, CalmPeriod, Claim, DECLINED, Delay, Duty, LostTime, Streak, is_refusal,
 };

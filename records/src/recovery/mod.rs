@@ -10,17 +10,23 @@
 //!     └─ any fault           └──────▶ overdue ◀─────────────┘
 //! ```
 //!
-//! A *calm period* lasts from a heal that leaves no fault in effect to the next fault. In each, the system has
-//! [duties](Duty): every node serves (`service`), every function works again (`functions`), no key stays stuck (`keys`),
-//! replicas catch up (`health`) and keep their roles and their pace (`replicas`), and shards end what they began
-//! (`shards`). One rule holds for all of them: a duty is late if it stayed open for the recovery limit, not counting the
-//! time that the nodes lost to a busy machine (`lost_time`). A duty that the next fault cuts short proves nothing.
+//! A *calm period* lasts from the start of the work, or from a heal that leaves no fault in effect, to the next fault. In
+//! each, the system has [duties](Duty): every node serves (`service`) and goes on serving (`relapses`), every function
+//! works again (`functions`), no key stays stuck (`keys`), replicas catch up (`health`) and keep their roles and their
+//! pace (`replicas`), and shards end what they began (`shards`). One rule holds for all of them: a duty is late if it
+//! stayed open for the recovery limit, not counting the time that the nodes lost to a busy machine (`lost_time`), unless
+//! they only refused (`refusals`). A duty that the next fault cuts short proves nothing.
+//!
+//! `failover` says what a system claims for the time of a fault. The state machine does not judge that time.
 
+mod failover;
 mod functions;
 mod health;
 mod keys;
 mod lost_time;
 mod redirect;
+mod refusals;
+mod relapses;
 mod replicas;
 mod service;
 mod shards;
@@ -30,9 +36,10 @@ pub use functions::{Function, LEAST_EXPLAINED, NULL_IF_IDLE};
 pub use health::{Baseline, Progress};
 pub use lost_time::{Loss, LostTime, Wait, time_between};
 pub use redirect::{error_of_declined, is_redirect, is_refusal};
+pub use refusals::Refusals;
 pub use replicas::{Deficit, PROBE_START_DELAY};
 pub use shards::ShardDuty;
-pub use streak::{Access, Attempt, Streak};
+pub use streak::{Access, Attempt, Streak, is_long_pause};
 
 use super::event::Phase;
 use super::shards::ShardEvent;
@@ -51,6 +58,8 @@ use std::time::Duration;
 
 /// How often a client is replaced within one limit, at most. Its start may be expensive.
 const CLIENTS_PER_LIMIT: u32 = 10;
+/// Under load, a lock may be released late. Refusals that last for so many times the limit are the system's own.
+const LIMITS_OF_REFUSALS: u32 = 2;
 
 /// A line of `waits.jsonl`, after the header `{"waits":1}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -129,9 +138,18 @@ pub enum RecoveryState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Duty {
     Serve(Service),
+    /// A service that has worked in this calm period must work again.
+    KeepServing(Service),
     Key(Vec<String>, Access),
-    Function { function: Function, is_explained: bool },
-    CatchUp { node: NodeId, index: u64, target: u64 },
+    Function {
+        function: Function,
+        is_explained: bool,
+    },
+    CatchUp {
+        node: NodeId,
+        index: u64,
+        target: u64,
+    },
     Rejoin(NodeId, Deficit),
     Replace(NodeId),
     Shard(ShardDuty),
@@ -149,13 +167,20 @@ pub enum Service {
     ConditionalChange,
 }
 
+impl Service {
+    /// Returns the node that must serve, or `None` if any will do.
+    pub fn node(self) -> Option<NodeId> {
+        if let Self::Through(node, _) = self { Some(node) } else { None }
+    }
+}
+
 /// A time without faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CalmPeriod {
     pub from: Nanos,
     /// When the next fault began.
     pub to: Option<Nanos>,
-    /// The id of the fault that precedes the period. Before the first fault, only keys are judged.
+    /// The id of the fault that precedes the period. `None` before the first fault.
     pub after: Option<u64>,
 }
 
@@ -172,6 +197,19 @@ impl Delay {
     pub fn is_doubtful(&self) -> bool {
         self.doubt().is_some()
             || matches!(self.duty, Duty::Rejoin(_, deficit) if deficit.is_doubtful())
+    }
+
+    /// Returns whether the wait might have stayed within `limit` on an idle machine.
+    pub fn is_excused_by(&self, lost: &LostTime, limit: Duration) -> bool {
+        let is_refused_for_good = self.refusals() == Some(Refusals::OfData)
+            && !self.wait.has_ended
+            && self.wait.length() >= limit.saturating_mul(LIMITS_OF_REFUSALS);
+        !is_refused_for_good && lost.explains(self.wait, limit)
+    }
+
+    /// Returns why the nodes refused the attempts, if they did little else.
+    pub fn refusals(&self) -> Option<Refusals> {
+        Refusals::of(&self.attempts.as_ref()?.errors)
     }
 
     /// Returns why the attempts do not prove the delay, as the end of a sentence.
@@ -301,6 +339,9 @@ impl Recovery {
         if is_undisturbed {
             self.service.add(attempt, self.is_working, &self.claim);
         }
+        if !self.down.is_empty() {
+            self.service.relapses.forget_open();
+        }
     }
 
     /// Applies an observation: the phase of the run, which nodes are down, and which have failed to catch up.
@@ -310,8 +351,12 @@ impl Recovery {
         match what {
             Observed::Phase { phase: Phase::Work } if self.period.after.is_none() => {
                 self.is_working = true;
+                // The limit holds from the first successful write, which precedes the work.
+                let relapses = std::mem::take(&mut self.service.relapses);
                 self.begin_period(time, None);
+                self.service.relapses = relapses;
             }
+            Observed::RateLowered => self.service.relapses.forgive(),
             Observed::Phase { phase: Phase::Settle } => {
                 self.is_working = false;
                 self.service.forget_lapsed(time, self.claim.limit);
@@ -412,7 +457,7 @@ impl Recovery {
         self.claim.is_stated
             && !delay.is_doubtful()
             && self.lost.has_expired(wait.from, wait.to, self.claim.limit)
-            && !self.lost.explains(wait, self.claim.limit)
+            && !delay.is_excused_by(&self.lost, self.claim.limit)
     }
 
     /// Returns the delays of the current period while the run goes on.
@@ -432,8 +477,13 @@ impl Recovery {
             let wait = streak.long_wait(self.claim.limit)?;
             Some(Delay { wait, ..streak.delay(Duty::Serve(service)) })
         }));
+        let stuck_key = self.keys.longest_delay(self.claim.limit, has_run_ended);
+        // Clients that all ask for one stuck key see a relapse too.
+        if stuck_key.is_none() {
+            delays.extend(self.service.relapses.delays(self.claim.limit));
+        }
         if is_whole {
-            delays.extend(self.keys.longest_delay(self.claim.limit, has_run_ended));
+            delays.extend(stuck_key);
             delays.extend(self.functions.delays(&self.claim));
         }
         delays.extend(self.replicas.delays());
@@ -456,6 +506,7 @@ impl Recovery {
     /// Returns whether a failing client from this time must be replaced, so that its own state causes no delay.
     pub fn needs_client_after(&self, created: Nanos) -> bool {
         let services = self.services().map(|(_, streak)| streak);
+        let services = services.chain(self.service.relapses.streaks());
         let mut streaks = services.chain(self.functions.streaks()).chain(self.keys.streaks());
         time_between(created, self.now) >= self.claim.limit / CLIENTS_PER_LIMIT
             && streaks.any(|streak| streak.last_renewal(self.claim.limit) > Some(created))

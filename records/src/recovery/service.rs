@@ -7,15 +7,12 @@
 //! After the work, the harness keeps asking each node for operations that must succeed. During the work, the workload
 //! chooses. A failure then counts only if a healthy system would not have answered so, and if clients kept asking.
 
-use super::streak::is_long_pause;
+use super::relapses::Relapses;
+use super::streak::{UNCONDITIONAL, is_long_pause};
 use super::{Access, Attempt, Claim, Service, Streak, is_refusal};
 use history::{Kind, Nanos, NodeId};
 use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// The changes that no state of the data makes fail. Others, such as a dequeue, may rightly be refused for ever.
-pub(super) const UNCONDITIONAL: [&str; 10] =
-    ["write", "put", "append", "txn", "add", "enqueue", "send", "broadcast", "generate", "echo"];
 
 /// What clients have asked in one calm period.
 #[derive(Debug, Default)]
@@ -23,6 +20,7 @@ pub(super) struct ServiceDuties {
     streaks: BTreeMap<Service, Streak>,
     /// When each node last failed or redirected an operation.
     last_failures: BTreeMap<(NodeId, Access), Nanos>,
+    pub(super) relapses: Relapses,
 }
 
 impl ServiceDuties {
@@ -56,8 +54,14 @@ impl ServiceDuties {
             let has_failed_elsewhere = attempt.kind == Kind::Fail && attempt.node != Some(node);
             let redirects = is_redirect || has_failed_elsewhere;
             let serves = attempt.is_ok() || (claim.may_redirect && redirects);
+            let service = Service::Through(node, access);
             if serves || is_outage || !is_working {
-                self.count(Service::Through(node, access), attempt, serves, pause_limit);
+                self.count(service, attempt, serves, pause_limit);
+            }
+            if serves {
+                self.relapses.succeed(service, attempt, claim);
+            } else if is_outage && attempt.must_succeed(claim) {
+                self.relapses.fail(service, attempt, is_working, claim.limit);
             }
             if !attempt.is_ok() && (is_outage || is_redirect) {
                 self.last_failures.insert((node, access), attempt.ended);
@@ -84,7 +88,7 @@ impl ServiceDuties {
         };
         let is_cluster_outage =
             is_outage || (is_redirect && claim.serving.iter().all(has_failed_lately));
-        let is_change = !attempt.only_reads(claim) && !claim.subscriptions.contains(&attempt.f);
+        let is_change = attempt.is_change(claim);
         if is_change && !is_redirect && attempt.error != workloads::MISMATCH {
             self.count(Service::ConditionalChange, attempt, attempt.is_ok(), pause_limit);
         }
@@ -93,6 +97,13 @@ impl ServiceDuties {
             if is_change {
                 self.count(Service::Change, attempt, attempt.is_ok(), pause_limit);
             }
+        }
+
+        let service = if is_change { Service::Change } else { Service::Anywhere(Access::Read) };
+        if attempt.is_ok() {
+            self.relapses.succeed(service, attempt, claim);
+        } else if is_cluster_outage && !claim.subscriptions.contains(&attempt.f) {
+            self.relapses.fail(service, attempt, is_working, claim.limit);
         }
     }
 

@@ -1,6 +1,6 @@
 //! The attempts of clients at one duty, up to the first success.
 
-use super::{Claim, Delay, Duty, Wait, is_redirect, time_between};
+use super::{Claim, Delay, Duty, Wait, is_redirect, is_refusal, time_between};
 use history::{Kind, Nanos, NodeId};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -8,6 +8,9 @@ use std::time::Duration;
 
 /// The prefix of the error codes of operations that were not sent, because the client program was not ready.
 const NOT_SENT: &str = "client-not-";
+/// The changes that no state of the data makes fail. Others, such as a dequeue, may rightly be refused for ever.
+pub(super) const UNCONDITIONAL: [&str; 10] =
+    ["write", "put", "append", "txn", "add", "enqueue", "send", "broadcast", "generate", "echo"];
 /// A pause between two attempts may take at most one part in this many of the limit.
 const PAUSES_PER_LIMIT: u32 = 3;
 /// With pauses between them, fewer failures are taken for chance.
@@ -20,7 +23,7 @@ const RENEWALS: [f64; 5] = [0.5, 0.75, 0.9, 1.5, 3.0];
 const QUICK_SHARE: f64 = 0.25;
 
 /// Returns whether clients were silent for so long that failures before and after prove nothing about the time between.
-pub(super) fn is_long_pause(from: Nanos, to: Nanos, limit: Duration) -> bool {
+pub fn is_long_pause(from: Nanos, to: Nanos, limit: Duration) -> bool {
     time_between(from, to) > limit / PAUSES_PER_LIMIT
 }
 
@@ -87,6 +90,27 @@ impl Attempt<'_> {
         claim.reads.contains(&self.f)
             || self.steps().is_some_and(|steps| steps.iter().all(|step| step[0] == "r"))
     }
+
+    /// Returns whether the operation may change the state.
+    pub fn is_change(&self, claim: &Claim) -> bool {
+        !self.only_reads(claim) && !claim.subscriptions.contains(&self.f)
+    }
+
+    /// Returns whether no state of the data keeps the operation from succeeding at once.
+    pub(super) fn must_succeed(&self, claim: &Claim) -> bool {
+        !claim.subscriptions.contains(&self.f)
+            && (self.only_reads(claim) || UNCONDITIONAL.contains(&self.f))
+    }
+
+    /// Returns whether the node that was asked has failed to serve, whatever the data is. A redirect counts.
+    pub fn is_unserved(&self, claim: &Claim) -> bool {
+        if self.is_ok() || !self.was_sent() || self.may_have_waited(claim) {
+            return false;
+        }
+        let is_refused = self.must_succeed(claim) && is_refusal(self.error);
+        let has_timed_out = self.kind == Kind::Info && !claim.subscriptions.contains(&self.f);
+        is_refused || has_timed_out || self.was_redirected()
+    }
 }
 
 /// Attempts in a row that failed, and the success that followed them.
@@ -106,7 +130,7 @@ pub struct Streak {
     /// When the first failed attempt ended.
     first_failure: Option<Nanos>,
     /// Whether an attempt that began after that has failed too.
-    has_failed_again: bool,
+    pub(super) has_failed_again: bool,
 }
 
 impl Streak {

@@ -133,6 +133,7 @@ impl From<Observed> for Released {
             Observed::NeverFollowed { node, absence } => Self::Note { text: absence.describe(node) },
             Observed::Repeats { counts } => Self::Note { text: counts.describe() },
             Observed::Asked { .. } => Self::Note { text: "the resting keys were read".to_owned() },
+            Observed::RateLowered => Self::Note { text: "the work began anew at a lower rate".to_owned() },
             Observed::NoPeerTraffic => Self::Note { text: NO_PEER_TRAFFIC.to_owned() },
         }
     }

@@ -4,7 +4,8 @@
 //! rounds to the system, `companions` joins some of them, and
 //! `untested` adds attempts for classes that have had no effect. `timed` has the faults that
 //! belong to a certain time. The other rounds follow from the `outcome` of earlier ones, and are made with the
-//! `composer`. `convalescence` keeps the rounds of a theme within the claims.
+//! `composer`. `convalescence` keeps the rounds of a theme within the claims. `vigil` keeps a leader away until the
+//! other nodes serve.
 
 mod companions;
 mod composer;
@@ -16,6 +17,7 @@ mod source;
 mod sources;
 mod timed;
 mod untested;
+mod vigil;
 
 use super::sightings::{Stage, watch_all};
 use super::{Nemesis, PlayedSchedule};
@@ -35,6 +37,7 @@ use std::future::pending;
 use std::num::NonZeroU8;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
+use vigil::Vigil;
 
 /// The length of the fault-free period at the end of the work phase, if that is no more than a quarter of it.
 const QUIET_END: Duration = Duration::from_millis(700);
@@ -72,6 +75,15 @@ pub struct Playback {
     /// Whether the clients hold leases, which some faults should outlast.
     #[doc(hidden)]
     pub has_leases: bool,
+    /// How soon the other nodes claim to serve after the loss of a minority.
+    #[doc(hidden)]
+    pub failover_limit: Option<Duration>,
+    /// How long an operation may take.
+    #[doc(hidden)]
+    pub deadline: Duration,
+    /// Whether the cluster can lose a node as soon as the work begins.
+    #[doc(hidden)]
+    pub is_whole_at_start: bool,
 }
 
 impl Playback {
@@ -130,7 +142,9 @@ impl Nemesis {
         let mut interlude = Interlude {
             scheduler: Scheduler::new(rounds, &patterns, settings, playback, environment),
             convalescence: Convalescence::default(),
+            vigil: Vigil::new(rounds, playback),
             start: Instant::now(),
+            further_end: None,
         };
         let mut outcome = RoundOutcome::default();
         // The disks count their moments from now on.
@@ -145,16 +159,24 @@ impl Nemesis {
             let leader = interlude.scheduler.run.pacer.aim(&mut schedule, environment);
             let watched = if measures_failover { leader } else { None };
             last_id = schedule.renumber(last_id);
+            let left = interlude.left_for_round();
+            let mut hold = interlude.vigil.hold(&mut schedule, watched.is_some(), left);
             let mut takeover = None;
             let failover_measured = async {
                 let Some(node) = watched else { return pending().await };
                 let fault = &schedule.entries[0];
                 outlast(fault, await_takeover(node), &mut to_outlast, &mut takeover).await;
             };
+            let has_shown_enough = async {
+                match &mut hold {
+                    Some(hold) => hold.await_service(failover_measured, environment).await,
+                    None => failover_measured.await,
+                }
+            };
             let early_end = async {
                 tokio::select! {
                     () = stop.as_mut() => is_stopped = true,
-                    () = failover_measured => {}
+                    () = has_shown_enough => {}
                 }
             };
             if schedule.entries.is_empty() {
@@ -171,6 +193,7 @@ impl Nemesis {
             let round = Self::play(&schedule, environment, early_end).await;
             outcome.writes = environment.acknowledged_writes().saturating_sub(writes_before);
             outcome.receipts.clone_from(&round.receipts);
+            interlude.vigil.learn(hold, &schedule, &round.receipts);
             if watched.is_some() {
                 interlude.scheduler.run.pacer.learn(&schedule.entries[0].fault, takeover);
             }
@@ -210,13 +233,24 @@ impl Nemesis {
 struct Interlude<'a> {
     scheduler: Scheduler<'a>,
     convalescence: Convalescence,
+    vigil: Vigil,
     start: Instant,
+    /// By when the latest round after the planned time must end.
+    further_end: Option<Instant>,
 }
 
 impl Interlude<'_> {
     fn left(&self) -> Duration {
         let work = self.scheduler.run.composer.settings.work;
         work.saturating_sub(self.start.elapsed() + QUIET_END.min(work / 4))
+    }
+
+    /// Like [`Self::left`], but also after the planned time.
+    fn left_for_round(&self) -> Duration {
+        match self.further_end {
+            Some(end) => end.saturating_duration_since(Instant::now()).max(self.left()),
+            None => self.left(),
+        }
     }
 
     /// Completes when the next round may begin, or with `None` if the faults are over.
@@ -244,10 +278,19 @@ impl Interlude<'_> {
         loop {
             self.recover().await;
             self.learn(std::mem::take(&mut last)).await;
+            self.further_end = None;
+            if let Some(repetition) = self.vigil.await_repetition(self.left()).await {
+                return Some(Proposal::of(repetition));
+            }
             if let Some(next) = self.scheduler.next(self.left()) {
                 return Some(next);
             }
+
             let (class, left) = environment.further_round().await?;
+            self.further_end = Some(Instant::now() + left);
+            if let Some(repetition) = self.vigil.await_repetition(left).await {
+                return Some(Proposal::of(repetition));
+            }
             if let Some(further) = self.scheduler.run.pacer.further(&class, left) {
                 return Some(further.into());
             }

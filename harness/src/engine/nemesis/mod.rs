@@ -154,6 +154,12 @@ impl NemesisHooks {
             .collect()
     }
 
+    /// Returns the id of the fault in effect, if there is exactly one.
+    pub(super) fn only_fault(&self) -> Option<u64> {
+        let active = &self.state.lock().active;
+        if active.len() == 1 { active.keys().next().copied() } else { None }
+    }
+
     pub(super) fn note_unhealed(&self) {
         self.state.lock().has_unhealed = true;
     }

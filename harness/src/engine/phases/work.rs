@@ -10,9 +10,10 @@ use crate::engine::nemesis::Activity;
 use crate::engine::nemesis::moments::RunMoments;
 use crate::engine::promises::Drivers;
 use crate::engine::worker::{
-    ReadyWorker, WorkerContext, handover, has_stateless_clients, prepare, renewals,
+    Pace, ReadyWorker, WorkerContext, canvass, handover, has_stateless_clients, prepare, renewals,
 };
 use faults::{Nemesis, PlayedSchedule};
+use records::Observed;
 use records::event::{Event, Phase};
 use records::recovery::WaitRecord;
 use records::values::exit::Failure;
@@ -57,10 +58,7 @@ pub(in crate::engine) async fn work(
     run.emit(Event::Working { faults: run.plan.faults.clone() });
     let (stop, stopped) = watch::channel(false);
     let mut workers = spawn_workers(run, ready, &stopped);
-    let is_rate_lowered = match pace {
-        Some(pace) => overload::lower_rate(run, &pace).await?,
-        None => false,
-    };
+    let is_rate_lowered = settle_rate(run, pace).await?;
     let start = Instant::now();
     let mut nemesis = spawn_nemesis(run, moments, is_rate_lowered, &stopped);
     let ending = crash_states::try_during(run, moments, await_end(run, start, &mut workers)).await;
@@ -139,6 +137,16 @@ fn never_repeated(run: &RunContext<'_>) -> &'static [&'static str] {
     run.workload.properties().reads
 }
 
+/// Lowers the rate if the system is overloaded, and returns whether it did. A stall under the higher rate is forgiven.
+async fn settle_rate(run: &RunContext<'_>, pace: Option<Arc<Pace>>) -> Result<bool, Failure> {
+    let Some(pace) = pace else { return Ok(false) };
+    let is_lowered = overload::lower_rate(run, &pace).await?;
+    if is_lowered {
+        run.journal.record(Observed::RateLowered);
+    }
+    Ok(is_lowered)
+}
+
 fn heal_limit(run: &RunContext<'_>) -> Duration {
     HEAL_LIMIT + Nemesis::longest_restarts(run.deployment.restart_limit(), run.nodes.len())
 }
@@ -159,6 +167,25 @@ fn spawn_workers(
     }
     if let Some(inquirer) = run.nemesis_hooks.inquirer() {
         workers.spawn(inquirer.run(stopped.clone()));
+    }
+    if let Some(limit) = plan.failover_limit()
+        && run.workload.is_key_value()
+        && plan.functions(run.workload).contains(&"write")
+    {
+        for node in run.deployment.serving(run.nodes.clone()) {
+            let hooks = run.nemesis_hooks.clone();
+            let only_fault = move || hooks.only_fault();
+            // An attempt must begin soon after the limit has passed, even if the one before it hangs.
+            let context =
+                WorkerContext { deadline: plan.deadline / 2, ..run.worker_context.clone() };
+            workers.spawn(canvass::ask_in_silence(
+                context,
+                node,
+                limit,
+                only_fault,
+                stopped.clone(),
+            ));
+        }
     }
     if plan.has_brief_rounds() && run.workload.is_key_value() && plan.tuning().follows_handovers {
         let context = WorkerContext { deadline: plan.attempt, ..run.worker_context.clone() };

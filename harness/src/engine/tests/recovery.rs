@@ -5,6 +5,7 @@ use history::NodeId;
 use reader::verdicts::Verdict;
 use records::event::Event;
 use records::values::exit::Exit;
+use runner::plans::{ClientCounts, Plan};
 use std::time::Duration;
 use workloads::KvOperation;
 
@@ -156,5 +157,175 @@ fn a_function_that_only_conflicts_is_tried_for_the_whole_limit() {
             if is_cas && is_late { Reply::Refuse("conflict") } else { Reply::Serve }
         });
         system.schedule(kill).run("--time 6s").expect(exit);
+    }
+}
+
+/// Returns a schedule with one fault of n1, which leads at first. `keys` has the class and its options.
+fn fault_of_n1(at_seconds: u32, seconds: u32, keys: &str) -> String {
+    format!("[[entry]]\nat = '{at_seconds}s'\nfor = '{seconds}s'\ntarget = 'n1'\n{keys}\n")
+}
+
+/// Returns the system of a file, in which no node takes over from the first leader.
+fn without_failover(keys: &str) -> Simulation {
+    Simulation::of_file(keys).at(Duration::ZERO, |cluster| cluster.set_failover(Duration::MAX))
+}
+
+fn warns(run: &SimulatedRun, words: &str) -> bool {
+    run.check("recovery").warnings.iter().any(|warning| warning.contains(words))
+}
+
+fn has_seen_failover(run: &SimulatedRun) -> bool {
+    run.check("recovery").facts["failover_seen"] == true
+}
+
+const LIMIT: &str = "recovery_limit = '5s'\nprobe = 'x'\n";
+const PARTITION: &str = "fault = 'partition'";
+
+#[test]
+fn the_others_must_serve_while_a_minority_is_away() {
+    for class in ["partition", "kill", "pause"] {
+        let schedule = fault_of_n1(2, 9, &format!("fault = '{class}'"));
+        let correct = Simulation::of_file(LIMIT).schedule(&schedule).run("--time 13s");
+        assert!(has_seen_failover(&correct.expect(Exit::Valid)), "{class}");
+
+        let run =
+            without_failover(LIMIT).schedule(&schedule).run("--time 13s").expect(Exit::Invalid);
+        let failures = reader::verdicts::failures::failures(run.verdict());
+        let ids = Vec::from_iter(failures.iter().map(|failure| failure.id()));
+        assert!(ids.len() == 1 && ids[0].starts_with("no-failover-"), "{class}: {ids:?}");
+        assert!(run.judge_again().checks.contains(run.check("recovery")), "{class}");
+    }
+}
+
+#[test]
+fn a_failover_may_take_nearly_the_whole_limit() {
+    for (seconds, code) in [(4, None), (9, Some("no-failover"))] {
+        let run = Simulation::of_file(LIMIT)
+            .at(Duration::ZERO, move |cluster| cluster.set_failover(SECOND * seconds))
+            .schedule(&fault_of_n1(2, 12, PARTITION))
+            .run("--time 16s");
+        assert_eq!(run.check("recovery").code(), code, "after {seconds} s");
+    }
+}
+
+#[test]
+fn a_silence_accuses_nobody_unless_the_others_claimed_to_serve() {
+    let long = || fault_of_n1(2, 9, PARTITION);
+    let brief_pause = fault_of_n1(1, 1, "fault = 'pause'");
+    let overlap = long() + &fault_of_n1(4, 6, "fault = 'slow'\nhow.latency_ms = 10");
+    let one_way = fault_of_n1(2, 9, "fault = 'partition'\nshape = 'one-way-in'");
+    let two_nodes = format!("{LIMIT}survives = 1");
+    let fixed_leader = format!("{LIMIT}failover = 'none'");
+    for (keys, schedule, nodes, warning, why) in [
+        ("probe = 'x'", long(), 3, Some("no failover happened"), "there is no limit"),
+        (LIMIT, fault_of_n1(2, 4, PARTITION), 3, Some("no failover happened"), "it was brief"),
+        (LIMIT, brief_pause + &fault_of_n1(3, 9, PARTITION), 3, Some("last heal"), "not yet whole"),
+        (&fixed_leader, long(), 3, Some("`survives` is unproven"), "no node claims to take over"),
+        (LIMIT, overlap, 3, None, "a second fault began"),
+        (LIMIT, one_way, 3, None, "the others still hear the leader"),
+        (&two_nodes, long(), 2, None, "one of two nodes is no minority"),
+    ] {
+        let flags = format!("--time 14s --nodes {nodes}");
+        let run = without_failover(keys).schedule(&schedule).run(&flags);
+        let check = run.check("recovery");
+        assert_eq!(check.verdict, Verdict::Valid, "{why}: {check:?}");
+        assert!(warning.is_none_or(|words| warns(&run, words)), "{why}: {check:?}");
+    }
+}
+
+#[test]
+fn a_majority_that_lacks_a_crashed_node_need_not_serve() {
+    let run = Simulation::of_file(LIMIT)
+        .at(SECOND * 3, |cluster| cluster.crash(N3, "bug"))
+        .schedule(&fault_of_n1(2, 9, PARTITION))
+        .run("--time 13s");
+    assert_ne!(run.check("recovery").code(), Some("no-failover"));
+}
+
+#[test]
+fn the_others_are_asked_even_if_every_client_waits_for_the_lost_node() {
+    let pin_to_last_node = |plan: &mut Plan| {
+        plan.clients =
+            ClientCounts { pinned_readers: 0, pinned: 1, following: 0, single_attempt: 0 };
+    };
+    let schedule = fault_of_n1(2, 9, PARTITION).replace("n1", "n3");
+    let correct = Simulation::of_file(LIMIT).editing(pin_to_last_node);
+    let run = correct.schedule(&schedule).run("--time 13s");
+    assert_eq!(run.check("recovery").verdict, Verdict::Valid);
+
+    // The only client follows the leader, which is cut off.
+    let run = without_failover(LIMIT).schedule(&fault_of_n1(2, 9, PARTITION));
+    assert_eq!(run.run("--time 13s --clients 1").check("recovery").verdict, Verdict::Invalid);
+}
+
+#[test]
+fn a_majority_that_nobody_asked_is_not_accused() {
+    // The harness has no writes of its own for this workload, and the only client follows the lost leader.
+    let system = without_failover(&format!("{LIMIT}workloads = ['g-set']"));
+    let run = system
+        .schedule(&fault_of_n1(2, 9, PARTITION))
+        .run("--time 13s --clients 1 --workload g-set");
+    assert_ne!(run.check("recovery").verdict, Verdict::Invalid);
+    assert!(!has_seen_failover(&run));
+}
+
+#[test]
+fn all_faults_keep_the_leader_away_for_the_whole_limit_only_if_nobody_serves() {
+    let keys =
+        "recovery_limit = '20s'\nprobe = 'x'\ndurable = true\npowers = ['cut', 'kill', 'pause']";
+    for seed in 1..=3 {
+        let flags = format!("--faults all --time 30s --seed {seed}");
+        let run = without_failover(keys).run(&flags).expect(Exit::Invalid);
+        assert_eq!(run.check("recovery").code(), Some("no-failover"), "seed {seed}");
+
+        let correct = Simulation::of_file(keys).run(&flags).expect(Exit::Valid);
+        assert!(has_seen_failover(&correct), "seed {seed}");
+        let faults = correct.lines("faults.jsonl").len();
+        assert!(faults >= 10, "seed {seed}: a correct system keeps its faults, but had {faults}");
+    }
+}
+
+#[test]
+fn a_silence_after_an_earlier_fault_is_repeated_after_a_rest() {
+    for time in ["--time 50s", "--min-time 14s"] {
+        let run = Simulation::of_file(LIMIT)
+            .at(SECOND * 3, |cluster| cluster.set_failover(Duration::MAX))
+            .run(&format!("--faults all {time}"));
+        assert_eq!(
+            run.expect(Exit::Invalid).check("recovery").code(),
+            Some("no-failover"),
+            "{time}"
+        );
+    }
+}
+
+#[test]
+fn a_run_without_time_for_the_limit_says_that_no_failover_happened() {
+    let run =
+        without_failover("recovery_limit = '60s'\nprobe = 'x'").run("--faults all --time 20s");
+    assert!(warns(&run, "no failover happened") && warns(&run, "`--time "));
+    assert!(!has_seen_failover(&run));
+    assert_eq!(run.check("recovery").facts["untested_kinds"][0], "no-failover");
+}
+
+#[test]
+fn the_limit_holds_from_the_first_successful_write() {
+    let late_kill = fault_of_n1(20, 1, "fault = 'kill'");
+    for (heals, from, seconds, node, exit, why) in [
+        (0, 2, 9, None, Exit::Invalid, "before the first fault"),
+        (0, 2, 9, Some(N3), Exit::Invalid, "through one node"),
+        (1, 2, 9, None, Exit::Invalid, "after the cluster had recovered"),
+        (0, 2, 3, None, Exit::Valid, "within the limit"),
+    ] {
+        let stall = SECOND * from..SECOND * (from + seconds);
+        let system = Simulation::of_file(LIMIT).replying(move |call| {
+            let is_stalled = call.heals == heals
+                && stall.contains(&call.since_heal)
+                && node.is_none_or(|node| node == call.node);
+            if is_stalled { Reply::Slow(SECOND * 60) } else { Reply::Serve }
+        });
+        let run = system.schedule(&late_kill).run("--time 36s");
+        assert_eq!(run.result.as_ref().unwrap().exit, exit, "{why}: {:?}", run.check("recovery"));
+        assert!(run.judge_again().checks.contains(run.check("recovery")), "{why}");
     }
 }

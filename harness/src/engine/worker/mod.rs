@@ -9,6 +9,7 @@
 //! [`ClientRole`] decides which node it asks. A worker ends between two operations when the work phase ends.
 
 pub(crate) mod affinity;
+pub(crate) mod canvass;
 mod clients;
 pub(crate) mod handover;
 mod inspector;

@@ -85,9 +85,10 @@ fn crashes(evidence: &Evidence<'_>) -> Option<Check> {
 }
 
 fn recovery(evidence: &Evidence<'_>) -> Option<Check> {
-    let kinds = &evidence.plan_with_clients()?.kinds;
+    let plan = evidence.plan_with_clients()?;
     let shards = evidence.further.shards.as_deref().unwrap_or_default();
-    Some(recovery::recovery_of(&evidence.facts, &evidence.properties(), shards, kinds))
+    let calm = recovery::recovery_of(&evidence.facts, &evidence.properties(), shards, &plan.kinds);
+    Some(recovery::failover::add_to(calm, evidence, plan))
 }
 
 fn power(evidence: &Evidence<'_>) -> Option<Check> {

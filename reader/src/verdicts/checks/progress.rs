@@ -3,7 +3,7 @@
 use super::coverage::{self, failover, moments, upgrades};
 use super::crashes::crashes;
 use super::shortfall::{Remedy, Shortfall};
-use super::{power, promises};
+use super::{power, promises, recovery};
 use crate::verdicts::Verdict;
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::Facts;
@@ -47,6 +47,7 @@ pub(crate) fn shortfalls(evidence: &Evidence<'_>, waiting_since: Option<Nanos>) 
         let text = "the cluster was not seen to recover".to_owned();
         untested.push(Shortfall { remedy: Remedy::Patience, text });
     }
+    untested.extend(recovery::failover::shortfall(evidence, plan));
     untested.extend(coverage::classes::awaited(plan, &conditions));
     untested
 }

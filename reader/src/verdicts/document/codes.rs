@@ -54,6 +54,7 @@ pub enum Reason {
     StuckHandover,
     StuckShard,
     NotServed,
+    NoFailover,
     DifferentStates,
     WrongData,
     ReportedCorruption,

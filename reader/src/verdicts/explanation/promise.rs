@@ -42,6 +42,9 @@ pub fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
             Some(Reason::StuckTransaction | Reason::StuckHandover | Reason::StuckShard) => {
                 "Shards finish their transactions and handovers whenever all faults have ended."
             }
+            Some(Reason::NoFailover) => {
+                "While a minority is cut off, killed or paused, the other nodes serve clients."
+            }
             Some(Reason::NodeBehind) => {
                 "Every node rejoins and catches up whenever all faults have ended."
             }

@@ -83,6 +83,9 @@ impl DistinctFailure {
             Reason::WrongData => (WrongAnswer, "a crash state has wrong data"),
             Reason::ReportedCorruption => (WrongAnswer, "a server reported corruption"),
             Reason::NotServed => (Stall, "the cluster stopped serving"),
+            Reason::NoFailover => {
+                (Stall, "the other nodes did not serve while a minority was away")
+            }
             Reason::NodeBehind => (Stall, "a node did not rejoin or catch up"),
             Reason::StuckChange => (Stall, "a change of members did not complete"),
             Reason::StuckKey => (Stall, "a key stopped being served"),

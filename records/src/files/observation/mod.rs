@@ -307,6 +307,8 @@ pub enum Observed {
         /// Whether the clients had stopped, and every key of the final reads got an answer.
         is_final: bool,
     },
+    /// The run has lowered its rate before the first fault. The earlier load alone kept writes from succeeding.
+    RateLowered,
     /// A remark for the reader of the report, such as a warning. No code decides by its text.
     Note {
         /// The text of the note.

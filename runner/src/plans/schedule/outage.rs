@@ -3,6 +3,9 @@
 //! Such an outage loses the writes that were acknowledged just before it, so clients must be served until it strikes.
 //! A real server may need most of a run to come back from any other fault. The outage therefore comes first,
 //! unless the run explores: the nemesis then plays it at any time in the first half.
+//!
+//! Only one round may precede it: the first loss of the leader, if the system claims to fail over within a limit for
+//! which the run has time. After the outage, that round would prove nothing until the nodes have had their whole limit.
 
 use crate::plans::Plan;
 use crate::systems::System;
@@ -35,8 +38,16 @@ impl Plan {
             && let Some(outage) = self.outage()
         {
             let schedule = Schedule { entries: vec![outage] };
-            self.rounds.insert(0, Round { name: Round::OUTAGE.to_owned(), schedule });
+            let place = usize::from(self.begins_with_test_of_failover());
+            self.rounds.insert(place, Round { name: Round::OUTAGE.to_owned(), schedule });
         }
+    }
+
+    /// Returns whether the first round can show that the system misses its limit for a failover.
+    fn begins_with_test_of_failover(&self) -> bool {
+        let has_time = self.failover_limit().is_some_and(|limit| limit + self.deadline < self.time);
+        let is_failover = self.rounds.first().is_some_and(|round| round.name == Round::FAILOVER);
+        has_time && is_failover && self.is_whole_at_start()
     }
 
     /// Returns an entry that takes all nodes down early in the run. Of the run's classes, it uses the one that can lose

@@ -28,6 +28,9 @@ impl Plan {
         playback.keeps_rate = pacing.keeps_rate;
         playback.keeps_keys = pacing.keeps_keys;
         playback.keeps_spelling = pacing.keeps_spelling;
+        playback.failover_limit = self.failover_limit();
+        playback.deadline = self.deadline;
+        playback.is_whole_at_start = self.is_whole_at_start();
         playback
     }
 

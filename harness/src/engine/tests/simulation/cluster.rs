@@ -17,8 +17,8 @@ use workloads::{KvAnswer, KvOperation};
 
 /// How often the nodes look for a leader.
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(100);
-/// After how many missed heartbeats another node leads.
-const ELECTION_HEARTBEATS: u32 = 3;
+/// How soon another node takes over from a leader without a majority, unless a test sets it.
+const FAILOVER: Duration = Duration::from_millis(300);
 
 /// An operation that has reached a running node.
 pub(crate) struct Call {
@@ -103,6 +103,7 @@ pub(super) struct ClusterState {
     pub(super) trace: Trace,
     pub(super) started: Instant,
     missed_heartbeats: u32,
+    failover: Duration,
     is_whole: bool,
     heals: u32,
     healed_at: Instant,
@@ -128,6 +129,7 @@ impl Cluster {
             trace: Trace::default(),
             started: Instant::now(),
             missed_heartbeats: 0,
+            failover: FAILOVER,
             is_whole: true,
             heals: 0,
             healed_at: Instant::now(),
@@ -183,6 +185,11 @@ impl Cluster {
         self.lock().node(node).is_candidate = is_candidate;
     }
 
+    /// Sets how soon another node takes over from the leader. With `Duration::MAX`, none does.
+    pub(crate) fn set_failover(&self, time: Duration) {
+        self.lock().failover = time;
+    }
+
     /// Makes the digests of a node wrong, or right again.
     pub(crate) fn set_diverged(&self, node: NodeId, has_diverged: bool) {
         self.lock().node(node).has_diverged = has_diverged;
@@ -235,7 +242,7 @@ impl ClusterState {
         self.missed_heartbeats += 1;
         let candidate = self.nodes.keys().copied().find(|node| self.has_quorum(*node));
         if let Some(node) = candidate
-            && self.missed_heartbeats >= ELECTION_HEARTBEATS
+            && HEARTBEAT * self.missed_heartbeats >= self.failover
         {
             self.leader = node;
             self.term += 1;

@@ -1,8 +1,12 @@
-//! The check `recovery`: whenever no fault is in effect, the system must serve again within its limit.
+//! The check `recovery`: whenever no fault is in effect, or only a minority is away, the system must serve within its limit.
 //!
 //! The state machine in `records::recovery` finds the delays. `replay` feeds it, and `proof` puts a delay into words.
 //! `stalls` tells one failure from another. This file adds what only the last calm period must show: that every node was seen to serve.
+//!
+//! `absences` finds the times in which a minority was away, and `failover` judges them.
 
+mod absences;
+pub(super) mod failover;
 mod proof;
 mod rejoin;
 mod replay;

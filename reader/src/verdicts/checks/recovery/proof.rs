@@ -6,7 +6,7 @@ use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::failures::DistinctFailure;
 use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation, fact};
 use history::NodeId;
-use records::recovery::{Access, CalmPeriod, Delay, Duty, Service, ShardDuty, Wait};
+use records::recovery::{Access, CalmPeriod, Delay, Duty, Refusals, Service, ShardDuty, Wait};
 use records::values::duration::short;
 use records::values::text::{capitalized, label, printable};
 use std::collections::BTreeSet;
@@ -30,11 +30,11 @@ pub(super) fn judge(
     // Of the delays that a starved machine does not explain, prefer one that is beyond doubt.
     let unexcused = delays
         .iter()
-        .filter(|delay| !starved_time.explains(delay.wait, limit))
+        .filter(|delay| !delay.is_excused_by(&starved_time, limit))
         .min_by_key(is_doubtful);
     let delay = unexcused.or(delays.first())?;
     let excuse = if unexcused.is_none() {
-        "; but a machine of the run was starved"
+        doubt_of_load(delay.refusals())
     } else if !facts.recovery_claimed {
         "; but the system claims no limit"
     } else {
@@ -62,20 +62,39 @@ pub(super) fn judge(
         }
         return Some(check);
     }
-    let violation = violation(facts, period, evidence);
+    let violation = violation(facts, period, delay, evidence);
     check.add_violation_at(delay.wait.from, violation);
     Some(check.at_nodes(&delayed_nodes(delays)))
 }
 
+/// Says why a delay on a starved machine proves nothing, as the end of a sentence.
+pub(super) fn doubt_of_load(refusals: Option<Refusals>) -> &'static str {
+    match refusals {
+        None => "; but a machine of the run was starved",
+        Some(_) => {
+            "; the nodes answered, but only with refusals; repeat the run on an idle machine to prove that they are stuck"
+        }
+    }
+}
+
 /// Returns the proof of a delay in `period`: the system's claim, the `evidence`, and that the machine is no excuse.
-fn violation(facts: &Facts<'_>, period: CalmPeriod, evidence: Vec<String>) -> Violation {
+fn violation(
+    facts: &Facts<'_>,
+    period: CalmPeriod,
+    delay: &Delay,
+    evidence: Vec<String>,
+) -> Violation {
     let limit = short(facts.recovery_limit);
     let claim = format!(
         "the system claims to recover within {limit}, and nothing disturbed it {}",
         when(facts, period)
     );
-    let not_starved = "the machine was not busy enough to explain the delay".to_owned();
-    let sentences = [claim].into_iter().chain(evidence).chain([not_starved]);
+    let no_excuse = if facts.lost_time().explains(delay.wait, facts.recovery_limit) {
+        "the machine was busy, but the nodes had the time to refuse these attempts"
+    } else {
+        "the machine was not busy enough to explain the delay"
+    };
+    let sentences = [claim].into_iter().chain(evidence).chain([no_excuse.to_owned()]);
     let sentences = sentences.map(|text| capitalized(&text) + ".").collect();
     Violation { exact: true, sentences, ..Violation::default() }
 }
@@ -83,10 +102,8 @@ fn violation(facts: &Facts<'_>, period: CalmPeriod, evidence: Vec<String>) -> Vi
 /// Returns the nodes of the delays in order, without repetitions.
 fn delayed_nodes(delays: &[Delay]) -> Vec<NodeId> {
     let node = |delay: &Delay| match delay.duty {
-        Duty::Serve(Service::Through(node, _))
-        | Duty::CatchUp { node, .. }
-        | Duty::Rejoin(node, _)
-        | Duty::Replace(node) => Some(node),
+        Duty::Serve(service) | Duty::KeepServing(service) => service.node(),
+        Duty::CatchUp { node, .. } | Duty::Rejoin(node, _) | Duty::Replace(node) => Some(node),
         Duty::Function { ref function, .. } => function.node,
         _ => None,
     };
@@ -100,7 +117,7 @@ fn delayed_nodes(delays: &[Delay]) -> Vec<NodeId> {
 fn is_convincing(facts: &Facts<'_>, delay: &Delay) -> bool {
     !delay.is_doubtful()
         && rejoin::doubt(facts, delay).is_none()
-        && !facts.lost_time().explains(delay.wait, facts.recovery_limit)
+        && !delay.is_excused_by(&facts.lost_time(), facts.recovery_limit)
 }
 
 /// Groups the convincing delays by their reason.
@@ -191,6 +208,13 @@ fn describe(
             format!("{} {within}", unserved(all_delays, required)),
             describe_errors(&name(*service)),
         ),
+        Duty::KeepServing(service) => {
+            let what =
+                if *service == Service::Change { "write".to_owned() } else { name(*service) };
+            let length = short(delay.wait.length());
+            let message = format!("no {what} succeeded for {length}, without any fault in effect");
+            (Reason::NotServed, message, describe_errors(&what))
+        }
         Duty::Function { function, .. } => (
             Reason::NotServed,
             format!("no {function} succeeded {within}, although it had worked before"),

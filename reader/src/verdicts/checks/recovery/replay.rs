@@ -87,7 +87,11 @@ fn faults(facts: &Facts<'_>) -> Vec<(Nanos, Input<'static>)> {
 /// Converts a completed operation for the state machine.
 ///
 /// An `ok` that changed nothing becomes a mismatch if the state forced that, and otherwise a refusal.
-fn attempt<'a>(facts: &Facts<'_>, operation: &'a Operation, ended: Nanos) -> Attempt<'a> {
+pub(super) fn attempt<'a>(
+    facts: &Facts<'_>,
+    operation: &'a Operation,
+    ended: Nanos,
+) -> Attempt<'a> {
     let is_declined =
         facts.effects.is_some_and(|effects| effects.declined.contains(&operation.index));
     let mut found_nothing = false;

@@ -51,7 +51,7 @@ fn outage<'a>(
 ) -> Option<Outage<'a>> {
     let from = match delay.duty {
         Duty::Serve(_) => period.from,
-        Duty::Function { .. } => delay.wait.from,
+        Duty::KeepServing(_) | Duty::Function { .. } => delay.wait.from,
         _ => return None,
     };
     // The last tenth is left out, because the nodes of a cluster that recovers do not all return at once.
@@ -68,12 +68,13 @@ fn outage<'a>(
     let has_written = served.iter().any(|f| !reads.contains(f));
     Some(match &delay.duty {
         _ if !has_written => Outage::Writes,
-        Duty::Serve(Service::Change | Service::ConditionalChange) => Outage::Writes,
-        Duty::Serve(Service::Through(_, Access::Read) | Service::Anywhere(Access::Read))
-            if !has_read =>
-        {
-            Outage::Reads
-        }
+        Duty::Serve(service) | Duty::KeepServing(service) => match service {
+            Service::Change | Service::ConditionalChange => Outage::Writes,
+            Service::Through(_, Access::Read) | Service::Anywhere(Access::Read) if !has_read => {
+                Outage::Reads
+            }
+            _ => Outage::SomeNodes,
+        },
         Duty::Function { function, .. } if !served.contains(function.name.as_str()) => {
             Outage::Function(&function.name)
         }

@@ -1,11 +1,11 @@
 //! Tests the state machine through the check. Each run has one node, a limit of 10 s, and a fault that ends at 9 s.
 
 use super::{claim, recovery_of, replay::replay};
-use crate::verdicts::Check;
 use crate::verdicts::causes::advice::drop_useless_time;
 use crate::verdicts::checks::coverage::coverage;
 use crate::verdicts::checks::power::power;
 use crate::verdicts::evidence::facts::{Facts, Injection};
+use crate::verdicts::{Check, Verdict};
 use history::{Event, Header, History, Nanos, NodeId, Order};
 use records::event::Phase;
 use records::recovery::{Loss, RecoveryState, WaitRecord};
@@ -312,6 +312,80 @@ fn only_the_time_that_the_nodes_lost_is_forgiven() {
             (format!("{verdict} not-served"), state),
             "{lost_ms} {until}"
         );
+    }
+}
+
+#[test]
+fn a_busy_machine_does_not_explain_lasting_refusals() {
+    let starved = |run: Run| {
+        let loss = |second| {
+            WaitRecord::Machine(Loss { from: at(second), to: at(second + 1), lost: at(1) })
+        };
+        Run { waits: Some((0..60).map(loss).collect()), ..run }.check()
+    };
+    let locked = |seconds| Run::new().with(seconds, "read a fail conflict");
+    for (run, verdict, is_machine_blamed, why) in [
+        (locked(10..50), Verdict::Invalid, false, "the nodes answered"),
+        (locked(10..50).with(20..21, "read a info timeout"), Verdict::Invalid, false, "one stray"),
+        (
+            locked(10..50).with(50..51, "read a ok"),
+            Verdict::Unknown,
+            false,
+            "the lock was released",
+        ),
+        (locked(10..25).with(10..25, "read a fail conflict"), Verdict::Unknown, false, "too brief"),
+        (
+            Run::new().with(10..50, "read a fail loading"),
+            Verdict::Unknown,
+            false,
+            "load slows that",
+        ),
+        (
+            locked(10..50).with(10..50, "read a info timeout"),
+            Verdict::Unknown,
+            true,
+            "half are late",
+        ),
+    ] {
+        let check = starved(run);
+        assert_eq!(check.verdict, verdict, "{why}");
+        assert_eq!(
+            check.message.contains("starved"),
+            is_machine_blamed,
+            "{why}: {}",
+            check.message
+        );
+    }
+}
+
+#[test]
+fn a_service_that_has_worked_must_go_on_working() {
+    let working = || {
+        let run = Run { operations: vec![(0, "write a ok")], injections: Vec::new(), ..Run::new() };
+        run.seen(1, Observed::Phase { phase: Phase::Work })
+    };
+    let stalled =
+        |seconds, operation| working().with(seconds, operation).with(30..31, "write b ok");
+    let timeouts = || stalled(2..14, "write b info timeout");
+    assert_eq!(
+        timeouts().check().message,
+        "no write succeeded for 11.0 s, without any fault in effect"
+    );
+    for (run, result, why) in [
+        (timeouts(), "invalid not-served", "the first write preceded the work"),
+        (Run { is_claimed: false, ..timeouts() }, "unknown not-served", "no limit is claimed"),
+        (timeouts().with(8..9, "write c ok"), "valid -", "a write succeeded in between"),
+        (timeouts().seen(15, Observed::RateLowered), "valid -", "the load was the cause"),
+        (
+            stalled(2..3, "write b info timeout").with(13..15, "write b info timeout"),
+            "valid -",
+            "a pause",
+        ),
+        (stalled(2..14, "write b fail conflict"), "valid -", "a conflict is an answer"),
+        (stalled(2..14, "dequeue b fail empty"), "valid -", "a queue may be empty"),
+        (stalled(2..14, "read b fail absent"), "valid -", "no read has ever worked"),
+    ] {
+        assert_eq!(run.result(), result, "{why}");
     }
 }
 

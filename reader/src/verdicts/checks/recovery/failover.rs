@@ -1,0 +1,344 @@
+//! The claim `survives`: while a minority is cut off, killed or paused, the other nodes must serve.
+//!
+//! A silence is a violation only if the system states a limit, the cluster was whole, and every remaining node was asked
+//! after the limit. Any other long silence, and a run without a failover, gets a warning.
+
+use super::absences::{Absence, Finder, Silence};
+use super::proof::doubt_of_load;
+use crate::verdicts::causes::errors::ErrorCounts;
+use crate::verdicts::checks::shortfall::{Remedy, Shortfall};
+use crate::verdicts::evidence::Evidence;
+use crate::verdicts::evidence::facts::Facts;
+use crate::verdicts::fact::{self, FactKey};
+use crate::verdicts::failures::{DistinctFailure, failures_of};
+use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation};
+use faults::Round;
+use history::{Kind, NodeId};
+use records::event::Phase;
+use records::plan::PlanRecord;
+use records::recovery::{Claim, Refusals, Wait, is_redirect, time_between};
+use records::values::duration::{short, text};
+use records::values::text::capitalized;
+use records::{ExitCause, Observed};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// The fact of the check `recovery` that says whether the other nodes were seen to serve without the leader. Absent if
+/// the system does not claim that.
+const FAILOVER_SEEN: FactKey<bool> = FactKey::new("failover_seen");
+/// A shorter silence may be an ordinary election.
+const SHORTEST_SILENCE: Duration = Duration::from_secs(2);
+/// A silence is unusual if it lasts so many times as long as the slowest failover of the run.
+const FAILOVERS_PER_SILENCE: u32 = 3;
+const NO_FAILOVER_HINT: &str = "if no node of this system ever takes over from another, write `failover = \"none\"` in its file";
+
+/// Adds to the check of the calm periods what the absences of a minority have shown.
+pub(in crate::verdicts) fn add_to(
+    mut check: Check,
+    evidence: &Evidence<'_>,
+    plan: &PlanRecord,
+) -> Check {
+    // The client programs of old releases do not say which node was asked.
+    let is_old = !evidence.facts.own_clients && evidence.facts.lacks_opening();
+    if !plan.survives_some_loss() || is_old {
+        return check;
+    }
+    let claim = super::claim(&evidence.facts, &evidence.properties(), &plan.kinds);
+    let review = Review::new(evidence, plan, &claim);
+    if plan.pacing.is_leaderless {
+        check.warnings.extend(review.warning_without_leader());
+        return check;
+    }
+
+    let suspect = review.suspect();
+    let is_seen = review.has_seen_failover();
+    match (review.missed_limit(), suspect) {
+        (Some(late), _) => check = join(check, late),
+        (None, Some((absence, silence))) => check.warnings.push(review.warning(absence, silence)),
+        (None, None) if !is_seen && review.must_test_failover() => {
+            check.warn_of_time(review.why_untested());
+        }
+        (None, None) => {}
+    }
+    check.set(FAILOVER_SEEN, is_seen);
+    if (!is_seen || suspect.is_some()) && check.verdict != Verdict::Invalid {
+        check.push(fact::UNTESTED_KINDS, Reason::NoFailover.code());
+    }
+    check
+}
+
+/// Asks a run in progress for a longer fault, if a silence was too brief to be judged.
+pub(in crate::verdicts) fn shortfall(
+    evidence: &Evidence<'_>,
+    plan: &PlanRecord,
+) -> Option<Shortfall> {
+    if plan.failover_limit().is_none() || !is_drawn(plan) {
+        return None;
+    }
+    let claim = super::claim(&evidence.facts, &evidence.properties(), &plan.kinds);
+    let review = Review::new(evidence, plan, &claim);
+    let (absence, _) = review.suspect().filter(|_| review.missed_limit().is_none())?;
+    let class = absence.fault.fault.clone();
+    let text = format!("no failover happened during a {class}");
+    Some(Shortfall { remedy: Remedy::OptionalRound(class), text })
+}
+
+fn is_drawn(plan: &PlanRecord) -> bool {
+    plan.rounds.iter().any(|round| round.name != Round::WRITTEN)
+}
+
+/// Returns the worse of two results, with the failures of both. Of two equal ones, that of the calm periods stays.
+fn join(mut calm: Check, mut late: Check) -> Check {
+    let mut failures = failures_of(std::slice::from_ref(&calm));
+    if late.verdict > calm.verdict {
+        failures.iter_mut().for_each(|failure| failure.violation = None);
+        late.set_failures(late.failures().into_iter().chain(failures));
+        if calm.verdict != Verdict::Valid {
+            late.warnings.push(calm.message);
+        }
+        return late;
+    }
+
+    if late.verdict == Verdict::Invalid {
+        let without_proof = |failure| DistinctFailure { violation: None, ..failure };
+        failures.extend(late.failures().into_iter().map(without_proof));
+        calm.set_failures(failures);
+        calm.add_reason(Reason::NoFailover);
+    } else {
+        calm.warnings.push(late.message);
+    }
+    calm
+}
+
+/// The absences of a run.
+struct Review<'a> {
+    facts: &'a Facts<'a>,
+    plan: &'a PlanRecord,
+    claim: &'a Claim,
+    finder: Finder<'a>,
+    absences: Vec<Absence<'a>>,
+}
+
+impl<'a> Review<'a> {
+    fn new(evidence: &'a Evidence<'a>, plan: &'a PlanRecord, claim: &'a Claim) -> Self {
+        let finder = Finder::new(evidence, plan, claim);
+        Self { facts: &evidence.facts, plan, claim, absences: finder.absences(), finder }
+    }
+
+    /// Returns the silences, except those that a further node explains which was down.
+    fn silences(&self) -> impl Iterator<Item = (&Absence<'a>, &Silence)> {
+        let all =
+            self.absences.iter().filter_map(|absence| Some((absence, absence.silence.as_ref()?)));
+        all.filter(|(absence, silence)| {
+            silence.span.length() >= SHORTEST_SILENCE.min(self.claim.limit)
+                && !self.lacks_further_node(absence, silence.span)
+        })
+    }
+
+    /// Returns whether the other nodes served without the leader, or without each node in turn.
+    fn has_seen_failover(&self) -> bool {
+        let served = self.absences.iter().filter(|absence| absence.served_after.is_some());
+        let spared = BTreeSet::from_iter(served.flat_map(|absence| &absence.away));
+        self.absences.iter().any(|absence| absence.is_failover)
+            || self.claim.serving.iter().all(|node| spared.contains(node))
+    }
+
+    /// Returns whether the harness chose faults that can take a leader away.
+    fn must_test_failover(&self) -> bool {
+        let can_depose = |class: &String| ["partition", "kill", "pause"].contains(&class.as_str());
+        is_drawn(self.plan) && self.plan.faults.iter().any(can_depose)
+    }
+
+    /// Returns the longest silence that lasted until its fault ended, unless other faults of its class have shown that
+    /// it was only too brief.
+    fn suspect(&self) -> Option<(&Absence<'a>, &Silence)> {
+        let is_suspect = |(absence, silence): &(&Absence<'_>, &Silence)| {
+            let failovers = self.absences.iter().filter(|other| other.is_failover);
+            let is_alike = |other: &Absence<'_>| other.fault.fault == absence.fault.fault;
+            let slowest = failovers.clone().filter_map(|other| other.served_after).max();
+            let length = silence.span.length();
+            let is_unusual = !silence.span.has_ended
+                && !failovers.clone().any(is_alike)
+                && slowest.is_none_or(|time| length > time * FAILOVERS_PER_SILENCE);
+            is_unusual || self.plan.failover_limit().is_some_and(|limit| length >= limit)
+        };
+        self.silences().filter(is_suspect).max_by_key(|(_, silence)| silence.span.length())
+    }
+
+    /// Returns the result for the most convincing silence that outlasted the stated limit in a whole cluster.
+    fn missed_limit(&self) -> Option<Check> {
+        let limit = self.plan.failover_limit()?;
+        let late = self.silences().filter(|(absence, silence)| {
+            silence.span.length() >= limit && self.was_whole(absence, limit)
+        });
+        // `min_by_key` takes the first of the worst.
+        late.map(|(absence, silence)| self.judge(absence, silence, limit))
+            .min_by_key(|check| std::cmp::Reverse(check.verdict))
+    }
+
+    /// Judges a silence that outlasted the `limit`.
+    fn judge(&self, absence: &Absence<'_>, silence: &Silence, limit: Duration) -> Check {
+        let proven = silence.proven.filter(|wait| wait.length() >= limit);
+        let doubt = match proven {
+            None => {
+                "; but not every other node was asked for the whole limit; try a longer fault or more `--clients`"
+            }
+            Some(wait)
+                if self.facts.lost_time().explains(Wait { has_ended: true, ..wait }, limit) =>
+            {
+                doubt_of_load(Refusals::of(&silence.errors))
+            }
+            Some(_) => "",
+        };
+        let verdict = if doubt.is_empty() { Verdict::Invalid } else { Verdict::Unknown };
+        let message = format!("no failover in time: {}{doubt}", describe(absence, silence));
+        let span = silence.span;
+        let mut check = Check::of(CheckName::Recovery, verdict, &message)
+            .with(fact::PERIOD_SECONDS, (span.from.as_seconds(), span.to.as_seconds()))
+            .with(fact::LIMIT_SECONDS, limit.as_secs_f64());
+        check.set_reason(Some(Reason::NoFailover));
+        let errors =
+            ErrorCounts::of_failures(&silence.errors).describe("attempts at the other nodes");
+        if verdict == Verdict::Unknown {
+            check.warnings.extend(errors);
+            return check;
+        }
+
+        let remaining = Vec::from_iter(self.remaining(absence));
+        let claim = format!(
+            "the system claims to survive the loss of {}, and to serve again within {}",
+            names(&absence.away),
+            short(limit)
+        );
+        let whole = format!(
+            "from {:.1} s to {:.1} s, no other fault was in effect, and {} ran and could reach each other",
+            span.from.as_seconds(),
+            span.to.as_seconds(),
+            names(&remaining)
+        );
+        let asked = "each of them still failed an attempt that began after the limit".to_owned();
+        let not_starved = "the machine was not busy enough to explain the delay".to_owned();
+        let sentences = [claim, whole].into_iter().chain(errors).chain([asked, not_starved]);
+        let sentences = sentences.map(|text| capitalized(&text) + ".").collect();
+        check.add_violation_at(
+            span.from,
+            Violation { exact: true, sentences, ..Violation::default() },
+        );
+        check.hints.push(NO_FAILOVER_HINT.to_owned());
+        check.set_failures([DistinctFailure {
+            time: Some(span.from),
+            headline: message,
+            violation: Some(0),
+            ..DistinctFailure::of_reason(Reason::NoFailover)
+        }]);
+        check.at_nodes(&remaining)
+    }
+
+    fn remaining(&self, absence: &Absence<'_>) -> impl Iterator<Item = NodeId> {
+        self.claim.serving.iter().copied().filter(|node| !absence.away.contains(node))
+    }
+
+    /// Returns whether the cluster was able to lose a minority when the fault began.
+    ///
+    /// A node may serve or redirect long before it could take over, as a backup does that is not yet in sync. So the
+    /// nodes must have had their whole `limit` since the last heal.
+    fn was_whole(&self, absence: &Absence<'_>, limit: Duration) -> bool {
+        let began = absence.fault.began;
+        let ends = self.facts.injections.iter().filter_map(|fault| fault.end);
+        let last_heal = ends.filter(|end| *end <= began).max();
+        let calm_from = last_heal.or(self.facts.phase(Phase::Work)).unwrap_or_default();
+        let calm = Wait { from: calm_from, to: began, has_ended: true };
+        let has_rested = calm.length() >= limit && !self.facts.lost_time().explains(calm, limit);
+        let is_first = last_heal.is_none() && self.plan.is_whole_at_start();
+
+        let before =
+            || self.finder.attempts(calm_from, began).filter(|attempt| attempt.ended <= began);
+        let has_served = before().any(|attempt| {
+            self.finder.is_acknowledged_change(&attempt)
+                && time_between(attempt.ended, began) < limit
+        });
+        // A node that only fails has not joined the others, or has not recovered.
+        let is_failing = |node: NodeId| {
+            let mut asked = before().filter(|attempt| attempt.asked == Some(node)).peekable();
+            asked.peek().is_some()
+                && asked.all(|attempt| attempt.kind != Kind::Ok && !is_redirect(attempt.error))
+        };
+        (is_first || has_rested) && has_served && !self.remaining(absence).any(is_failing)
+    }
+
+    /// Returns whether a node besides those of the absence was down during `span`, or never followed the leader.
+    fn lacks_further_node(&self, absence: &Absence<'_>, span: Wait) -> bool {
+        let mut down = BTreeSet::new();
+        for seen in self.facts.observations {
+            match &seen.what {
+                Observed::NeverFollowed { node, .. } if !absence.away.contains(node) => {
+                    return true;
+                }
+                _ if seen.time > span.to => {}
+                Observed::Ready { node } if seen.time <= absence.fault.began => {
+                    down.remove(node);
+                }
+                Observed::Exit { cause: ExitCause::Stop, .. } => {}
+                Observed::Exit { node, .. } | Observed::SurvivedPanic { node, .. } => {
+                    down.insert(*node);
+                }
+                _ => {}
+            }
+        }
+        down.iter().any(|node| !absence.away.contains(node))
+    }
+
+    /// Says that no failover happened, and what it takes to judge that.
+    fn warning(&self, absence: &Absence<'_>, silence: &Silence) -> String {
+        let advice = match self.plan.failover_limit() {
+            None => {
+                "state a `recovery_limit` in the system's file to make a longer silence invalid"
+                    .to_owned()
+            }
+            Some(limit) if is_drawn(self.plan) => {
+                let time = self.plan.time + limit * 5 / 2 + self.plan.deadline * 2;
+                let time = text(Duration::from_secs(time.as_secs()));
+                format!("`--time {time}` leaves room for a fault that outlasts the limit")
+            }
+            Some(limit) => format!(
+                "to be judged, the fault must outlast the limit of {}, and begin that long after the last heal",
+                short(limit)
+            ),
+        };
+        format!(
+            "no failover happened, so `survives` is unproven: {}; {advice}",
+            describe(absence, silence)
+        )
+    }
+
+    fn why_untested(&self) -> String {
+        let why = if self.finder.knows_leader() {
+            "no fault kept the leader away until the other nodes served"
+        } else {
+            "the leader is unknown, and the other nodes were not seen to serve without each node"
+        };
+        format!("no failover was seen, so `survives` is untested: {why}")
+    }
+
+    /// Warns if a system without a failover never served while any minority was away.
+    fn warning_without_leader(&self) -> Option<String> {
+        if self.absences.iter().any(|absence| absence.served_after.is_some()) {
+            return None;
+        }
+        let (absence, silence) =
+            self.silences().max_by_key(|(_, silence)| silence.span.length())?;
+        Some(format!("`survives` is unproven: {}", describe(absence, silence)))
+    }
+}
+
+/// Describes a silence: `no write succeeded for 12.0 s from 3.1 s, with n1 cut off from n2 n3`.
+fn describe(absence: &Absence<'_>, silence: &Silence) -> String {
+    let from = silence.span.from.as_seconds();
+    let length = short(silence.span.length());
+    let fault = absence.fault.caption();
+    format!("no write succeeded for {length} from {from:.1} s, with {fault}")
+}
+
+fn names(nodes: &[NodeId]) -> String {
+    Vec::from_iter(nodes.iter().map(NodeId::to_string)).join(" ")
+}

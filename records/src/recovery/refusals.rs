@@ -1,0 +1,65 @@
+//! Says whether a busy machine can explain a delay in which the nodes did answer.
+//!
+//! Load makes answers late. It does not make a node that has the time to answer refuse the same data again and again.
+
+use std::collections::BTreeMap;
+
+/// Fewer refusals are taken for chance.
+const LEAST_REFUSALS: u64 = 20;
+/// At most one failure in this many may be something else, such as a timeout.
+const FAILURES_PER_STRAY: u64 = 10;
+/// Parts of errors that name no answer of a node, or a node's own wait for another, in lower case.
+const NO_ANSWER: [&str; 4] = ["timeout", "timed", "deadline", "conn"];
+/// Parts of errors by which a node refuses a request because of its data.
+const OF_DATA: [&str; 8] =
+    ["conflict", "lock", "reject", "abort", "serializ", "precondition", "status-409", "status-423"];
+/// Parts of errors by which a node says that it has other work to finish first.
+const OF_READINESS: [&str; 9] = [
+    "leader",
+    "quorum",
+    "redirect",
+    "backup",
+    "loading",
+    "starting",
+    "busy",
+    "status-429",
+    "status-503",
+];
+
+/// Why the nodes refused nearly all attempts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refusals {
+    /// The data forbade the requests, as a lock does.
+    OfData,
+    /// Some nodes were not ready. Load can prolong a start or an election without any bound.
+    OfReadiness,
+}
+
+impl Refusals {
+    /// Takes the number of each error. Returns `None` unless nearly all are refusals.
+    pub fn of(errors: &BTreeMap<String, u64>) -> Option<Self> {
+        let mut of_data = 0;
+        let mut of_readiness = 0;
+        for (error, count) in errors {
+            let error = error.to_lowercase();
+            let has_any = |parts: &[&str]| parts.iter().any(|part| error.contains(part));
+            if has_any(&NO_ANSWER) {
+                continue;
+            }
+            if has_any(&OF_READINESS) {
+                of_readiness += count;
+            } else if has_any(&OF_DATA) {
+                of_data += count;
+            }
+        }
+
+        let all: u64 = errors.values().sum();
+        let are_nearly_all =
+            |count: u64| count >= LEAST_REFUSALS && (all - count) * FAILURES_PER_STRAY <= all;
+        if are_nearly_all(of_data) {
+            Some(Self::OfData)
+        } else {
+            are_nearly_all(of_data + of_readiness).then_some(Self::OfReadiness)
+        }
+    }
+}
