@@ -148,7 +148,7 @@ fn least_percent_found(bug: Bug) -> usize {
 #[allow(clippy::print_stderr, reason = "the lines are the measurement")]
 fn explanations_are_true_and_name_the_planted_cause() {
     // The test demands 90 %, and it takes many runs to measure such a share.
-    let seeds = std::env::var("EXPLAINED_SEEDS").unwrap_or_else(|_| "0..99".to_owned());
+    let seeds = std::env::var("EXPLAINED_SEEDS").unwrap_or_else(|_| "100..199".to_owned());
     let (first, end) = seeds.split_once("..").unwrap();
     let mut named = Vec::new();
     let mut all_counts: [BugCounts; Bug::ALL.len()] = Default::default();
