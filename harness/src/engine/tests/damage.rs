@@ -174,3 +174,14 @@ fn the_rules_of_raft_are_judged_up_to_a_damaged_line() {
         assert!(said.contains("calls.jsonl is damaged in line"), "{said}");
     }
 }
+
+#[test]
+fn a_damaged_line_withdraws_an_assertion_that_held_but_not_one_that_broke() {
+    let run = store().run(FLAGS).expect(Exit::Valid);
+    for (holds, expected) in [(true, Verdict::Unknown), (false, Verdict::Invalid)] {
+        let line = serde_json::json!({"time": 1, "source": "n1", "event": "assertion", "id": "a",
+            "message": "the sum is 100", "kind": "always", "holds": holds});
+        fs::write(run.folder.assertions(), format!("{{\"assertions\":1}}\nx\n{line}\n")).unwrap();
+        assert_eq!(judge(&run.folder).0, expected, "holds: {holds}");
+    }
+}

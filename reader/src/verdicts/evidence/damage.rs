@@ -15,7 +15,13 @@ pub(crate) struct Damage {
 
 /// The checks that prove a violation by lines of their own file, whatever its lost lines said. The rules of Raft see
 /// only the lines before the first lost one.
-const PROVED_BY_LINES: [CheckName; 3] = [CheckName::Raft, CheckName::Revisions, CheckName::States];
+const PROVED_BY_LINES: [CheckName; 5] = [
+    CheckName::Assertions,
+    CheckName::Programs,
+    CheckName::Raft,
+    CheckName::Revisions,
+    CheckName::States,
+];
 
 impl Damage {
     /// Returns whether `check` may have another result with the whole record.
