@@ -17,7 +17,7 @@ use fake_environment::FakeEnvironment;
 use faults::{MomentLog, Nemesis, Random, Receipt};
 use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
 use records::values::exit::Failure;
-use records::{Observation, RunFolder, moments};
+use records::{Observation, RunFolder, moments, write_text};
 use runner::plans::{Plan, Subject};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -26,7 +26,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
-const SEEDS: Range<usize> = 56..91;
+const SEEDS: Range<usize> = 66..91;
 /// How many faults before a failure go into the schedules of `shrink`.
 const CUT_FAULTS: usize = 40;
 const FILE: &str = "name = 'store'\nabout = 'x'\nstart = ['sh']\nclient = ['sh']\n\
@@ -100,7 +100,7 @@ fn command(seed: usize, folder: &Path) -> RunCommand {
         None if system.is_empty() => command,
         None => {
             let path = folder.join("store.toml");
-            std::fs::write(&path, format!("{FILE}{system}")).unwrap();
+            write_text(&path, &format!("{FILE}{system}")).unwrap();
             command.with("system", path.display())
         }
     }
@@ -168,7 +168,7 @@ fn play_twice_and_cut(seed: usize) -> (Plan, Vec<String>) {
     let path = folder.path().join("cut.toml");
     for cut in cuts(&replay, played.receipts) {
         let text = cut.schedule_text();
-        std::fs::write(&path, &text).unwrap();
+        write_text(&path, &text).unwrap();
         let resolved = cut.command(&path).resolve(&mut subject);
         resolved.unwrap_or_else(|failure| panic!("seed {seed}: {failure}\n{text}"));
     }

@@ -68,7 +68,6 @@ impl Plan {
         subject: Subject,
     ) -> Result<Self, Failure> {
         let selection = request.selection();
-        let profile = system.profile();
         let workload = requested_workload(request, system, &subject)?;
         let nodes = find_nodes(request, system, seed);
         check_sizes(request, system, nodes)?;
@@ -101,11 +100,11 @@ impl Plan {
             programs: programs::of(request),
             scripts: Vec::new(),
             operations: find_operations(workload, system, consistency.as_deref()),
-            isolation: profile.clients.isolation,
+            isolation: system.profile().clients.isolation,
             consistency,
             seed,
             nodes,
-            kinds: profile.nodes.kinds.clone(),
+            kinds: system.profile().nodes.kinds.clone(),
             hosts: machines.names(),
             shards: request.shards,
             relays: request.relays,
@@ -127,7 +126,7 @@ impl Plan {
             slow_node: request.slow_node,
             bug: bug.map(|bug| bug.name.to_owned()),
             recovery_limit: find_recovery_limit(system, timing, &machines),
-            recovery_unclaimed: !profile.faults.recovery.is_claimed,
+            recovery_unclaimed: !system.profile().faults.recovery.is_claimed,
             fault_budget: within_leases(system.fault_budget(nodes), drift),
             faults: selected.classes,
             intensities: selected.intensities,
