@@ -502,4 +502,4 @@ fn write_error(folder: &RunFolder, failure: &Failure) {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -4,6 +4,8 @@
 //! repeats that with further seeds, and is summarized like a night.
 //! `retest` replays failed runs until it can say whether their failures are fixed.
 
+#[cfg(test)]
+mod crossing;
 mod planning;
 pub(crate) mod retest;
 mod series;

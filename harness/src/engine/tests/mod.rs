@@ -11,7 +11,7 @@ mod recovery;
 mod replicas;
 mod runs;
 mod schedules;
-mod simulation;
+pub(crate) mod simulation;
 
 use super::load::{final_reads, settle};
 use super::monitors::fail_fast;

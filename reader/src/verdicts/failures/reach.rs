@@ -2,7 +2,7 @@
 
 use super::crash::BEFORE_FUNCTIONS;
 use super::{DistinctFailure, FailureKind, Gravity, failures};
-use crate::verdicts::{CheckName, Reason, Verdict, VerdictDocument, fact};
+use crate::verdicts::{Check, CheckName, Reason, Verdict, VerdictDocument, fact};
 use faults::{Fault, PowerLoss};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -79,6 +79,11 @@ impl Reach {
                     && check.unknown.is_empty()
             });
             checks.extend(decided.map(|check| check.name.clone()));
+
+            // This check is left out if no server reported anything. A damaged file may have lost a report.
+            if named(CheckName::Corruption).or(named(CheckName::Records)).is_none() {
+                checks.insert(Check::of(CheckName::Corruption, Verdict::Valid, "").name);
+            }
         }
         let effective = document.coverage.faults.iter().filter(|(_, class)| class.effective > 0);
         let mut classes = BTreeSet::from_iter(effective.map(|(name, _)| name.clone()));

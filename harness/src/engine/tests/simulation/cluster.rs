@@ -28,10 +28,17 @@ pub(crate) struct Call {
     pub(crate) heals: u32,
     /// The time since the last of these heals, or else since the start.
     pub(crate) since_heal: Duration,
+    pub(crate) has_restarted: bool,
+    /// Whether the node reaches no majority.
+    pub(crate) is_cut_off: bool,
+    /// Whether the key exists in the cluster.
+    pub(crate) has_value: bool,
+    /// Whether the node's own copy of the key differs from the cluster's.
+    pub(crate) is_behind: bool,
 }
 
 /// How a node treats a [`Call`].
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(crate) enum Reply {
     /// Executes it as soon as the node reaches a leader.
     Serve,
@@ -41,6 +48,10 @@ pub(crate) enum Reply {
     Stale,
     /// Fails it with this error.
     Refuse(&'static str),
+    /// Gives this answer, and executes nothing.
+    Answer(KvAnswer),
+    /// Writes this log, and exits with the code 1.
+    Crash(String),
 }
 
 type Replies = Box<dyn Fn(&Call) -> Reply + Send>;
@@ -280,9 +291,19 @@ impl ClusterState {
         if self.trace.has(Bug::StuckAfterPause, Condition::Paused(node)) {
             return Reply::Refuse("stuck");
         }
-        let heals = self.heals;
-        let since_heal = self.healed_at.elapsed();
-        let call = Call { node, operation: operation.clone(), heals, since_heal };
+
+        let own = &self.nodes[&node];
+        let value = self.data.values.get(operation.key());
+        let call = Call {
+            node,
+            operation: operation.clone(),
+            heals: self.heals,
+            since_heal: self.healed_at.elapsed(),
+            has_restarted: own.pid > 1 && own.is_running(),
+            is_cut_off: own.is_running() && !self.has_quorum(node),
+            has_value: value.is_some(),
+            is_behind: own.copy.values.get(operation.key()) != value,
+        };
         self.behaviour.reply.as_ref().map_or(Reply::Serve, |reply| reply(&call))
     }
 

@@ -16,7 +16,8 @@ mod machine;
 mod system;
 mod trace;
 
-pub(super) use cluster::{Call, Cluster, Reply};
+pub(super) use cluster::Cluster;
+pub(crate) use cluster::{Call, Reply};
 pub(super) use trace::{Bug, Condition, Trace};
 
 use crate::engine::phases::start::{Launch, RunSetup};
@@ -55,9 +56,11 @@ type Action = Box<dyn FnOnce(&Cluster) + Send>;
 /// A run that has not begun. By default, the system is correct and like a built-in one: its nodes report a leader,
 /// log indexes and digests, and it claims to recover within 10 s.
 #[derive(Default)]
-pub(super) struct Simulation {
+pub(crate) struct Simulation {
     keys: Option<String>,
     schedule: Option<String>,
+    /// The run whose plan is played.
+    original: Option<RunFolder>,
     behaviour: Behaviour,
     options: Options,
     edit: Option<fn(&mut Plan)>,
@@ -75,8 +78,15 @@ impl Simulation {
         Self { schedule: Some(text.to_owned()), ..self }
     }
 
+    /// Plays the plan of `original`, as `--replay` does. Of the flags, only the system and the seed count.
+    pub(crate) fn replaying(mut self, original: &RunFolder, work_limit: Option<Duration>) -> Self {
+        self.options.work_limit = work_limit;
+        self.options.replayed_rates = engine::rates::read(original);
+        Self { original: Some(original.clone()), ..self }
+    }
+
     /// Decides how a running node treats each operation.
-    pub(super) fn replying(mut self, reply: impl Fn(&Call) -> Reply + Send + 'static) -> Self {
+    pub(crate) fn replying(mut self, reply: impl Fn(&Call) -> Reply + Send + 'static) -> Self {
         self.behaviour.reply = Some(Box::new(reply));
         self
     }
@@ -112,13 +122,13 @@ impl Simulation {
         self
     }
 
-    pub(super) fn fail_fast(mut self) -> Self {
+    pub(crate) fn fail_fast(mut self) -> Self {
         self.options.fail_fast = true;
         self
     }
 
     /// Treats the rate as the default, although the flags give it.
-    pub(super) fn with_default_rate(mut self) -> Self {
+    pub(crate) fn with_default_rate(mut self) -> Self {
         self.options.may_lower_rate = true;
         self
     }
@@ -140,7 +150,7 @@ impl Simulation {
 
     /// Executes the run with these flags of a [`Request`].
     #[tokio::main(flavor = "current_thread", start_paused = true)]
-    pub(super) async fn run(self, flags: &str) -> SimulatedRun {
+    pub(crate) async fn run(self, flags: &str) -> SimulatedRun {
         let directory = TempDir::with_prefix("harness-test-").unwrap();
         let clock = RunClock::simulated();
         let request = self.request(flags, &directory);
@@ -148,7 +158,10 @@ impl Simulation {
         let cluster = Cluster::new(self.behaviour, seed);
         let system = SharedSystem::Owned(Arc::new(FakeSystem::new(&request, cluster.clone())));
         let subject = Subject { system: Some(system), ..Subject::default() };
-        let mut plan = Plan::resolve_for(&request, seed, subject).unwrap();
+        let mut plan = match &self.original {
+            Some(original) => recorded_plan(original, subject),
+            None => Plan::resolve_for(&request, seed, subject).unwrap(),
+        };
         self.edit.into_iter().for_each(|edit| edit(&mut plan));
         let folder =
             RunFolder::create(directory.path(), "simulated", &plan.workload, seed).unwrap();
@@ -196,6 +209,13 @@ impl Simulation {
     }
 }
 
+fn recorded_plan(original: &RunFolder, subject: Subject) -> Plan {
+    let mut plan = Plan::from(judging::read_plan(original).unwrap());
+    plan.subject = subject;
+    plan.check().unwrap();
+    plan
+}
+
 fn launch(cluster: Cluster) -> Launch {
     Box::new(move |settings, now, on_wait| {
         cluster.found(&settings.nodes);
@@ -216,15 +236,15 @@ impl Sink for Events {
 }
 
 /// A run that has ended. A test that fails keeps its folder, and names it.
-pub(super) struct SimulatedRun {
+pub(crate) struct SimulatedRun {
     pub(super) result: Result<RunResult, Failure>,
-    pub(super) plan: Plan,
-    pub(super) folder: RunFolder,
+    pub(crate) plan: Plan,
+    pub(crate) folder: RunFolder,
     /// What the terminal would have been told, and when.
     pub(super) events: Vec<(Duration, Event)>,
     pub(super) trace: Trace,
     /// The simulated length of the run.
-    pub(super) took: Duration,
+    pub(crate) took: Duration,
     directory: TempDir,
 }
 
@@ -237,7 +257,7 @@ impl SimulatedRun {
         self
     }
 
-    pub(super) fn verdict(&self) -> &VerdictDocument {
+    pub(crate) fn verdict(&self) -> &VerdictDocument {
         &self.result.as_ref().unwrap().verdict
     }
 

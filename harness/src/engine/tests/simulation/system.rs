@@ -104,15 +104,21 @@ impl FakeClient {
         operation: &KvOperation,
     ) -> Result<Option<KvAnswer>, ClientError> {
         let reply = self.cluster.lock().reply(node, operation);
-        if let Reply::Slow(time) = reply {
-            sleep(time).await;
+        match &reply {
+            Reply::Slow(time) => sleep(*time).await,
+            Reply::Crash(log) if self.cluster.lock().node(node).is_running() => {
+                self.cluster.crash(node, log);
+            }
+            _ => {}
         }
+
         let mut state = self.cluster.lock();
         let own = state.node(node);
         match (reply, operation) {
             _ if !own.is_listening() => Err(ClientError::definite("not-sent", "")),
             _ if own.is_paused => Ok(None),
             (Reply::Refuse(error), _) => Err(ClientError::definite(error, "")),
+            (Reply::Answer(answer), _) => Ok(Some(answer)),
             (Reply::Stale, KvOperation::Read { key }) => {
                 Ok(Some(KvAnswer::Value(own.copy.values.get(key).copied())))
             }

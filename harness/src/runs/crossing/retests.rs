@@ -1,0 +1,74 @@
+//! A series finds the bugs. Then the edited code is retested, on one failed run or on the whole series.
+
+use super::laboratory::{Experiment, Laboratory};
+use super::store::Code;
+use super::{Combination, Outcome, Question};
+use crate::batch::SeriesTrials;
+use crate::runs::retest::{PastRun, Retest, RetestSettings, RunRetest, SeriesRetest, Status};
+use reader::verdicts::failures::{DistinctFailure, failures};
+use std::rc::Rc;
+use std::time::Duration;
+
+const SEEDS: [u64; 4] = [1, 2, 3, 4];
+
+pub(super) fn ask(combination: &Combination, laboratory: &mut Laboratory) -> Outcome {
+    let series = series(&combination.code(), laboratory);
+    let Some(mut retest) = retest(combination, &series) else { return Outcome::NotFound };
+
+    let code = combination.edited_code();
+    let mut elapsed = Duration::ZERO;
+    for number in 0.. {
+        let Some(replay) = retest.next(elapsed) else { break };
+        let run = &laboratory.replay(&code, &replay, number).run;
+        retest.add(&replay, &run.folder, run.verdict());
+        elapsed += run.took;
+    }
+
+    let mut results = retest.results();
+    results.retain(|result| result.status() == Status::Fixed);
+    if results.iter().any(|fixed| is_still_there(&fixed.sought.failure, combination)) {
+        Outcome::FalselyFixed
+    } else if results.is_empty() {
+        Outcome::NotFixed
+    } else {
+        Outcome::RightlyFixed
+    }
+}
+
+/// Plays a series, which notes the rate of each failure in the folders of its runs.
+fn series(code: &Code, laboratory: &mut Laboratory) -> [Rc<Experiment>; SEEDS.len()] {
+    let series = SEEDS.map(|seed| laboratory.run(code, seed));
+    series.iter().for_each(|experiment| experiment.forget_trials());
+
+    let mut trials = SeriesTrials::new(None, false).with_version("old");
+    for Experiment { run, .. } in series.iter().map(Rc::as_ref) {
+        trials.add(&run.plan, Vec::new(), &run.folder, run.verdict());
+    }
+    series
+}
+
+/// Returns `None` if no run of the series has a failure of the first bug.
+fn retest(combination: &Combination, series: &[Rc<Experiment>]) -> Option<Box<dyn Retest>> {
+    let runs = series.iter().map(|experiment| &experiment.run);
+    let (run, all, wanted) = runs.clone().find_map(|run| {
+        let all = failures(run.verdict());
+        let wanted = all.iter().find(|failure| combination.first.is_known_by(failure))?.clone();
+        Some((run, all, wanted))
+    })?;
+
+    let settings = RetestSettings::of_version("edited");
+    if combination.question == Question::RetestOfRun {
+        return Some(Box::new(RunRetest::new(&run.folder, &all, &wanted, &settings)));
+    }
+    let past = runs.map(|run| PastRun::of(&run.folder, run.verdict()));
+    Some(Box::new(SeriesRetest::new(past.collect(), None, &settings)))
+}
+
+/// Returns whether the edit has left every bug that may have caused a `failure` of the series.
+fn is_still_there(failure: &DistinctFailure, combination: &Combination) -> bool {
+    let mut suspects = combination.code().bugs;
+    if suspects.iter().any(|bug| bug.is_known_by(failure)) {
+        suspects.retain(|bug| bug.is_known_by(failure));
+    }
+    suspects.is_subset(&combination.edited_code().bugs)
+}

@@ -1,0 +1,196 @@
+//! A simulated store with planted bugs, and the edits that its author makes.
+
+use crate::engine::tests::simulation::{Call, Reply};
+use history::NodeId;
+use reader::verdicts::failures::DistinctFailure;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::Instant;
+use workloads::{KvAnswer, KvOperation};
+
+/// How long the slow store works on one write.
+const WRITE_TIME: Duration = Duration::from_millis(100);
+/// The slow store is overloaded if its queue takes this long.
+const LONG_QUEUE: Duration = Duration::from_millis(500);
+/// How many writes a bug drops in one run.
+const DROPPED_WRITES: u32 = 8;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Bug {
+    ReadsWhileCutOff,
+    DropsWritesWhileCutOff,
+    /// The first node that restarts never gets its earlier keys again.
+    OneNodeForgets,
+    /// The first write of a key is acknowledged and dropped if the queue is long.
+    DropsWritesUnderLoad,
+    CrashesAfterRestart,
+    CrashesWhileCutOff,
+    StallsAfterHeal,
+    ReportsCorruption,
+}
+
+impl Bug {
+    pub(super) const ALL: [Self; 8] = [
+        Self::ReadsWhileCutOff,
+        Self::DropsWritesWhileCutOff,
+        Self::OneNodeForgets,
+        Self::DropsWritesUnderLoad,
+        Self::CrashesAfterRestart,
+        Self::CrashesWhileCutOff,
+        Self::StallsAfterHeal,
+        Self::ReportsCorruption,
+    ];
+
+    /// Returns the kind of the failure by which a user knows this bug.
+    fn kind(self) -> &'static str {
+        match self {
+            Self::ReadsWhileCutOff => "stale-read",
+            Self::DropsWritesWhileCutOff | Self::OneNodeForgets | Self::DropsWritesUnderLoad => {
+                "lost-write"
+            }
+            Self::CrashesAfterRestart | Self::CrashesWhileCutOff => "crash",
+            Self::StallsAfterHeal => "not-served",
+            Self::ReportsCorruption => "reported-corruption",
+        }
+    }
+
+    /// Returns whether an id can tell both bugs apart. All losses share one.
+    pub(super) fn differs_from(self, other: Self) -> bool {
+        self != other && (self.kind() == "crash" || self.kind() != other.kind())
+    }
+
+    /// Returns whether this bug causes failures of that kind.
+    pub(super) fn is_known_by(self, failure: &DistinctFailure) -> bool {
+        failure.signature.kind.to_string() == self.kind()
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Edit {
+    Comment,
+    /// Crashes and errors get other words.
+    NewMessages,
+    /// The first bug meets an assertion before it does its harm.
+    Assertion,
+    FixOfSecond,
+    FixOfAll,
+}
+
+impl Edit {
+    pub(super) const ALL: [Self; 5] =
+        [Self::Comment, Self::NewMessages, Self::Assertion, Self::FixOfSecond, Self::FixOfAll];
+}
+
+/// One version of the store.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Code {
+    pub(super) bugs: BTreeSet<Bug>,
+    pub(super) is_slow: bool,
+    has_new_messages: bool,
+    /// The bug that an assertion turns into a crash.
+    asserted: Option<Bug>,
+}
+
+impl Code {
+    pub(super) fn new(bugs: impl IntoIterator<Item = Bug>, is_slow: bool) -> Self {
+        Self { bugs: bugs.into_iter().collect(), is_slow, has_new_messages: false, asserted: None }
+    }
+
+    pub(super) fn edited(mut self, edit: Edit, first: Bug) -> Self {
+        match edit {
+            Edit::Comment => {}
+            Edit::NewMessages => self.has_new_messages = true,
+            Edit::Assertion => self.asserted = Some(first),
+            Edit::FixOfSecond => self.bugs.retain(|bug| *bug == first),
+            Edit::FixOfAll => self.bugs.clear(),
+        }
+        self
+    }
+}
+
+/// The state of the store during one run.
+pub(super) struct Store {
+    code: Code,
+    /// How often each bug has done harm.
+    pub(super) harm: BTreeMap<Bug, u32>,
+    busy_until: Option<Instant>,
+    /// The first node that restarted, and the keys that were written since.
+    forgetful: Option<(NodeId, BTreeSet<String>)>,
+}
+
+impl Store {
+    pub(super) fn new(code: Code) -> Self {
+        Self { code, harm: BTreeMap::new(), busy_until: None, forgetful: None }
+    }
+
+    pub(super) fn reply(&mut self, call: &Call) -> Reply {
+        let is_read = matches!(call.operation, KvOperation::Read { .. });
+        if call.has_restarted {
+            self.forgetful.get_or_insert((call.node, BTreeSet::new()));
+        }
+        if let Some((_, written)) = self.forgetful.as_mut().filter(|_| !is_read) {
+            written.insert(call.operation.key().to_owned());
+        }
+
+        let mut acting =
+            self.code.bugs.iter().filter_map(|bug| Some((*bug, self.misdeed(*bug, call)?)));
+        if let Some((bug, reply)) = acting.next() {
+            *self.harm.entry(bug).or_default() += 1;
+            let is_asserted = self.code.asserted == Some(bug);
+            return if is_asserted { self.crash("an invariant does not hold") } else { reply };
+        }
+
+        if is_read || !self.code.is_slow {
+            return Reply::Serve;
+        }
+        let wait = self.queue() + WRITE_TIME;
+        self.busy_until = Some(Instant::now() + wait);
+        Reply::Slow(wait)
+    }
+
+    /// Returns what `bug` makes of a call, or `None` if it does no harm to this one.
+    fn misdeed(&self, bug: Bug, call: &Call) -> Option<Reply> {
+        let is_read = matches!(call.operation, KvOperation::Read { .. });
+        let harm = self.harm.get(&bug).copied().unwrap_or(0);
+        let is_write = matches!(call.operation, KvOperation::Write { .. });
+        let can_drop = is_write && harm < DROPPED_WRITES;
+        let dropped = Reply::Answer(KvAnswer::Done);
+        match bug {
+            Bug::ReadsWhileCutOff => {
+                (is_read && call.is_cut_off && call.is_behind).then_some(Reply::Stale)
+            }
+            Bug::DropsWritesWhileCutOff => (can_drop && call.is_cut_off).then_some(dropped),
+            Bug::DropsWritesUnderLoad => {
+                (can_drop && !call.has_value && self.queue() > LONG_QUEUE).then_some(dropped)
+            }
+            Bug::OneNodeForgets => {
+                let (node, written) = self.forgetful.as_ref()?;
+                let is_forgotten = *node == call.node && !written.contains(call.operation.key());
+                (is_read && call.has_value && is_forgotten)
+                    .then_some(Reply::Answer(KvAnswer::Value(None)))
+            }
+            Bug::CrashesAfterRestart => {
+                (call.has_restarted && harm == 0).then(|| self.crash("the journal has a gap"))
+            }
+            Bug::CrashesWhileCutOff => {
+                (call.is_cut_off && harm == 0).then(|| self.crash("the lease table is locked"))
+            }
+            Bug::StallsAfterHeal => (!is_read && call.heals >= 2).then_some(Reply::Refuse("busy")),
+            Bug::ReportsCorruption => {
+                let error =
+                    if self.code.has_new_messages { "XX001: bad page" } else { "XX001: bad row" };
+                (is_read && call.has_restarted && harm == 0).then_some(Reply::Refuse(error))
+            }
+        }
+    }
+
+    fn queue(&self) -> Duration {
+        self.busy_until.map_or(Duration::ZERO, |end| end.saturating_duration_since(Instant::now()))
+    }
+
+    /// All crashes end with the same line, and no parser knows their words.
+    fn crash(&self, words: &str) -> Reply {
+        let details = if self.code.has_new_messages { ", so the node gives up" } else { "" };
+        Reply::Crash(format!("listening\n{words}{details}\nShutting down\n"))
+    }
+}
