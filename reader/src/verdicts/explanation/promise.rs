@@ -60,6 +60,7 @@ pub fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
         }
         Some(States) => "After a power loss, a node starts again and keeps what it acknowledged.",
         Some(Revisions) => "The revision of the store never goes back.",
+        Some(Corruption) => "The data of a node stays intact unless a fault damages its files.",
         _ => return format!("The system passes the check `{}`.", check.name),
     };
     sentence.to_owned()
