@@ -125,7 +125,6 @@ fn nothing_is_green_or_fixed_without_evidence() {
 
     let counts = BTreeMap::from_iter(outcomes.iter().map(|(outcome, all)| (outcome, all.len())));
     println!("{counts:?}");
-    if variable("CROSSING_DEBUG").is_some() { for (o, all) in &outcomes { for c in all { println!("{o:?} {c:?}"); } } }
     for wrong in [Outcome::FalselyGreen, Outcome::FalselyFixed] {
         let lines = outcomes.get(&wrong).into_iter().flatten().map(|one| format!("\n{one:?}"));
         let lines = String::from_iter(lines);
