@@ -259,14 +259,19 @@ fn the_others_are_asked_even_if_every_client_waits_for_the_lost_node() {
 }
 
 #[test]
-fn a_majority_that_nobody_asked_is_not_accused() {
-    // The harness has no writes of its own for this workload, and the only client follows the lost leader.
-    let system = without_failover(&format!("{LIMIT}workloads = ['g-set']"));
-    let run = system
-        .schedule(&fault_of_n1(2, 9, PARTITION))
-        .run("--time 13s --clients 1 --workload g-set");
-    assert_ne!(run.check("recovery").verdict, Verdict::Invalid);
-    assert!(!has_seen_failover(&run));
+fn a_majority_is_not_accused_unless_each_of_its_nodes_was_asked() {
+    // The harness has no writes of its own for this workload, and no client asks n2.
+    let ask_leader_and_n3 = |plan: &mut Plan| {
+        plan.clients =
+            ClientCounts { pinned_readers: 0, pinned: 1, following: 1, single_attempt: 0 };
+    };
+    let system =
+        without_failover(&format!("{LIMIT}workloads = ['g-set']")).editing(ask_leader_and_n3);
+    let run = system.schedule(&fault_of_n1(2, 9, PARTITION)).run("--time 13s --workload g-set");
+
+    let check = run.check("recovery");
+    assert_eq!(check.verdict, Verdict::Unknown, "{check:?}");
+    assert!(check.message.contains("not every other node was asked"), "{check:?}");
 }
 
 #[test]
