@@ -224,9 +224,9 @@ fn luck_rarely_fixes_a_failure_of_a_series() {
     for seed in 0..SERIES {
         // Only some seeds can show the bug, and those only sometimes.
         let mut random = Random::new(seed, 0);
-        let chances = Vec::from_iter((0..8).map(|_| [0, 0, 20, 50][random.draw() as usize % 4]));
+        let chances = Vec::from_iter((0..16).map(|_| [0, 5, 10, 25][random.draw() as usize % 4]));
         let mut words = |run: usize| if random.chance(chances[run]) { "a" } else { "" };
-        let series = Series::of(&Vec::from_iter((0..8).map(&mut words)).join(","));
+        let series = Series::of(&Vec::from_iter((0..16).map(&mut words)).join(","));
 
         let mut retest = series.retest("new");
         play(&mut retest, |run, _| words(run));
