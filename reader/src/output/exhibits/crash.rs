@@ -7,6 +7,7 @@ use crate::verdicts::checks::crashes::is_sanitizer_report;
 use crate::verdicts::evidence::facts::Injection;
 use crate::verdicts::evidence::injection::last_outage;
 use crate::verdicts::fact;
+use crate::verdicts::failures::crash::first_of_last_words;
 use history::{Nanos, NodeId};
 use records::event::Phase;
 use records::logs::crash::{CRASH_LINES, find_before};
@@ -32,7 +33,9 @@ pub(super) fn exhibits(
     let when = format!("at {} s{others}", seconds(time));
     let log = Vec::from_iter(log.iter().map(String::as_str));
     if find_before(crash.log, crash.signal()).is_none() {
-        let mut lines = trace(&log[log.len().saturating_sub(TRACE_END_LINES)..]);
+        let last_lines = log.len().saturating_sub(TRACE_END_LINES);
+        let start = first_of_last_words(crash.log).unwrap_or(last_lines).min(last_lines);
+        let mut lines = trace(&log[start..]);
         if lines.is_empty() {
             lines.push("(this process logged nothing about its end)".to_owned());
         }

@@ -220,6 +220,11 @@ pub(in crate::verdicts) fn last_error(log: &[String]) -> Option<String> {
     error.or(lines.last()).map(|line| line.text.chars().take(HEADLINE_LIMIT).collect())
 }
 
+/// Returns the index of the line with which a process begins to say why it exits.
+pub(crate) fn first_of_last_words(log: &[String]) -> Option<usize> {
+    LastWords::of(&OutputLine::read_all(log), false).lines.first().copied()
+}
+
 /// Quotes the first of these lines for a title. Frames count only if there is nothing else.
 fn quote(lines: &[OutputLine<'_>], indexes: &BTreeSet<usize>) -> String {
     let mut quoted = Vec::from_iter(indexes.iter().map(|index| &lines[*index]));
