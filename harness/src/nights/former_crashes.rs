@@ -9,13 +9,23 @@
 
 use super::groups::Occurrence;
 use super::journal::NightJournal;
+use history::Nanos;
 use reader::verdicts::failures::{FailureKind, Signature};
 use reader::verdicts::judging::read_cluster_events;
-use records::Observation;
+use records::logs::LogReader;
+use records::logs::crash::record;
+use records::values::text::without_colours;
+use records::{Crash, Observation, Observed, RunFolder};
+use std::collections::VecDeque;
 
 /// How the proofs of 0.7.0 and 0.8.0 introduce the lines of a crash.
 const PROOF_TITLES: [&str; 2] = ["The error of ", "The last lines of "];
 const NO_OUTPUT: &str = "(this process logged nothing about its end)";
+/// How many lines before a crash are read from a node's log, and how many bytes of each.
+const SEARCHED_LINES: usize = 2_000;
+const LINE_BYTES: u64 = 2_000;
+/// A line gets its time when the harness sees it, which may be so much later than the process's exit.
+const STAMP_DELAY_NANOS: u64 = 200_000_000;
 
 /// Says why the former `id` does not accept a crash. The `journals` are sorted oldest first.
 pub(super) fn objection(
@@ -70,6 +80,42 @@ fn are_one_crash(signatures: &[Signature]) -> bool {
     signatures.iter().all(|other| other.may_equal_in_one_build(&signatures[0]))
 }
 
+/// Takes the lines of a crash from its node's log, because earlier releases recorded too few. The node's previous process
+/// ended at `start`.
+fn recorded_again(
+    folder: &RunFolder,
+    crash: &Crash<'_>,
+    start: Option<Nanos>,
+) -> Option<Vec<String>> {
+    let log = folder.logs().into_iter().find(|log| log.name == crash.node.to_string())?;
+    let mut reader = LogReader::open(&log, LINE_BYTES).ok()?;
+    let mut lines = VecDeque::new();
+    let end = Nanos(crash.time.0.saturating_add(STAMP_DELAY_NANOS));
+    while let Ok(Some(line)) = reader.next_line()
+        && line.time.is_none_or(|time| time <= end)
+    {
+        let is_of_earlier_process = line
+            .time
+            .zip(start)
+            .is_some_and(|(time, start)| time.0 <= start.0.saturating_add(STAMP_DELAY_NANOS));
+        let text = without_colours(String::from_utf8_lossy(&line.bytes).trim_end()).into_owned();
+        if !text.is_empty() && !is_of_earlier_process {
+            lines.push_back(text);
+        }
+        if lines.len() > SEARCHED_LINES {
+            lines.pop_front();
+        }
+    }
+
+    // The lines that were recorded show where the crash ends.
+    let last_recorded = crash.log.last()?;
+    let last = lines.iter().rposition(|line| line.starts_with(last_recorded))?;
+    let lines = Vec::from_iter(lines.iter().take(last + 1).map(String::as_str));
+    // Without all recorded lines, the start of the crash is missing.
+    let is_whole = lines.len() >= crash.log.len();
+    is_whole.then(|| record(&lines).into_iter().map(str::to_owned).collect())
+}
+
 impl Occurrence<'_> {
     /// Returns whether this crash is shown to be another than one that an earlier release has recorded.
     pub(super) fn differs_from_old(&self, old: &Occurrence<'_>) -> bool {
@@ -82,9 +128,17 @@ impl Occurrence<'_> {
     }
 
     fn log_in_folder(&self) -> Option<Vec<String>> {
-        let (_, observations) = read_cluster_events(&self.night.run_folder(self.run));
+        let folder = self.night.run_folder(self.run);
+        let (_, observations) = read_cluster_events(&folder);
         let mut crashes = observations.iter().filter_map(Observation::crash);
-        Some(crashes.find(|crash| Some(crash.time) == self.failure.time)?.log.to_vec())
+        let crash = crashes.find(|crash| Some(crash.time) == self.failure.time)?;
+
+        let is_earlier_exit = |seen: &&Observation| {
+            seen.time < crash.time
+                && matches!(seen.what, Observed::Exit { node, .. } if node == crash.node)
+        };
+        let start = observations.iter().rfind(is_earlier_exit).map(|exit| exit.time);
+        Some(recorded_again(&folder, &crash, start).unwrap_or_else(|| crash.log.to_vec()))
     }
 
     fn log_in_proof(&self) -> Vec<String> {
