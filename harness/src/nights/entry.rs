@@ -3,8 +3,8 @@
 use records::values::exit::Failure;
 use regex::bytes::{Regex, RegexBuilder};
 use serde::{Deserialize, Serialize};
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
 use toml::{Table, Value};
 
 const KEYS: [&str; 4] = ["id", "reason", "log", "fault"];
@@ -25,18 +25,18 @@ pub(crate) struct KnownEntry {
     pub(super) fault: Option<String>,
 }
 
-/// A regular expression, in which `^` and `$` are the ends of a line. Patterns are compared by their text.
-#[derive(Clone, Debug)]
-pub(super) struct LogPattern(pub(super) Regex);
+/// A regular expression, in which `^` and `$` are the ends of a line.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct LogPattern(String);
 
 impl KnownEntry {
     pub(super) fn has_conditions(&self) -> bool {
         self.log.is_some() || self.fault.is_some()
     }
 
-    /// Returns the pattern, if the entry is for crashes. Their ids may vary, so the pattern takes the place of the id.
-    pub(super) fn crash_pattern(&self) -> Option<&Regex> {
-        self.log.as_ref().filter(|_| self.id.starts_with("crash-")).map(|log| &log.0)
+    /// Returns whether the entry has a pattern for crashes. Their ids may vary, so the pattern takes the place of the id.
+    pub(super) fn has_crash_pattern(&self) -> bool {
+        self.log.is_some() && self.id.starts_with("crash-")
     }
 }
 
@@ -72,7 +72,7 @@ impl TryFrom<String> for KnownEntry {
 
 impl LogPattern {
     pub(super) fn new(text: &str) -> Result<Self, Failure> {
-        let regex = RegexBuilder::new(text).unicode(false).multi_line(true).build().map_err(|error| {
+        let regex = compile(text).map_err(|error| {
             Failure::usage("`log` is not a regular expression")
                 .details([error.to_string()])
                 .hint(r"put `\` before each of `\.+*?()|[]{}^$` that stands for itself, and write the pattern in single quotes")
@@ -83,33 +83,25 @@ impl LogPattern {
             )
             .hint("name words that only this failure prints, or remove the key"));
         }
-        Ok(Self(regex))
+        Ok(Self(text.to_owned()))
     }
 
     pub(super) fn text(&self) -> &str {
-        self.0.as_str()
+        &self.0
+    }
+
+    /// A pattern is compared with each failure of many nights, so it is compiled only once.
+    pub(super) fn regex(&self) -> Regex {
+        static COMPILED: Mutex<BTreeMap<String, Regex>> = Mutex::new(BTreeMap::new());
+        let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
+        let first_use = || compile(&self.0).expect("`new` has checked the pattern");
+        compiled.entry(self.0.clone()).or_insert_with(first_use).clone()
     }
 }
 
-impl Ord for LogPattern {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.text().cmp(other.text())
-    }
+fn compile(text: &str) -> Result<Regex, regex::Error> {
+    RegexBuilder::new(text).unicode(false).multi_line(true).build()
 }
-
-impl PartialOrd for LogPattern {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for LogPattern {
-    fn eq(&self, other: &Self) -> bool {
-        self.text() == other.text()
-    }
-}
-
-impl Eq for LogPattern {}
 
 /// Parses the `[[known]]` tables. An id may have several entries, if their conditions differ.
 pub(super) fn parse_all(tables: Value) -> Result<KnownEntries, Failure> {

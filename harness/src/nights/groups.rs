@@ -67,9 +67,9 @@ impl<'a> Occurrence<'a> {
         match self.failure.signature.kind {
             FailureKind::Crash if outputs.len() == 0 => None,
             FailureKind::Crash if is_named => {
-                Some(outputs.all(|output| output.fits_with_earlier_lines(&log.0)))
+                Some(outputs.all(|output| output.fits_with_earlier_lines(&log.regex())))
             }
-            FailureKind::Crash => Some(outputs.all(|output| output.fits(&log.0))),
+            FailureKind::Crash => Some(outputs.all(|output| output.fits(&log.regex()))),
             _ => self.run.logged.get(log.text()).copied(),
         }
     }
@@ -158,7 +158,7 @@ impl<'a> FailureGroup<'a> {
                 Some((_, subject)) => subject == short_hash(&self.subject),
                 None => self.is_only_subject_of(plan),
             };
-            entry.crash_pattern().is_some()
+            entry.has_crash_pattern()
                 && has_subject
                 && has_fault(entry)
                 && seen.fits_log(entry, false) == Some(true)
@@ -256,7 +256,7 @@ impl<'a> FailureGroup<'a> {
 
     fn key(&self) -> GroupKey {
         // The crashes that fit one pattern are one failure, whatever their ids.
-        let has_any_id = self.entry.is_some_and(|entry| entry.crash_pattern().is_some());
+        let has_any_id = self.entry.is_some_and(|entry| entry.has_crash_pattern());
         let id = if has_any_id { short_hash(&self.subject) } else { self.full_id(&self.id) };
         (self.failure.verdict, id, self.entry.cloned())
     }

@@ -170,13 +170,14 @@ impl RunRecord {
 
     /// Searches the logs of a failed run for the patterns of the `known` entries. The folder may be deleted later.
     pub(crate) fn search_logs(&mut self, known: &KnownEntries, folder: &RunFolder) {
-        let entries = known.keys().filter(|entry| entry.crash_pattern().is_none());
-        let mut unseen = Vec::from_iter(entries.filter_map(|entry| entry.log.as_ref()));
+        let entries = known.keys().filter(|entry| !entry.has_crash_pattern());
+        let mut unseen =
+            Vec::from_iter(entries.filter_map(|entry| Some(entry.log.as_ref()?.regex())));
         if self.failures.is_empty() || unseen.is_empty() {
             return;
         }
 
-        self.logged.extend(unseen.iter().map(|log| (log.text().to_owned(), true)));
+        self.logged.extend(unseen.iter().map(|log| (log.as_str().to_owned(), true)));
         for mut reader in folder.logs().iter().flat_map(|log| LogReader::open(log, SEARCHED_BYTES))
         {
             while !unseen.is_empty()
@@ -184,10 +185,10 @@ impl RunRecord {
             {
                 let text = String::from_utf8_lossy(&line.bytes);
                 let text = without_colours(text.trim_end());
-                unseen.retain(|log| !log.0.is_match(text.as_bytes()));
+                unseen.retain(|log| !log.is_match(text.as_bytes()));
             }
         }
-        self.logged.extend(unseen.iter().map(|log| (log.text().to_owned(), false)));
+        self.logged.extend(unseen.iter().map(|log| (log.as_str().to_owned(), false)));
     }
 
     pub(super) fn distinct_failures(&self) -> Vec<DistinctFailure> {

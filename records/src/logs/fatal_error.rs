@@ -6,9 +6,9 @@
 
 use super::crash::Cause;
 use super::frames::{self, Frame, Origin};
-use super::helpers::{self, FUNCTIONS};
 use super::logged_error::{self, error_message, has_survived, is_notice};
 use super::prefix::is_prefix;
+use super::raisers::{self, FUNCTIONS};
 use super::report::{self, Report};
 use super::sanitizer::is_sanitizer_report;
 use super::unread;
@@ -96,8 +96,8 @@ impl Source {
 pub fn find<T: AsRef<str>>(lines: &[T]) -> Option<FatalError> {
     let lines = &Vec::from_iter(lines.iter().map(|line| line.as_ref().trim_end()));
     let (source, mut report) = choose(lines, is_rust_panic)?;
-    helpers::remove_logger(&mut report.frames);
-    Some(FatalError::new(lines, source, &report, &helpers::place(&report.frames)))
+    raisers::remove_logger(&mut report.frames);
+    Some(FatalError::new(lines, source, &report, &raisers::place(&report.frames)))
 }
 
 /// Like [`find`] in 0.8.0, which knew neither hooks nor helpers.

@@ -5,7 +5,7 @@
 //! was there.
 //!
 //! `fatal_error`, `report`, `logged_error`, `sanitizer` and `cross_device` find in such lines why a program has ended,
-//! and `frames` and `helpers` where. `unread` finds what these have left over. `crash` chooses the lines that a run records.
+//! and `frames` and `raisers` where. `unread` finds what these have left over. `crash` chooses the lines that a run records.
 
 #[doc(hidden)]
 pub mod crash;
@@ -14,9 +14,9 @@ pub mod cross_device;
 pub mod exit_kind;
 pub mod fatal_error;
 pub(crate) mod frames;
-mod helpers;
 pub(crate) mod logged_error;
 mod prefix;
+mod raisers;
 mod reader;
 pub(crate) mod report;
 pub(crate) mod sanitizer;
