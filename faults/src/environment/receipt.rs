@@ -158,11 +158,12 @@ impl Receipt {
         errors
     }
 
-    /// Returns whether the fault ran commands of the user that may do anything to their nodes.
+    /// Returns whether the fault is known to have run only commands that lose no node. The receipts of unhealed faults
+    /// and of 0.8.0 do not tell.
     #[doc(hidden)]
     #[must_use]
-    pub fn has_commands_that_lose_nodes(&self) -> bool {
-        self.evidence["loses_node"] == true
+    pub fn has_harmless_commands(&self) -> bool {
+        self.evidence["loses_node"] == false
     }
 
     /// Returns the moment at which the fault struck, if it waited for one.

@@ -173,9 +173,7 @@ impl Player<'_> {
         self.permit_exits(false);
 
         let mut proof = prove(&outcomes);
-        if self.class.loses_node {
-            proof.evidence["loses_node"] = true.into();
-        }
+        proof.evidence["loses_node"] = self.class.loses_node.into();
         Ok(proof)
     }
 }

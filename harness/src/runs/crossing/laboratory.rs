@@ -12,7 +12,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 const SYSTEM: &str = "name = 'fake'\nabout = 'x'\nstart = 'x'\nrestart = 'x'\nclient = 'x'\nports.client = 1\n\
-    powers = ['cut', 'kill']\nrecovery_limit = '4s'\n";
+    powers = ['cut', 'kill']\nrecovery_limit = '4s'\nprobe = 'x'\n";
 const FLAGS: &str = "--keys 2+ --faults partition,kill --min-time 8s";
 /// This load is too much for the slow store.
 const HIGH_LOAD: &str = "--clients 20 --rate 100";

@@ -19,22 +19,70 @@ use store::{Bug, Code, Edit};
 /// How many combinations an ordinary test run draws.
 const DRAWN: u64 = 4;
 
-/// The combinations that every test run tries, because each needs a rule of its own.
-const CHOSEN: [Combination; 7] = [
-    // A node that lacks a change to the end has lost it.
-    Combination::new(Night, Bug::ReadsWhileCutOff, Some(Bug::OneNodeForgets), Edit::Comment),
-    // Two crashes differ, although they end with the same line.
-    Combination::new(Night, Bug::CrashesAfterRestart, Some(Bug::CrashesWhileCutOff), Edit::Comment),
-    // A listed bug by itself is accepted.
-    Combination::new(Night, Bug::CrashesAfterRestart, None, Edit::Comment),
-    // A replay tries the rates that its original has tried.
-    Combination::new(RetestOfRun, Bug::DropsWritesUnderLoad, None, Edit::Comment),
-    // A failure that has turned into another one is not fixed.
-    Combination::new(RetestOfRun, Bug::CrashesAfterRestart, None, Edit::NewMessages),
-    Combination::new(RetestOfSeries, Bug::ReportsCorruption, None, Edit::Assertion),
-    // A real fix is seen.
-    Combination::new(RetestOfSeries, Bug::ReportsCorruption, None, Edit::FixOfAll),
-];
+/// Returns the combinations that every test run tries, each with its outcome and the rule that it needs.
+fn chosen() -> Vec<(Combination, Outcome, &'static str)> {
+    use Bug::*;
+    use Edit::*;
+    use Outcome::*;
+
+    let rows = [
+        (Night, ReadsWhileCutOff, Some(OneNodeForgets), Comment, Red, "one node can lose a change"),
+        (
+            Night,
+            CrashesAfterRestart,
+            Some(CrashesWhileCutOff),
+            Comment,
+            Red,
+            "a last line names no crash",
+        ),
+        (
+            Night,
+            DropsWritesWhileCutOff,
+            Some(DropsWritesUnderLoad),
+            Comment,
+            Red,
+            "`fault` tells losses apart",
+        ),
+        (Night, CrashesAfterRestart, None, Comment, RightlyGreen, "a listed bug is accepted"),
+        (
+            RetestOfRun,
+            DropsWritesUnderLoad,
+            None,
+            Comment,
+            NotFixed,
+            "a replay has the first rate too",
+        ),
+        (
+            RetestOfRun,
+            CrashesAfterRestart,
+            None,
+            NewMessages,
+            NotFixed,
+            "the crash has only changed",
+        ),
+        (
+            RetestOfSeries,
+            ReportsCorruption,
+            None,
+            Assertion,
+            NotFixed,
+            "the error has become a crash",
+        ),
+        (RetestOfSeries, NeverFailsOver, None, FixOfAll, RightlyFixed, "a fix is seen"),
+        (
+            RetestOfRun,
+            DropsWritesUnderLoad,
+            None,
+            FixOfAll,
+            RightlyFixed,
+            "the fix of a slow store is seen",
+        ),
+    ];
+    let combine = |(question, first, second, edit, outcome, why)| {
+        (Combination::new(question, first, second, edit), outcome, why)
+    };
+    rows.map(combine).into()
+}
 
 /// What is asked about the edited code.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -71,9 +119,8 @@ enum Outcome {
 }
 
 impl Combination {
-    const fn new(question: Question, first: Bug, second: Option<Bug>, edit: Edit) -> Self {
-        let needs_load = matches!(first, Bug::DropsWritesUnderLoad)
-            || matches!(second, Some(Bug::DropsWritesUnderLoad));
+    fn new(question: Question, first: Bug, second: Option<Bug>, edit: Edit) -> Self {
+        let needs_load = [Some(first), second].contains(&Some(Bug::DropsWritesUnderLoad));
         Self { question, first, second, edit, is_slow: needs_load }
     }
 
@@ -91,6 +138,13 @@ impl Combination {
         Self { is_slow: combination.is_slow || random.chance(25), ..combination }
     }
 
+    fn play(&self, laboratory: &mut Laboratory) -> Outcome {
+        match self.question {
+            Night => nights::ask(self, laboratory),
+            RetestOfRun | RetestOfSeries => retests::ask(self, laboratory),
+        }
+    }
+
     /// Returns the code with both bugs, before the edit.
     fn code(&self) -> Code {
         Code::new([self.first].into_iter().chain(self.second), self.is_slow)
@@ -106,34 +160,38 @@ fn variable(name: &str) -> Option<u64> {
 }
 
 #[test]
+fn each_rule_decides_its_combination() {
+    let mut laboratory = Laboratory::new();
+    let mut wrong = String::new();
+    for (combination, expected, why) in chosen() {
+        let outcome = combination.play(&mut laboratory);
+        if outcome != expected {
+            wrong += &format!("\n{outcome:?}, but {why}: {combination:?}");
+        }
+    }
+
+    // A failed assertion would keep the folders of all runs.
+    drop(laboratory);
+    assert!(wrong.is_empty(), "{wrong}");
+}
+
+#[test]
 #[allow(clippy::print_stdout, reason = "`--nocapture` shows the counts")]
 fn nothing_is_green_or_fixed_without_evidence() {
     let mut random = Random::new(variable("CROSSING_SEED").unwrap_or(1), 0);
-    let drawn = (0..variable("CROSSINGS").unwrap_or(DRAWN)).map(|_| Combination::draw(&mut random));
-
     let mut laboratory = Laboratory::new();
-    let mut outcomes: BTreeMap<Outcome, Vec<Combination>> = BTreeMap::new();
-    for combination in CHOSEN.into_iter().chain(drawn) {
-        let outcome = match combination.question {
-            Night => nights::ask(&combination, &mut laboratory),
-            RetestOfRun | RetestOfSeries => retests::ask(&combination, &mut laboratory),
-        };
-        outcomes.entry(outcome).or_default().push(combination);
+    let mut counts: BTreeMap<Outcome, u64> = BTreeMap::new();
+    let mut wrong = String::new();
+    for _ in 0..variable("CROSSINGS").unwrap_or(DRAWN) {
+        let combination = Combination::draw(&mut random);
+        let outcome = combination.play(&mut laboratory);
+        *counts.entry(outcome).or_default() += 1;
+        if matches!(outcome, Outcome::FalselyGreen | Outcome::FalselyFixed) {
+            wrong += &format!("\n{outcome:?}: {combination:?}");
+        }
     }
-    // A failed assertion would keep the folders of hundreds of runs.
-    drop(laboratory);
 
-    let counts = BTreeMap::from_iter(outcomes.iter().map(|(outcome, all)| (outcome, all.len())));
+    drop(laboratory);
     println!("{counts:?}");
-    for wrong in [Outcome::FalselyGreen, Outcome::FalselyFixed] {
-        let lines = outcomes.get(&wrong).into_iter().flatten().map(|one| format!("\n{one:?}"));
-        let lines = String::from_iter(lines);
-        assert!(lines.is_empty(), "{wrong:?}:{lines}");
-    }
-    for right in [Outcome::Red, Outcome::RightlyGreen, Outcome::NotFixed, Outcome::RightlyFixed] {
-        assert!(
-            outcomes.contains_key(&right),
-            "no combination is {right:?}, so the test asks too little"
-        );
-    }
+    assert!(wrong.is_empty(), "{wrong}");
 }

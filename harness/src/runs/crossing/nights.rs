@@ -34,7 +34,9 @@ pub(super) fn ask(combination: &Combination, laboratory: &mut Laboratory) -> Out
     let code = combination.edited_code();
     let next_night = NEXT_SEEDS.map(|seed| laboratory.run(&code, seed));
     let has_shown = |bug| next_night.iter().any(|experiment| has_shown(experiment, bug));
-    match verdict(&next_night, &listed, laboratory) {
+    let fault = first.listed_fault().map_or(String::new(), |class| format!("fault = '{class}'"));
+    let entry = |id| format!("[[known]]\nid = '{id}'\nreason = 'the first bug'\n{fault}\n");
+    match verdict(&next_night, &String::from_iter(listed.iter().map(entry)), laboratory) {
         Verdict::Valid if combination.second.is_some_and(has_shown) => Outcome::FalselyGreen,
         Verdict::Valid => Outcome::RightlyGreen,
         _ => Outcome::Red,
@@ -50,12 +52,9 @@ fn has_shown(experiment: &Experiment, bug: Bug) -> bool {
     experiment.harm.get(&bug).is_some_and(|harm| *harm >= least)
 }
 
-/// Returns the verdict of a night with these runs, whose plan has these ids under `[[known]]`.
-fn verdict(runs: &[Rc<Experiment>], listed: &BTreeSet<String>, laboratory: &Laboratory) -> Verdict {
-    let mut text = format!("[[runs]]\nseeds = {}\n", runs.len());
-    text.extend(
-        listed.iter().map(|id| format!("[[known]]\nid = '{id}'\nreason = 'the first bug'\n")),
-    );
+/// Returns the verdict of a night with these runs, whose plan has these `known` entries.
+fn verdict(runs: &[Rc<Experiment>], known: &str, laboratory: &Laboratory) -> Verdict {
+    let text = format!("[[runs]]\nseeds = {}\n{known}", runs.len());
     let path = laboratory.write("plan.toml", &text);
     let header = NightHeader {
         night: FORMAT,

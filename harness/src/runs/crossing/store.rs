@@ -12,6 +12,8 @@ use workloads::{KvAnswer, KvOperation};
 const WRITE_TIME: Duration = Duration::from_millis(100);
 /// The slow store is overloaded if its queue takes this long.
 const LONG_QUEUE: Duration = Duration::from_millis(500);
+/// The store claims to recover within 4 s, so a briefer silence does no harm.
+const LONG_ABSENCE: Duration = Duration::from_millis(4_500);
 /// How many writes a bug drops in one run.
 const DROPPED_WRITES: u32 = 8;
 
@@ -27,10 +29,12 @@ pub(super) enum Bug {
     CrashesWhileCutOff,
     StallsAfterHeal,
     ReportsCorruption,
+    /// No node serves while any other is away.
+    NeverFailsOver,
 }
 
 impl Bug {
-    pub(super) const ALL: [Self; 8] = [
+    pub(super) const ALL: [Self; 9] = [
         Self::ReadsWhileCutOff,
         Self::DropsWritesWhileCutOff,
         Self::OneNodeForgets,
@@ -39,6 +43,7 @@ impl Bug {
         Self::CrashesWhileCutOff,
         Self::StallsAfterHeal,
         Self::ReportsCorruption,
+        Self::NeverFailsOver,
     ];
 
     /// Returns the kind of the failure by which a user knows this bug.
@@ -51,12 +56,20 @@ impl Bug {
             Self::CrashesAfterRestart | Self::CrashesWhileCutOff => "crash",
             Self::StallsAfterHeal => "not-served",
             Self::ReportsCorruption => "reported-corruption",
+            Self::NeverFailsOver => "no-failover",
         }
     }
 
-    /// Returns whether an id can tell both bugs apart. All losses share one.
+    /// Returns the class of fault that a user names under `fault`, because all losses share one id.
+    pub(super) fn listed_fault(self) -> Option<&'static str> {
+        (self == Self::DropsWritesWhileCutOff).then_some("partition")
+    }
+
+    /// Returns whether an entry for this bug can tell it from `other`. Only the first loss of a run has a window, and
+    /// the load does its harm before any fault.
     pub(super) fn differs_from(self, other: Self) -> bool {
-        self != other && (self.kind() == "crash" || self.kind() != other.kind())
+        let is_earlier_loss = self.listed_fault().is_some() && other == Self::DropsWritesUnderLoad;
+        self != other && (self.kind() == "crash" || self.kind() != other.kind() || is_earlier_loss)
     }
 
     /// Returns whether this bug causes failures of that kind.
@@ -114,17 +127,21 @@ pub(super) struct Store {
     /// How often each bug has done harm.
     pub(super) harm: BTreeMap<Bug, u32>,
     busy_until: Option<Instant>,
+    /// Since when some node is away.
+    absent_since: Option<Instant>,
     /// The first node that restarted, and the keys that were written since.
     forgetful: Option<(NodeId, BTreeSet<String>)>,
 }
 
 impl Store {
     pub(super) fn new(code: Code) -> Self {
-        Self { code, harm: BTreeMap::new(), busy_until: None, forgetful: None }
+        Self { code, harm: BTreeMap::new(), busy_until: None, absent_since: None, forgetful: None }
     }
 
     pub(super) fn reply(&mut self, call: &Call) -> Reply {
         let is_read = matches!(call.operation, KvOperation::Read { .. });
+        self.absent_since =
+            call.has_absent_node.then(|| self.absent_since.unwrap_or(Instant::now()));
         if call.has_restarted {
             self.forgetful.get_or_insert((call.node, BTreeSet::new()));
         }
@@ -135,7 +152,9 @@ impl Store {
         let mut acting =
             self.code.bugs.iter().filter_map(|bug| Some((*bug, self.misdeed(*bug, call)?)));
         if let Some((bug, reply)) = acting.next() {
-            *self.harm.entry(bug).or_default() += 1;
+            let is_long = self.absent_since.is_some_and(|since| since.elapsed() > LONG_ABSENCE);
+            let is_harmful = bug != Bug::NeverFailsOver || is_long;
+            *self.harm.entry(bug).or_default() += u32::from(is_harmful);
             let is_asserted = self.code.asserted == Some(bug);
             return if is_asserted { self.crash("an invariant does not hold") } else { reply };
         }
@@ -176,6 +195,7 @@ impl Store {
                 (call.is_cut_off && harm == 0).then(|| self.crash("the lease table is locked"))
             }
             Bug::StallsAfterHeal => (!is_read && call.heals >= 2).then_some(Reply::Refuse("busy")),
+            Bug::NeverFailsOver => call.has_absent_node.then_some(Reply::Refuse("no-leader")),
             Bug::ReportsCorruption => {
                 let error =
                     if self.code.has_new_messages { "XX001: bad page" } else { "XX001: bad row" };

@@ -9,7 +9,7 @@ use crate::verdicts::failures::{
     DistinctFailure, FailureKind, Gravity, Signature, without_details,
 };
 use crate::verdicts::{Check, CheckName, Reason, Verdict};
-use faults::{DiskError, Fault, Receipt, registry};
+use faults::{DiskError, Fault, OwnClass, Receipt, registry};
 use history::{Nanos, NodeId, Outcome};
 use records::values::text::{first_of, label};
 use records::{Observation, Observed};
@@ -162,8 +162,11 @@ fn may_have_damaged(receipt: &Receipt, time: Nanos, observations: &[Observation]
         return false;
     }
     if receipt.fault != DiskError.name() {
-        let damages_files = registry::by_name(&receipt.fault).is_some_and(Fault::damages_files);
-        return damages_files || receipt.has_commands_that_lose_nodes();
+        return match registry::by_name(&receipt.fault) {
+            Some(class) => class.damages_files(),
+            // A wipe leaves no file behind. Any other commands of the user may do anything to a node that they lose.
+            None => receipt.fault != OwnClass::WIPE && !receipt.has_harmless_commands(),
+        };
     }
 
     // A failed sync drops what the process has written. The next process must recover from that.
@@ -199,7 +202,9 @@ mod tests {
             ("power-loss", json!({}), 15, false, "a server must survive it"),
             ("disk-error", json!({}), 25, true, "the process has lost what it wrote"),
             ("disk-error", json!({}), 35, false, "the next process must recover"),
-            ("vacuum", json!({"commands": []}), 15, false, "the command is harmless"),
+            ("vacuum", json!({"loses_node": false}), 15, false, "the command is harmless"),
+            ("shred", json!({}), 15, true, "a failed heal leaves no evidence"),
+            ("wipe", json!({}), 15, false, "the node begins anew"),
             ("shred", json!({"loses_node": true}), 15, true, "the command may do anything"),
         ] {
             let is_excuse = may_have_damaged(&receipt(fault, evidence), Nanos(time), &restart);

@@ -31,6 +31,8 @@ pub(crate) struct Call {
     pub(crate) has_restarted: bool,
     /// Whether the node reaches no majority.
     pub(crate) is_cut_off: bool,
+    /// Whether some node is down, paused or cut off from the majority.
+    pub(crate) has_absent_node: bool,
     /// Whether the key exists in the cluster.
     pub(crate) has_value: bool,
     /// Whether the node's own copy of the key differs from the cluster's.
@@ -301,6 +303,7 @@ impl ClusterState {
             since_heal: self.healed_at.elapsed(),
             has_restarted: own.pid > 1 && own.is_running(),
             is_cut_off: own.is_running() && !self.has_quorum(node),
+            has_absent_node: self.nodes.keys().any(|other| !self.has_quorum(*other)),
             has_value: value.is_some(),
             is_behind: own.copy.values.get(operation.key()) != value,
         };
