@@ -2,7 +2,7 @@
 
 use crate::args::RetestArgs;
 use crate::batch::choose_failure;
-use crate::nights::series::PastRun;
+use crate::nights::series::PastSeries;
 use crate::runs;
 use reader::verdicts::judging;
 use records::RunFolder;
@@ -13,8 +13,8 @@ pub(super) const SKIP_COMMIT: u8 = 125;
 
 /// Replays failed runs until the counts suffice, and prints whether their failures are fixed.
 pub(super) fn execute(args: &RetestArgs) -> Result<Exit, Failure> {
-    if let Some(past_runs) = PastRun::all_at(&args.run)? {
-        return runs::retest_series(past_runs, args);
+    if let Some(series) = PastSeries::at(&args.run)? {
+        return runs::retest_series(series, args);
     }
 
     let path = judging::locate(&args.run)?;

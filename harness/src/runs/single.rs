@@ -114,6 +114,10 @@ pub(super) fn execute_one(
     };
     let sink: Arc<dyn Sink> = Arc::clone(screen) as Arc<dyn Sink>;
     let ended = if args.exact.is_on {
+        if original.is_some_and(|run| !engine::rates::lowered(run).is_empty()) {
+            let text = "the original began with higher rates, which the emulator does not play";
+            terminal::announce(false, "Warning", text);
+        }
         let screen = exact::Screen::new(screen, args.output.quiet);
         exact::execute(&args.exact, plan, &folder, &screen, signals)
     } else {

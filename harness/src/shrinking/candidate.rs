@@ -195,7 +195,8 @@ impl Candidate {
             rate: if plan.has_only_programs() { 1 } else { plan.rate_per_second },
             keys: if plan.has_only_programs() { 1 } else { plan.keys },
             has_bounded_keys: plan.has_bounded_keys(),
-            least_keys: 1,
+            // A run with one key does not keep the bound.
+            least_keys: if plan.has_bounded_keys() { 2 } else { 1 },
             nodes: plan.nodes,
             time: FIRST_TIME,
             election: plan.election,

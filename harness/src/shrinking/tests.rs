@@ -121,6 +121,16 @@ fn exactly_what_a_certain_bug_needs_remains() {
 }
 
 #[test]
+fn bounded_keys_stay_bounded() {
+    let command = RunCommand::default().with("faults", "none").with("keys", 8);
+    let start = Candidate::from_plan(&command.resolve(&mut Default::default()).unwrap());
+    let fewest = Candidate { keys: start.least_keys, ..start };
+    let mut command = fewest.command("unused".as_ref());
+    command.flags.remove("schedule");
+    assert!(command.resolve(&mut Default::default()).unwrap().has_bounded_keys());
+}
+
+#[test]
 fn the_keys_that_show_a_loss_are_kept() {
     let starts = starts().map(|start| Candidate { least_keys: 8, ..start });
     let shrunk = shrink(&starts, &mut SimulatedBug::new(0, 100)).unwrap().unwrap();

@@ -16,16 +16,21 @@ use records::{RunFolder, write_json};
 use runner::deployment::Sandbox;
 use runner::systems::NodeSpec;
 use serde::{Deserialize, Serialize};
-use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fs, io};
+
+/// A larger state is only replayed. A sandbox would not copy it either.
+const SEARCH_LIMIT_BYTES: u64 = 256 << 20;
 
 /// The content of `restart.json`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Restart {
     /// The format version.
     restart: u32,
+    /// The name that the folder of the run had.
+    run: String,
     node: NodeId,
     incarnation: u32,
     /// The time of the state, which is also that of its failure.
@@ -41,9 +46,16 @@ impl Restart {
     const FORMAT: u32 = 1;
 
     /// Describes a state on which the server has ended in all of so many `starts`.
-    pub(super) fn new(state: &CrashState, spec: &NodeSpec, rest: Duration, starts: usize) -> Self {
+    pub(super) fn new(
+        folder: &StateFolder,
+        state: &CrashState,
+        spec: &NodeSpec,
+        rest: Duration,
+        starts: usize,
+    ) -> Self {
         Self {
             restart: Self::FORMAT,
+            run: run_name(folder),
             node: state.node,
             incarnation: spec.incarnation,
             time: state.time,
@@ -76,24 +88,52 @@ pub(crate) struct KeptState {
 }
 
 impl KeptState {
-    /// Returns the states of a run that can be tried again. A server would start on a state whose files were deleted.
+    /// Returns the states of a run that can be tried again.
     pub(crate) fn all_of(run: &RunFolder) -> Vec<Self> {
         let mut states = Vec::new();
         for position in 0..FAILURE_LIMIT {
             let folder = StateFolder::new(run.root(), position);
-            let restart = read_json(&Restart::path(&folder), "restart", Restart::FORMAT).present();
-            let entries = folder.nodes.walk().unwrap_or_default();
-            let has_files = entries
-                .iter()
-                .any(|(_, about)| about.as_ref().is_ok_and(std::fs::Metadata::is_file));
-            if let Some(restart) = restart
-                && has_files
+            let restart = read_json::<Restart>(&Restart::path(&folder), "restart", Restart::FORMAT);
+            if let Some(restart) = restart.present()
+                && stands_alone(&folder, &restart.run).unwrap_or(false)
             {
                 states.push(Self { folder, restart });
             }
         }
         states
     }
+}
+
+fn run_name(folder: &StateFolder) -> String {
+    let name = folder.live.parent().and_then(Path::file_name).unwrap_or_default();
+    name.to_string_lossy().into_owned()
+}
+
+/// Returns whether a server in another run would start on the files of this state. It would not if they were deleted.
+/// And a setting or a link that names the nodes of the old `run` would lead it to their last, healthy files.
+fn stands_alone(folder: &StateFolder, run: &str) -> io::Result<bool> {
+    let old_nodes = format!("{run}/nodes");
+    let names_old_nodes = |bytes: &[u8]| String::from_utf8_lossy(bytes).contains(&old_nodes);
+    let mut has_files = false;
+    let mut searched_bytes = 0;
+    for (path, about) in folder.nodes.walk()? {
+        let (path, about) = (folder.nodes.join(path).path(), about?);
+        searched_bytes += about.len();
+        if searched_bytes > SEARCH_LIMIT_BYTES {
+            return Ok(false);
+        }
+
+        let content = match fs::read_link(&path) {
+            Ok(target) => target.into_os_string().into_encoded_bytes(),
+            Err(_) if about.is_file() => fs::read(&path)?,
+            Err(_) => continue,
+        };
+        if names_old_nodes(&content) {
+            return Ok(false);
+        }
+        has_files |= about.is_file();
+    }
+    Ok(has_files)
 }
 
 /// A state for a run to try, and what the run has found.
@@ -159,4 +199,27 @@ pub(in crate::engine) async fn try_kept(
         () = run.signals.reached(1) => Ok(()),
     };
     ended.map(|()| EndReason::Interrupted).map_err(|error| Failure::environment(error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_state_is_tried_only_if_the_server_must_use_its_files() {
+        for (content, expected, why) in [
+            (Some("entry 7"), true, "the file is only data"),
+            (Some("dataDir=/results/old-run/nodes/n1/data"), false, "the server would go there"),
+            (None, false, "the server would start afresh"),
+        ] {
+            let top = tempfile::tempdir().unwrap();
+            let folder = StateFolder::new(top.path(), 0);
+            let data = folder.nodes.join("n1/data");
+            data.create_folder().unwrap();
+            if let Some(content) = content {
+                data.join("file").write(content).unwrap();
+            }
+            assert_eq!(stands_alone(&folder, "old-run").unwrap(), expected, "{why}");
+        }
+    }
 }

@@ -462,18 +462,19 @@ impl<'a> Search<'a> {
         let patience = Patience { limit: full_limit(&self.settings.plan), rest: took * 2 };
         // The first trial and its confirmation count, unless they had reads.
         let earlier = if case.expectation.is_none() { 2 } else { 0 };
-        let mut restart = Restart::new(&case.state, &case.spec, patience.rest, earlier);
+        let folder = &self.sandbox.folder;
+        let mut restart = Restart::new(folder, &case.state, &case.spec, patience.rest, earlier);
         let mut case = Case { expectation: None, ..case.clone() };
 
         // The folder keeps the log of the trial that confirmed the failure.
-        let log = &self.sandbox.folder.log;
-        let confirming_log = self.sandbox.folder.root.join("confirming-log");
+        let log = &folder.log;
+        let confirming_log = folder.root.join("confirming-log");
         log.rename(&confirming_log)?;
         for _ in earlier..STARTS_ON_FAILED_STATE {
             restart.count(self.attempt(&mut case, patience).ok().flatten().as_ref());
         }
         confirming_log.rename(log)?;
-        restart.write(&self.sandbox.folder)
+        restart.write(folder)
     }
 
     /// Notes how long a passed trial took. The first state of a node that passes becomes its baseline.

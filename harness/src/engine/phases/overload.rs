@@ -57,7 +57,7 @@ impl RecordedPace<'_> {
     }
 }
 
-/// Finds the rate for the rest of the run, and returns whether it is lower than planned. The workers must be running.
+/// Finds the rate for the rest of the run, and returns whether it is lower than the first. The workers must be running.
 /// A replay plays the rates that its original has tried.
 pub(super) async fn lower_rate(run: &RunContext<'_>, pace: &Pace) -> Result<bool, Failure> {
     let replayed = &run.options.replayed_rates;
@@ -84,9 +84,11 @@ pub(super) async fn lower_rate(run: &RunContext<'_>, pace: &Pace) -> Result<bool
         rate = showing(search, show) => rate,
     };
     pace.end_period();
+    // The plan of a replay has the lowered rate, so only the first period shows that it began with a higher one.
+    let is_lowered = pace.periods.first().is_some_and(|first| first.rate_per_second > rate);
     rates::write(run.folder, pace.periods)?;
     if rate == planned {
-        return Ok(false);
+        return Ok(is_lowered);
     }
 
     run.warn(format!(

@@ -4,7 +4,8 @@ use super::simulation::{Reply, SimulatedRun, Simulation};
 use crate::engine::rates;
 use parking_lot::Mutex;
 use reader::verdicts::Verdict;
-use reader::verdicts::judging::read_plan;
+use reader::verdicts::judging::{read_cluster_events, read_plan};
+use records::Observed;
 use std::time::Duration;
 use tokio::time::Instant;
 use workloads::KvOperation;
@@ -55,6 +56,19 @@ fn an_overloaded_system_gets_a_lower_rate_and_then_its_faults() {
     std::fs::remove_file(run.folder.root().join("rates.json")).unwrap();
     assert_eq!(rates::lowered(&run.folder), recorded, "an earlier release left only the warning");
     assert_eq!(run.check("power").verdict, Verdict::Valid);
+}
+
+#[test]
+fn a_replay_plays_the_higher_rates_again_and_is_forgiven_their_stall() {
+    let original = slow_system().with_default_rate().run(FLAGS);
+    let replay = slow_system().replaying(&original.folder, None).run(FLAGS);
+    assert_eq!(rates::lowered(&replay.folder), rates::lowered(&original.folder));
+
+    let marks = |run: &SimulatedRun| {
+        let (_, observations) = read_cluster_events(&run.folder);
+        observations.iter().filter(|seen| seen.what == Observed::RateLowered).count()
+    };
+    assert_eq!([marks(&original), marks(&replay)], [1, 1], "the check `recovery` needs this mark");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 mod past;
 
-pub(crate) use past::PastRun;
+pub(crate) use past::{PastRun, PastSeries};
 
 use super::formats::details;
 use super::html;

@@ -10,8 +10,9 @@ use reader::verdicts::failures::Reach;
 use reader::verdicts::{VerdictDocument, judging};
 use records::record::read_json;
 use records::values::exit::Failure;
-use records::{Record, ResultsError, RunFolder, list_runs, write_json};
+use records::{Record, ResultsError, RunFolder, write_json};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
@@ -60,8 +61,34 @@ impl PastRun {
         Self { folder: folder.clone(), system: String::new(), reach, seconds: document.seconds.run }
     }
 
-    /// Returns the runs of the series or night whose folder or page `path` is. `None` for any other path.
-    pub(crate) fn all_at(path: &Path) -> Result<Option<Vec<Self>>, Failure> {
+    fn of_night(night: &NightJournal, run: &RunRecord) -> Self {
+        let folder = night.run_folder(run);
+        // The journals of early releases do not say what a run has tested.
+        let of_folder = || judging::read_verdict(&folder).map(|document| Reach::of(&document));
+        let reach = run.reach.clone().or_else(of_folder).unwrap_or_default();
+        Self { folder, system: run.system.clone(), reach, seconds: run.seconds }
+    }
+
+    pub(crate) fn has_failed(&self) -> bool {
+        !self.reach.failures().is_empty()
+    }
+
+    pub(crate) fn length(&self) -> Duration {
+        const LONGEST: Duration = Duration::from_secs(365 * 24 * 3600);
+        Duration::try_from_secs_f64(self.seconds).unwrap_or_default().min(LONGEST)
+    }
+}
+
+/// A finished series or night.
+pub(crate) struct PastSeries {
+    pub(crate) runs: Vec<PastRun>,
+    /// Why runs are missing, each of which may have had a failure.
+    pub(crate) gaps: Vec<String>,
+}
+
+impl PastSeries {
+    /// Returns the series or night whose folder or page `path` is. `None` for any other path.
+    pub(crate) fn at(path: &Path) -> Result<Option<Self>, Failure> {
         let is_page =
             path.is_file() && [PAGE, LIST, nights::PAGE].iter().any(|name| path.ends_with(name));
         let folder = match path.parent() {
@@ -79,26 +106,19 @@ impl PastRun {
         if NightJournal::is_in(folder) {
             let night = NightJournal::read(folder)?;
             let started = night.runs.iter().filter(|run| !run.folder.is_empty());
-            return Ok(Some(started.map(|run| Self::of_night(&night, run)).collect()));
+            let runs = started.map(|run| PastRun::of_night(&night, run)).collect();
+            return Ok(Some(Self { runs, gaps: night.gaps.into_iter().collect() }));
         }
         Self::of_series(folder)
     }
 
-    fn of_night(night: &NightJournal, run: &RunRecord) -> Self {
-        let folder = night.run_folder(run);
-        // The journals of early releases do not say what a run has tested.
-        let of_folder = || judging::read_verdict(&folder).map(|document| Reach::of(&document));
-        let reach = run.reach.clone().or_else(of_folder).unwrap_or_default();
-        Self { folder, system: run.system.clone(), reach, seconds: run.seconds }
-    }
-
-    fn of_series(results: &Path) -> Result<Option<Vec<Self>>, Failure> {
+    fn of_series(results: &Path) -> Result<Option<Self>, Failure> {
         let path = results.join(LIST);
         let unreadable = |why| Failure::usage(format!("cannot read {}: {why}", path.display()));
         let list = match read_json::<RunList>(&path, "series", FORMAT) {
             Record::Present(list) => list,
             Record::Unreadable(why) => return Err(unreadable(why)),
-            Record::Absent => return Self::linked_by_page(results),
+            Record::Absent => return Ok(Self::linked_by_page(results)),
         };
 
         let mut runs = Vec::new();
@@ -107,31 +127,44 @@ impl PastRun {
                 return Err(unreadable(format!("`{folder}` is not the name of a run")));
             }
             let folder = RunFolder::at(&results.join(folder));
-            runs.push(Self { folder, system: String::new(), reach, seconds });
+            runs.push(PastRun { folder, system: String::new(), reach, seconds });
         }
-        Ok(Some(runs))
+        Ok(Some(Self { runs, gaps: Vec::new() }))
     }
 
     /// The series of release 0.8.0 left only their page, which names each run.
-    fn linked_by_page(results: &Path) -> Result<Option<Vec<Self>>, Failure> {
-        let Ok(page) = std::fs::read_to_string(results.join(PAGE)) else { return Ok(None) };
-        let mut runs = Vec::new();
-        for folder in list_runs(results)? {
-            if page.contains(&format!("\"{}/", folder.name()))
-                && let Some(document) = judging::read_verdict(&folder)
-            {
-                runs.push(Self::of(&folder, &document));
+    fn linked_by_page(results: &Path) -> Option<Self> {
+        let page = std::fs::read_to_string(results.join(PAGE)).ok()?;
+        let links = page.split("href=\"").skip(1).filter_map(|rest| rest.split('"').next());
+        let names = BTreeSet::from_iter(links.filter_map(|link| link.strip_suffix("/report.html")));
+
+        let mut series = Self { runs: Vec::new(), gaps: Vec::new() };
+        for name in names {
+            let folder = RunFolder::at(&results.join(name));
+            match judging::read_verdict(&folder) {
+                Some(document) => series.runs.push(PastRun::of(&folder, &document)),
+                None => series.gaps.push(format!("the verdict of the run {name} is gone")),
             }
         }
-        Ok(Some(runs))
+        Some(series)
     }
+}
 
-    pub(crate) fn has_failed(&self) -> bool {
-        !self.reach.failures().is_empty()
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    pub(crate) fn length(&self) -> Duration {
-        const LONGEST: Duration = Duration::from_secs(365 * 24 * 3600);
-        Duration::try_from_secs_f64(self.seconds).unwrap_or_default().min(LONGEST)
+    #[test]
+    fn a_run_that_only_an_old_page_names_is_a_gap() {
+        let top = tempfile::tempdir().unwrap();
+        let page = r#"<a href="kept/report.html">1</a><a href="deleted/report.html">2</a>"#;
+        records::write_text(&top.path().join(PAGE), page).unwrap();
+        let kept = RunFolder::at(&top.path().join("kept"));
+        std::fs::create_dir(kept.root()).unwrap();
+        write_json(&kept.verdict(), &VerdictDocument::of("kept", Vec::new())).unwrap();
+
+        let series = PastSeries::at(top.path()).unwrap().unwrap();
+        assert_eq!(series.runs.len(), 1);
+        assert_eq!(series.gaps, ["the verdict of the run deleted is gone"]);
     }
 }

@@ -10,7 +10,7 @@ use crate::batch::{FailureRate, Jobs, RunCommand, RunPool, Throttle, TrialLog, c
 use crate::engine::crash_states::KeptStateTrials;
 use crate::engine::{self, Signals};
 use crate::exact::TestedFiles;
-use crate::nights::series::PastRun;
+use crate::nights::series::{PastRun, PastSeries};
 use crate::runs::planning::replay_plan;
 use reader::output::terminal::style::Style;
 use reader::output::terminal::{self, announce, status::count};
@@ -58,8 +58,9 @@ pub(crate) fn retest_run(
     Ok(terminal::print(&text, player.exit(&retest)))
 }
 
-/// Replays the failed ones among the `runs` of a series or a night, and prints which of their failures are fixed.
-pub(crate) fn retest_series(runs: Vec<PastRun>, args: &RetestArgs) -> Result<Exit, Failure> {
+/// Replays the failed ones among the runs of a series or a night, and prints which of their failures are fixed.
+pub(crate) fn retest_series(series: PastSeries, args: &RetestArgs) -> Result<Exit, Failure> {
+    let PastSeries { runs, gaps } = series;
     let distinct = distinct_failures(&runs);
     let mut all = Vec::from_iter(distinct.iter().map(|(_, failure)| (*failure).clone()));
     all.sort_by_key(DistinctFailure::id);
@@ -86,6 +87,7 @@ pub(crate) fn retest_series(runs: Vec<PastRun>, args: &RetestArgs) -> Result<Exi
 
     let amount = count(runs.len() as u64, "run");
     let mut retest = SeriesRetest::new(runs, wanted, &settings);
+    retest.gaps = gaps;
     let failures = count(retest.results().len() as u64, "failure");
     let budget = retest.budget().map(|budget| format!(", for at most {}", duration::short(budget)));
     let text = format!("{failures} of {amount}{}", budget.unwrap_or_default());

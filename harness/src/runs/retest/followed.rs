@@ -57,7 +57,12 @@ struct RelevantRun {
     undecided: usize,
 }
 
-/// Returns whether `failure` is the `known` one, or has it as its neighbour.
+/// Returns whether a series lists `failure` as the `known` one. Its runs have one build, so two ids are two failures.
+pub(super) fn is_listed_as(failure: &DistinctFailure, known: &DistinctFailure) -> bool {
+    failure.signature == known.signature || failure.neighbours().contains(&known.signature.kind)
+}
+
+/// Returns whether `failure` may be the `known` one of another build, or has it as its neighbour.
 pub(super) fn counts_under(failure: &DistinctFailure, known: &DistinctFailure) -> bool {
     failure.among(slice::from_ref(known)).is_some()
 }
@@ -94,7 +99,12 @@ impl FollowedFailure {
         let mut before = FailureRate::default();
         let mut relevant_runs = Vec::new();
         for (position, run) in of_system() {
-            let outcome = sought.outcome(&run.reach, None);
+            let is_in_run = run.reach.failures().iter().any(|seen| is_listed_as(failure, seen));
+            let outcome = match sought.outcome(&run.reach, None) {
+                // The run has only a similar failure, with another id.
+                TrialOutcome::Failed if !is_in_run => TrialOutcome::Passed,
+                outcome => outcome,
+            };
             before = before + FailureRate::of([outcome].into_iter());
             relevant_runs.extend(RelevantRun::new(position, run, &sought, outcome));
         }
@@ -256,7 +266,8 @@ impl RelevantRun {
     ) -> Option<Self> {
         let found = run.reach.failures();
         let mut sought = SoughtFailure { beside: found.to_vec(), ..followed.clone() };
-        let own = followed.failure.among(found).filter(|_| outcome == TrialOutcome::Failed);
+        let own = found.iter().find(|seen| is_listed_as(&followed.failure, seen));
+        let own = own.filter(|_| outcome == TrialOutcome::Failed);
         if let Some(own) = own {
             sought.failure = own.clone();
             sought.example = Some(run.folder.clone());
@@ -264,7 +275,7 @@ impl RelevantRun {
 
         // A missed write may have been this failure, so its run is replayed too.
         let has_failure =
-            own.is_some() || found.iter().any(|seen| counts_under(seen, &followed.failure));
+            own.is_some() || found.iter().any(|seen| is_listed_as(seen, &followed.failure));
         let has_tested = outcome == TrialOutcome::Passed && run.has_failed();
         (has_failure || has_tested).then_some(Self {
             run: position,

@@ -3,7 +3,7 @@
 //! This file chooses the next replay within the budget. `followed` counts the replays for one failure.
 
 use super::baseline::saves_time;
-use super::followed::{FollowedFailure, ReplayedRun, counts_under};
+use super::followed::{FollowedFailure, ReplayedRun, counts_under, is_listed_as};
 use super::{Replay, Retest, RetestResult, RetestSettings};
 use crate::nights::series::PastRun;
 use reader::verdicts::VerdictDocument;
@@ -30,6 +30,8 @@ pub(crate) struct SeriesRetest {
     budget: Option<Duration>,
     /// Whether `--failure` has named a failure, which then decides the exit code alone.
     follows_one: bool,
+    /// Why runs of the series are missing. They may have had further failures, so the retest cannot pass.
+    pub(super) gaps: Vec<String>,
 }
 
 /// Returns the distinct failures of `runs` with their systems, the gravest first. As on the page of a series, a missed
@@ -43,7 +45,7 @@ pub(super) fn distinct_failures(runs: &[PastRun]) -> Vec<(&str, &DistinctFailure
 
     let mut distinct: Vec<(&str, &DistinctFailure)> = Vec::new();
     for (system, failure) in all {
-        if !distinct.iter().any(|(its, known)| *its == system && counts_under(failure, known)) {
+        if !distinct.iter().any(|(its, known)| *its == system && is_listed_as(failure, known)) {
             distinct.push((system, failure));
         }
     }
@@ -77,6 +79,7 @@ impl SeriesRetest {
             also_found: Vec::new(),
             budget,
             follows_one: wanted.is_some(),
+            gaps: Vec::new(),
         }
     }
 
@@ -204,6 +207,8 @@ impl Retest for SeriesRetest {
     fn exit(&self) -> Exit {
         let mut results = self.results();
         results.retain(|result| !(self.follows_one && result.is_new));
-        results.iter().map(RetestResult::exit).reduce(Exit::worse).unwrap_or(Exit::Unknown)
+        let is_complete = self.gaps.is_empty() && !results.is_empty();
+        let best = if is_complete { Exit::Valid } else { Exit::Unknown };
+        results.iter().map(RetestResult::exit).fold(best, Exit::worse)
     }
 }

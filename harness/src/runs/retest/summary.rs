@@ -195,6 +195,7 @@ pub(super) fn series_text(
         }
     }
 
+    lines.extend(retest.gaps.iter().map(|gap| style.labelled("Not tested", &printable(gap))));
     let (replays, runs) = retest.played();
     let [replays, runs] = [count(replays as u64, "replay"), count(runs as u64, "failed run")];
     lines.push(
@@ -207,6 +208,7 @@ pub(super) fn series_text(
 pub(super) fn series_json(retest: &SeriesRetest, took: Duration) -> String {
     let document = json!({
         "format": 1,
+        "gaps": retest.gaps,
         "replays": retest.played().0,
         "seconds": took.as_secs_f64(),
         "failures": Vec::from_iter(retest.results().iter().map(json_of)),

@@ -22,7 +22,7 @@ fn crash(error: &str) -> DistinctFailure {
 }
 
 /// Returns a complete run with a failure for each word: a kind of wrong answer if it has a dash, or else the error of a
-/// crash. The word `slow` stands for a tenth of the usual successes.
+/// crash, with `~` for a space. The word `slow` stands for a tenth of the usual successes.
 fn document(words: &str) -> VerdictDocument {
     let failures = words.split_whitespace().filter(|word| *word != "slow");
     let (kinds, errors): (Vec<_>, Vec<_>) = failures.partition(|word| word.contains('-'));
@@ -36,7 +36,7 @@ fn document(words: &str) -> VerdictDocument {
     };
     let checks = vec![
         check("linearizable", answers.collect()),
-        check("crashes", errors.into_iter().map(crash).collect()),
+        check("crashes", errors.iter().map(|error| crash(&error.replace('~', " "))).collect()),
         check("coverage", Vec::new()),
     ];
 
@@ -122,6 +122,16 @@ fn each_failure_of_a_series_gets_its_own_answer() {
 }
 
 #[test]
+fn similar_crashes_with_two_ids_do_not_share_a_rate() {
+    let [bare, placed] = ["a ·", "a · main"].map(crash);
+    assert!(bare.signature.may_equal(&placed.signature), "another build could have either");
+
+    let series = Series::of("a~·, a~·, a~·, a~·, a~·~main");
+    let before = series.retest("new").results().into_iter().map(|result| result.counts.before);
+    assert_eq!(Vec::from_iter(before.map(|rate| rate.failures)), [4, 1]);
+}
+
+#[test]
 fn a_series_needs_the_passes_that_its_rate_demands() {
     for (runs, expected, replays, why) in [
         ("a, a, a, a", Fixed, 6, "no fix has fewer passes"),
@@ -153,6 +163,12 @@ fn unchanged_files_and_deleted_runs_give_no_fix() {
     let mut unchanged = series.retest("old");
     play(&mut unchanged, |_, _| "");
     assert_eq!(statuses(&unchanged), [Unknown], "only the machine can explain the passes");
+
+    let mut damaged = series.retest("new");
+    damaged.gaps.push("a line is damaged".to_owned());
+    play(&mut damaged, |_, _| "");
+    let answer = (statuses(&damaged), damaged.exit());
+    assert_eq!(answer, (vec![Fixed], Exit::Unknown), "the lost run may have had another failure");
 
     std::fs::remove_dir_all(series.runs[4].folder.root()).unwrap();
     let mut incomplete = series.retest("new");
