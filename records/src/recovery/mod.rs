@@ -58,6 +58,8 @@ use std::time::Duration;
 
 /// How often a client is replaced within one limit, at most. Its start may be expensive.
 const CLIENTS_PER_LIMIT: u32 = 10;
+/// The same during a fault, where many correct systems are silent for a while.
+const CLIENTS_PER_SILENCE: u32 = 5;
 /// Under load, a lock may be released late. Refusals that last for so many times the limit are the system's own.
 const LIMITS_OF_REFUSALS: u32 = 2;
 
@@ -510,6 +512,13 @@ impl Recovery {
         let mut streaks = services.chain(self.functions.streaks()).chain(self.keys.streaks());
         time_between(created, self.now) >= self.claim.limit / CLIENTS_PER_LIMIT
             && streaks.any(|streak| streak.last_renewal(self.claim.limit) > Some(created))
+    }
+
+    /// Returns after how long a silence during a fault a failing client is replaced, because it may know only the old
+    /// leader. `None` if no fault is in effect, or if no silence can break a claim.
+    #[doc(hidden)]
+    pub fn client_patience_in_fault(&self) -> Option<Duration> {
+        (self.claim.is_stated && !self.is_healed()).then(|| self.claim.limit / CLIENTS_PER_SILENCE)
     }
 
     /// Returns the periods that have ended with delays.

@@ -10,11 +10,19 @@ const LEAST_REFUSALS: u64 = 20;
 const FAILURES_PER_STRAY: u64 = 10;
 /// Parts of errors that name no answer of a node, or a node's own wait for another, in lower case.
 const NO_ANSWER: [&str; 4] = ["timeout", "timed", "deadline", "conn"];
-/// Parts of errors by which a node refuses a request because of its data.
-const OF_DATA: [&str; 8] =
-    ["conflict", "lock", "reject", "abort", "serializ", "precondition", "status-409", "status-423"];
+/// The beginnings of words by which a node refuses a request because of its data.
+const OF_DATA: [&str; 8] = [
+    "conflict",
+    "lock",
+    "deadlock",
+    "abort",
+    "serializ",
+    "precondition",
+    "status-409",
+    "status-423",
+];
 /// Parts of errors by which a node says that it has other work to finish first.
-const OF_READINESS: [&str; 9] = [
+const OF_READINESS: [&str; 10] = [
     "leader",
     "quorum",
     "redirect",
@@ -22,6 +30,7 @@ const OF_READINESS: [&str; 9] = [
     "loading",
     "starting",
     "busy",
+    "reject",
     "status-429",
     "status-503",
 ];
@@ -48,7 +57,7 @@ impl Refusals {
             }
             if has_any(&OF_READINESS) {
                 of_readiness += count;
-            } else if has_any(&OF_DATA) {
+            } else if OF_DATA.iter().any(|word| has_word(&error, word)) {
                 of_data += count;
             }
         }
@@ -60,6 +69,33 @@ impl Refusals {
             Some(Self::OfData)
         } else {
             are_nearly_all(of_data + of_readiness).then_some(Self::OfReadiness)
+        }
+    }
+}
+
+/// Returns whether a word of `error` begins with `start`. A `clock` is no lock.
+fn has_word(error: &str, start: &str) -> bool {
+    error.match_indices(start).any(|(place, _)| !error[..place].ends_with(char::is_alphabetic))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_errors_about_the_data_rule_out_a_busy_machine() {
+        for (error, expected) in [
+            ("key-locked", Some(Refusals::OfData)),
+            ("deadlock", Some(Refusals::OfData)),
+            ("clock-skew", None),
+            ("blocked", None),
+            ("rejected_execution", Some(Refusals::OfReadiness)),
+        ] {
+            assert_eq!(
+                Refusals::of(&[(error.to_owned(), LEAST_REFUSALS)].into()),
+                expected,
+                "{error}"
+            );
         }
     }
 }

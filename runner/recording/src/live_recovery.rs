@@ -72,6 +72,10 @@ impl LiveRecovery {
         self.machine.lock().needs_client_after(created)
     }
 
+    pub fn client_patience_in_fault(&self) -> Option<Duration> {
+        self.machine.lock().client_patience_in_fault()
+    }
+
     /// Completes when the next round of faults may begin.
     pub async fn healthy(&self) {
         // The wait fails only without a sender, and `self` holds the sender.

@@ -182,6 +182,7 @@ fn spawn_workers(
                 context,
                 node,
                 limit,
+                plan.has_bounded_keys(),
                 only_fault,
                 stopped.clone(),
             ));

@@ -6,6 +6,7 @@ use reader::verdicts::Verdict;
 use records::event::Event;
 use records::values::exit::Exit;
 use runner::plans::{ClientCounts, Plan};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use workloads::KvOperation;
 
@@ -195,6 +196,26 @@ fn the_others_must_serve_while_a_minority_is_away() {
         assert!(ids.len() == 1 && ids[0].starts_with("no-failover-"), "{class}: {ids:?}");
         assert!(run.judge_again().checks.contains(run.check("recovery")), "{class}");
     }
+}
+
+#[test]
+fn in_a_silence_clients_are_replaced_and_keys_stay_bounded() {
+    let run = Simulation::of_file(LIMIT)
+        .replying(
+            |call| if call.has_absent_node { Reply::Refuse("no-leader") } else { Reply::Serve },
+        )
+        .schedule(&fault_of_n1(2, 9, PARTITION))
+        .run("--time 13s --keys 4 --clients 1")
+        .expect(Exit::Invalid);
+    let history = run.lines("history.jsonl");
+
+    let keys = BTreeSet::from_iter(history.iter().filter_map(|event| event["key"].as_str()));
+    assert!(keys.len() <= 4 + 1 + 3, "the first write and each node add a key: {keys:?}");
+
+    let refused =
+        history.iter().filter(|event| event["key"] == "recovery-n2" && event["type"] == "fail");
+    let processes = BTreeSet::from_iter(refused.map(|event| event["process"].as_u64()));
+    assert!(processes.len() >= 5, "a refusal alone ends no process: {processes:?}");
 }
 
 #[test]

@@ -24,10 +24,12 @@ const FIRST_VALUE: u64 = 2_000_000_000;
 /// Writes through `node` whenever no write has been acknowledged for long during one fault, until `end` becomes true.
 ///
 /// `limit` is how soon the cluster must serve. `only_fault` returns the id of the fault in effect, if there is exactly one.
+/// With `has_bounded_keys`, the writes go to the key by which the node shows its recovery.
 pub(crate) async fn ask_in_silence(
     context: WorkerContext,
     node: NodeId,
     limit: Duration,
+    has_bounded_keys: bool,
     only_fault: impl Fn() -> Option<u64>,
     mut end: watch::Receiver<bool>,
 ) -> Result<(), RecordError> {
@@ -54,10 +56,14 @@ pub(crate) async fn ask_in_silence(
             continue;
         }
 
-        // Each attempt has its own key, so that unknown outcomes do not pile up. The history grows with each attempt.
+        // If possible, each attempt has its own key, so that unknown outcomes do not pile up. The history grows with each attempt.
         let session = session.get_or_insert_with(|| Session::open(context.clone(), Some(node)));
         let number = recorder.len();
-        let key = format!("silence-{node}-{number}");
+        let key = if has_bounded_keys {
+            format!("recovery-{node}")
+        } else {
+            format!("silence-{node}-{number}")
+        };
         session.perform(&Invocation::on_key("write", key, json!(FIRST_VALUE + number))).await?;
     }
 }

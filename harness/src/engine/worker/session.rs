@@ -11,6 +11,7 @@ use super::leader_search::{LeaderSearch, has_stateless_clients};
 use super::reuse::HeldClient;
 use super::role::ClientRole;
 use history::{Nanos, NodeId, Process};
+use records::recovery::time_between;
 use records::recovery::{is_redirect, is_refusal};
 use runner::recording::recorder::{RecordError, Recorder};
 use std::collections::BTreeMap;
@@ -68,6 +69,8 @@ pub struct Session {
     renewed: Nanos,
     /// Whether that has happened since the last operation.
     is_renewed: bool,
+    /// The number of all acknowledged writes when this client failed in a fault, and since when it has been so.
+    silence: Option<(u64, Nanos)>,
 }
 
 impl Session {
@@ -113,6 +116,7 @@ impl Session {
             is_ready: false,
             renewed: Nanos(0),
             is_renewed: false,
+            silence: None,
         }
     }
 
@@ -192,7 +196,8 @@ impl Session {
         let is_refused = matches!(completion, Completion::Fail { error } if is_refusal(error));
         self.refusals = if is_refused { self.refusals.saturating_add(1) } else { 0 };
         self.is_renewed = (is_retired || is_refused)
-            && self.context.recorder.recovery().needs_client_after(self.renewed);
+            && (self.has_failed_through_silence()
+                || self.context.recorder.recovery().needs_client_after(self.renewed));
         if self.is_renewed {
             self.renewed = self.context.recorder.now();
         }
@@ -201,6 +206,20 @@ impl Session {
         if must_restart || node != self.node {
             self.restart(node);
         }
+    }
+
+    /// Notes a failure, and returns whether this client has failed for long in a fault in which no write succeeded.
+    fn has_failed_through_silence(&mut self) -> bool {
+        let recorder = &self.context.recorder;
+        let Some(patience) = recorder.recovery().client_patience_in_fault() else {
+            self.silence = None;
+            return false;
+        };
+
+        let (ok_writes, now) = (recorder.service().ok_writes, recorder.now());
+        self.silence.take_if(|(earlier_writes, _)| *earlier_writes != ok_writes);
+        let (_, since) = *self.silence.get_or_insert((ok_writes, now));
+        time_between(since.max(self.renewed), now) >= patience
     }
 
     /// Returns the node for the next operation. `is_failing` says that the present node does not serve.

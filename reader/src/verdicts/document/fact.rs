@@ -102,6 +102,8 @@ pub(crate) struct Remark {
 pub(crate) const RAFT_PROMISE: FactKey<String> = FactKey::new("broken_rule");
 /// The kinds of failure that a check has not sought throughout the run.
 pub(crate) const UNTESTED_KINDS: FactKey<Vec<String>> = FactKey::new("untested_kinds");
+/// Whether the other nodes were seen to serve without the leader. Absent if the system does not claim that.
+pub(crate) const FAILOVER_SEEN: FactKey<bool> = FactKey::new("failover_seen");
 /// A shorter text than the message, if exhibits show the details.
 pub(crate) const HEADLINE: FactKey<String> = FactKey::new("headline");
 /// The codes or symptoms of the failures that differ from the first.

@@ -59,6 +59,9 @@ pub struct Reach {
     /// The kinds of failure that these checks have not sought throughout the run.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) untested_kinds: BTreeSet<String>,
+    /// Whether the other nodes served without the leader. Runs of 0.8.0 and earlier did not look.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_seen_failover: bool,
     pub(crate) failures: Vec<DistinctFailure>,
 }
 
@@ -92,7 +95,16 @@ impl Reach {
         }
         let untested = document.checks.iter().filter_map(|check| check.get(fact::UNTESTED_KINDS));
         let untested_kinds = untested.flatten().collect();
-        Self { classes, is_covered, checks, untested_kinds, failures: failures(document) }
+        let failover = named(CheckName::Recovery).and_then(|check| check.get(fact::FAILOVER_SEEN));
+        let has_seen_failover = failover == Some(true);
+        Self {
+            classes,
+            is_covered,
+            checks,
+            untested_kinds,
+            has_seen_failover,
+            failures: failures(document),
+        }
     }
 
     pub fn failures(&self) -> &[DistinctFailure] {

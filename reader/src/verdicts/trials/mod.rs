@@ -8,6 +8,7 @@ mod onset;
 #[cfg(test)]
 mod tests;
 
+use super::Reason;
 use super::failures::{DistinctFailure, FailureKind, Gravity, Reach};
 use onset::Onset;
 use records::RunFolder;
@@ -52,7 +53,10 @@ impl SoughtFailure {
             return TrialOutcome::Failed;
         }
         let is_hidden = run.failures.iter().any(|other| self.may_be_hidden_by(other));
-        let is_left_out = run.untested_kinds.contains(&self.failure.signature.kind.to_string());
+        let kind = &self.failure.signature.kind;
+        let lacks_failover =
+            *kind == FailureKind::Reason(Reason::NoFailover) && !run.has_seen_failover;
+        let is_left_out = lacks_failover || run.untested_kinds.contains(&kind.to_string());
         if is_hidden || is_left_out || !self.needs.is_subset(&run.classes) {
             return TrialOutcome::Untested;
         }

@@ -11,7 +11,7 @@ fn failure(text: &str) -> DistinctFailure {
     let (kind, error) = kind.split_once(':').unwrap_or((kind, ""));
     let (check, gravity) = match kind {
         "crash" => ("crashes", Gravity::Crash),
-        "not-served" => ("recovery", Gravity::Stall),
+        "not-served" | "no-failover" => ("recovery", Gravity::Stall),
         "lost-write" => ("linearizable", Gravity::DataLoss),
         _ => ("linearizable", Gravity::WrongAnswer),
     };
@@ -54,6 +54,8 @@ fn a_run_fails_passes_or_does_not_test() {
         ("applied-twice", "lost-write", "", Passed),
         ("illegal-order", "stale-read", "", Untested),
         ("not-served", "crash", "", Untested),
+        // The run has not seen a failover, like every run of 0.8.0.
+        ("no-failover", "", "", Untested),
         // The crash may only have got another message, or have become a stall.
         ("crash:assertion", "crash:missing", "", Untested),
         ("crash:assertion", "not-served", "", Untested),

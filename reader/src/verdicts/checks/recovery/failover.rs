@@ -9,7 +9,7 @@ use crate::verdicts::causes::errors::ErrorCounts;
 use crate::verdicts::checks::shortfall::{Remedy, Shortfall};
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::fact::{self, FactKey};
+use crate::verdicts::fact;
 use crate::verdicts::failures::{DistinctFailure, failures_of};
 use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation};
 use faults::Round;
@@ -23,9 +23,6 @@ use records::{ExitCause, Observed};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The fact of the check `recovery` that says whether the other nodes were seen to serve without the leader. Absent if
-/// the system does not claim that.
-const FAILOVER_SEEN: FactKey<bool> = FactKey::new("failover_seen");
 /// A shorter silence may be an ordinary election.
 const SHORTEST_SILENCE: Duration = Duration::from_secs(2);
 /// A silence is unusual if it lasts so many times as long as the slowest failover of the run.
@@ -60,7 +57,7 @@ pub(in crate::verdicts) fn add_to(
         }
         (None, None) => {}
     }
-    check.set(FAILOVER_SEEN, is_seen);
+    check.set(fact::FAILOVER_SEEN, is_seen);
     if (!is_seen || suspect.is_some()) && check.verdict != Verdict::Invalid {
         check.push(fact::UNTESTED_KINDS, Reason::NoFailover.code());
     }
