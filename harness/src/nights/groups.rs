@@ -143,9 +143,11 @@ impl<'a> FailureGroup<'a> {
         let has_fault = |entry: &KnownEntry| {
             entry.fault.as_ref().is_none_or(|class| seen.has_fault(class).unwrap_or(is_past))
         };
-        let by_id = named
-            .iter()
-            .find(|entry| has_fault(entry) && seen.fits_log(entry, true).unwrap_or(is_past));
+        let by_id = named.iter().find(|entry| {
+            // An id of an earlier release may cover several crashes, so it does not name this one.
+            let has_own_id = self.has_id_in(entry, &self.id, plan);
+            has_fault(entry) && seen.fits_log(entry, has_own_id).unwrap_or(is_past)
+        });
         if by_id.is_some()
             || self.failure.signature.kind != FailureKind::Crash
             || self.entry_in(plan, &self.id).is_some()

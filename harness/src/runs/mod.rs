@@ -4,12 +4,12 @@
 //! repeats that with further seeds, and is summarized like a night.
 //! `retest` replays failed runs until it can say whether their failures are fixed.
 
-#[cfg(test)]
-mod crossing;
 mod planning;
 pub(crate) mod retest;
 mod series;
 mod single;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use planning::first_plan;
 pub(crate) use retest::{PlaySettings, measure_rate, retest_run, retest_series};

@@ -359,6 +359,9 @@ impl Recovery {
                 self.service.relapses = relapses;
             }
             Observed::RateLowered => self.service.relapses.forgive(),
+            Observed::Note { text } if text.starts_with(crate::released::LOWERED_RATE) => {
+                self.service.relapses.forgive();
+            }
             Observed::Phase { phase: Phase::Settle } => {
                 self.is_working = false;
                 self.service.forget_lapsed(time, self.claim.limit);

@@ -18,6 +18,9 @@ use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+/// Begins the note that is the only record of a lowered rate in a run of 0.8.0.
+pub(crate) const LOWERED_RATE: &str = "the rate was lowered from ";
+
 /// One observation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Observation {

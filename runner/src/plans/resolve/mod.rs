@@ -82,8 +82,7 @@ impl Plan {
         let drift = find_lease_drift(request, system)?.or_else(|| bug.as_ref()?.lease_drift_ppm);
         let selected =
             find_faults(request, system, workload, &machines, nodes, seed, has_fast_rounds)?;
-        let (retire_operations, retire_unknown) =
-            request.key_bound.retirement(workload, request.keys);
+        let (retire_operations, retire_unknown) = find_retirement(request, workload);
 
         let record = PlanRecord {
             plan: PlanRecord::FORMAT,
@@ -468,6 +467,11 @@ fn find_lease_drift(request: &Request, system: &dyn System) -> Result<Option<u32
         return Err(Failure::usage(message));
     }
     Ok(request.lease_drift)
+}
+
+/// Returns after how many operations, and how many unknown outcomes, a new key replaces an old one.
+fn find_retirement(request: &Request, workload: &dyn Workload) -> (u64, u64) {
+    request.key_bound.retirement(workload, request.keys)
 }
 
 /// Returns the snapshot interval: `--snapshot-every`, or the system's default. For `all` and `swarm`, the seed may

@@ -2,15 +2,15 @@
 //! list, and no failure is FIXED while its bug is there.
 //!
 //! A combination has a planted bug, perhaps a second one, an edit of the code, and a rate that is kept or lowered. `store`
-//! plants the bugs and knows which of them acted, `laboratory` plays the runs, and `nights` and `retests` ask the
-//! questions. `CROSSINGS=1000` draws more combinations, and `CROSSING_SEED` draws others.
+//! plants the bugs and knows which of them acted, `laboratory` plays the runs, and `nights` and `retests` judge
+//! them. `CROSSINGS=1000` draws more combinations, and `CROSSING_SEED` draws others.
 
 mod laboratory;
 mod nights;
 mod retests;
 mod store;
 
-use Question::{Night, RetestOfRun, RetestOfSeries};
+use Command::{Night, RetestOfRun, RetestOfSeries};
 use faults::Random;
 use laboratory::Laboratory;
 use std::collections::BTreeMap;
@@ -78,15 +78,15 @@ fn chosen() -> Vec<(Combination, Outcome, &'static str)> {
             "the fix of a slow store is seen",
         ),
     ];
-    let combine = |(question, first, second, edit, outcome, why)| {
-        (Combination::new(question, first, second, edit), outcome, why)
+    let combine = |(command, first, second, edit, outcome, why)| {
+        (Combination::new(command, first, second, edit), outcome, why)
     };
     rows.map(combine).into()
 }
 
-/// What is asked about the edited code.
+/// What judges the edited code.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Question {
+enum Command {
     /// Is a night green that lists the failures of the first bug?
     Night,
     /// Is the first bug fixed, by the replays of one run?
@@ -97,7 +97,7 @@ enum Question {
 
 #[derive(Clone, Copy, Debug)]
 struct Combination {
-    question: Question,
+    command: Command,
     first: Bug,
     second: Option<Bug>,
     edit: Edit,
@@ -119,9 +119,9 @@ enum Outcome {
 }
 
 impl Combination {
-    fn new(question: Question, first: Bug, second: Option<Bug>, edit: Edit) -> Self {
+    fn new(command: Command, first: Bug, second: Option<Bug>, edit: Edit) -> Self {
         let needs_load = [Some(first), second].contains(&Some(Bug::DropsWritesUnderLoad));
-        Self { question, first, second, edit, is_slow: needs_load }
+        Self { command, first, second, edit, is_slow: needs_load }
     }
 
     fn draw(random: &mut Random) -> Self {
@@ -133,13 +133,13 @@ impl Combination {
         let others =
             Vec::from_iter(Bug::ALL.into_iter().filter(|other| first.differs_from(*other)));
         let second = random.chance(70).then(|| pick(&others, random));
-        let question = pick(&[Night, Night, RetestOfRun, RetestOfSeries], random);
-        let combination = Self::new(question, first, second, pick(&Edit::ALL, random));
+        let command = pick(&[Night, Night, RetestOfRun, RetestOfSeries], random);
+        let combination = Self::new(command, first, second, pick(&Edit::ALL, random));
         Self { is_slow: combination.is_slow || random.chance(25), ..combination }
     }
 
     fn play(&self, laboratory: &mut Laboratory) -> Outcome {
-        match self.question {
+        match self.command {
             Night => nights::ask(self, laboratory),
             RetestOfRun | RetestOfSeries => retests::ask(self, laboratory),
         }

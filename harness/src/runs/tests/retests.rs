@@ -2,7 +2,7 @@
 
 use super::laboratory::{Experiment, Laboratory};
 use super::store::Code;
-use super::{Combination, Outcome, Question};
+use super::{Combination, Command, Outcome};
 use crate::batch::SeriesTrials;
 use crate::runs::retest::{PastRun, Retest, RetestSettings, RunRetest, SeriesRetest, Status};
 use reader::verdicts::failures::{DistinctFailure, failures};
@@ -57,7 +57,7 @@ fn retest(combination: &Combination, series: &[Rc<Experiment>]) -> Option<Box<dy
     })?;
 
     let settings = RetestSettings::of_version("edited");
-    if combination.question == Question::RetestOfRun {
+    if combination.command == Command::RetestOfRun {
         return Some(Box::new(RunRetest::new(&run.folder, &all, &wanted, &settings)));
     }
     let past = runs.map(|run| PastRun::of(&run.folder, run.verdict()));
