@@ -2,8 +2,10 @@
 
 use super::journal::NightJournal;
 use super::record::RunRecord;
+use faults::{Fault, Kill, Partition, Pause};
 use reader::output::terminal::status::count;
 use reader::verdicts::Verdict;
+use reader::verdicts::failures::Reach;
 use std::collections::BTreeSet;
 
 /// The tested classes, each with the index of its combination.
@@ -30,7 +32,7 @@ impl<'a> TestedClasses<'a> {
     }
 }
 
-/// Says which classes the machine could not inject, which no run tested, and how many runs left some out.
+/// Says which classes the machine could not inject, which no run tested, where no failover was seen, and how many runs left some out.
 pub(super) fn warnings(night: &NightJournal) -> Vec<String> {
     let tested = TestedClasses::of(night);
     let unavailable = BTreeSet::from_iter(night.runs.iter().flat_map(|run| &run.unavailable));
@@ -47,10 +49,33 @@ pub(super) fn warnings(night: &NightJournal) -> Vec<String> {
             warnings.push(format!("no complete run of `{}` tested {classes}", planned.command));
         }
     }
+    for (index, planned) in combinations.iter().enumerate() {
+        if lacks_failover(night.runs.iter().filter(|run| run.id.combination == index)) {
+            let command = &planned.command;
+            warnings.push(format!(
+                "no failover happened in any run of `{command}`, so `survives` is unproven"
+            ));
+        }
+    }
     let steered = night.runs.iter().filter(|run| run.faults.is_some()).count();
     if steered > 0 {
         let runs = count(steered as u64, "run");
         warnings.push(format!("{runs} left out classes of faults, to look for further failures"));
     }
     warnings
+}
+
+/// Returns whether some of the `runs` took nodes away and saw no failover, and none saw one.
+fn lacks_failover<'a>(runs: impl Iterator<Item = &'a RunRecord>) -> bool {
+    let mut has_waited_in_vain = false;
+    for run in runs {
+        let can_depose = [Partition.name(), Kill.name(), Pause.name()];
+        let has_deposed = can_depose.iter().any(|class| run.effective_classes.contains(*class));
+        match run.reach.as_ref().and_then(Reach::failover) {
+            Some(true) => return false,
+            Some(false) => has_waited_in_vain |= has_deposed,
+            None => {}
+        }
+    }
+    has_waited_in_vain
 }

@@ -228,7 +228,14 @@ fn recorded_text(ClientError { class, code, message }: &ClientError) -> String {
     if quoted.is_empty() {
         return (*code).to_owned();
     }
-    format!("{code}: {}", String::from_iter(quoted.chars().take(MESSAGE_LIMIT)))
+
+    // A client program gives one text, from which its code is made.
+    let quoted = String::from_iter(quoted.chars().take(MESSAGE_LIMIT));
+    if ServerFault::find(code).is_some() && ServerFault::find(&quoted).is_some() {
+        quoted
+    } else {
+        format!("{code}: {quoted}")
+    }
 }
 
 fn completion_of(operation: &KvOperation, answer: KvAnswer) -> Completion {
@@ -341,6 +348,7 @@ mod tests {
             ("server-error", "53100: disk full", "server-error"),
             ("status-500", "bad page (SQLSTATE XX002)", "status-500: bad page (SQLSTATE XX002)"),
             ("status-DATA_LOSS", "bad checksum", "status-DATA_LOSS: bad checksum"),
+            ("XX001: bad page 5", "XX001: bad page 5", "XX001: bad page 5"),
             ("status-INTERNAL", "no leader", "status-INTERNAL"),
         ] {
             let completion = completion_of_error(ClientError::definite(code, message));

@@ -92,13 +92,16 @@ impl Vigil {
         let left = left.saturating_sub(delay);
         let is_whole = self.disturbed.is_none_or(|time| time.elapsed() >= with_slack(limit));
         let is_proof = is_whole && limit + self.deadline <= left;
-        let wanted = if is_proof {
-            // An operation that begins after the limit must have the time to fail.
-            with_slack(limit) + self.deadline * 2
+        // An operation that begins after the limit must have the time to fail.
+        let whole_wait = with_slack(limit) + self.deadline * 2;
+        let wanted = if is_proof { whole_wait } else { limit.min(left) / PARTS_OF_LIMIT };
+
+        // A longer measurement would take the time that its repetition needs.
+        let planned = if is_measuring {
+            entry.duration.min(whole_milliseconds(whole_wait))
         } else {
-            (limit / PARTS_OF_LIMIT).min(left / PARTS_OF_LIMIT)
+            entry.duration
         };
-        let planned = entry.duration;
         entry.duration = planned.max(whole_milliseconds(wanted.min(left)));
         Some(Hold { start: Instant::now() + delay, planned, is_proof, is_served: false })
     }

@@ -326,6 +326,23 @@ fn a_silence_after_an_earlier_fault_is_repeated_after_a_rest() {
 }
 
 #[test]
+fn a_silence_beyond_the_limit_never_passes_without_a_failover() {
+    // The partition closely follows another fault, so its first silence proves nothing.
+    let slow_first = |plan: &mut Plan| {
+        let slow = plan.rounds.iter().position(|round| round.name == "slow").unwrap();
+        plan.rounds[..=slow].rotate_right(1);
+    };
+    for (time, exit, why) in [
+        (18, Exit::Unknown, "there is no time to repeat the partition"),
+        (35, Exit::Invalid, "it is repeated after a rest"),
+    ] {
+        let system = without_failover(LIMIT).editing(slow_first);
+        let run = system.run(&format!("--faults slow,partition --time {time}s")).expect(exit);
+        assert!(run.check("recovery").message.starts_with("no failover"), "{why}");
+    }
+}
+
+#[test]
 fn a_run_without_time_for_the_limit_says_that_no_failover_happened() {
     let run =
         without_failover("recovery_limit = '60s'\nprobe = 'x'").run("--faults all --time 20s");

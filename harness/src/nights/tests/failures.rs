@@ -329,3 +329,19 @@ fn a_class_that_another_run_tested_is_tested() {
     assert_eq!(judged(&night, &[]), "valid: ");
     assert!(formats::junit(&NightSummary::new(&night, &[])).contains("tested clock"));
 }
+
+#[test]
+fn a_night_warns_if_none_of_its_runs_saw_a_failover() {
+    let run = |is_seen: bool| {
+        let recovery = Check::new("recovery", Verdict::Valid, "")
+            .fact("failover_seen", is_seen)
+            .fact("untested_kinds", json!(if is_seen { vec![] } else { vec!["no-failover"] }));
+        RunRecord { effective_classes: ["kill".to_owned()].into(), ..recorded(vec![recovery]) }
+    };
+    for (runs, warns, why) in [
+        (vec![run(false), run(false)], true, "no run saw one"),
+        (vec![run(false), run(true)], false, "one run proves it"),
+    ] {
+        assert_eq!(text(&night(1, runs), &[]).contains("no failover happened"), warns, "{why}");
+    }
+}

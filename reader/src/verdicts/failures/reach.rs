@@ -111,6 +111,13 @@ impl Reach {
         &self.failures
     }
 
+    /// Returns whether the other nodes served without the leader. `None` if the run did not look for that.
+    #[doc(hidden)]
+    pub fn failover(&self) -> Option<bool> {
+        let is_untested = self.untested_kinds.contains(&Reason::NoFailover.code());
+        (self.has_seen_failover || is_untested).then_some(self.has_seen_failover)
+    }
+
     /// Marks a replay that `--time` ended early. The verdict does not record that limit.
     #[must_use]
     pub fn cut_short(self) -> Self {

@@ -51,7 +51,15 @@ pub(in crate::verdicts) fn add_to(
     let is_seen = review.has_seen_failover();
     match (review.missed_limit(), suspect) {
         (Some(late), _) => check = join(check, late),
-        (None, Some((absence, silence))) => check.warnings.push(review.warning(absence, silence)),
+        (None, Some((absence, silence))) => {
+            let warning = review.warning(absence, silence);
+            // The harness chose faults that prove nothing, and the system was never seen to keep its claim.
+            if !is_seen && is_drawn(plan) && review.outlasts_limit(silence) {
+                check = join(check, Check::of(CheckName::Recovery, Verdict::Unknown, warning));
+            } else {
+                check.warnings.push(warning);
+            }
+        }
         (None, None) if !is_seen && review.must_test_failover() => {
             check.warn_of_time(review.why_untested());
         }
@@ -157,9 +165,13 @@ impl<'a> Review<'a> {
             let is_unusual = !silence.span.has_ended
                 && !failovers.clone().any(is_alike)
                 && slowest.is_none_or(|time| length > time * FAILOVERS_PER_SILENCE);
-            is_unusual || self.plan.failover_limit().is_some_and(|limit| length >= limit)
+            is_unusual || self.outlasts_limit(silence)
         };
         self.silences().filter(is_suspect).max_by_key(|(_, silence)| silence.span.length())
+    }
+
+    fn outlasts_limit(&self, silence: &Silence) -> bool {
+        self.plan.failover_limit().is_some_and(|limit| silence.span.length() >= limit)
     }
 
     /// Returns the result for the most convincing silence that outlasted the stated limit in a whole cluster.
@@ -295,7 +307,9 @@ impl<'a> Review<'a> {
             Some(limit) if is_drawn(self.plan) => {
                 let time = self.plan.time + limit * 5 / 2 + self.plan.deadline * 2;
                 let time = text(Duration::from_secs(time.as_secs()));
-                format!("`--time {time}` leaves room for a fault that outlasts the limit")
+                format!(
+                    "the fault must outlast the limit after a rest of that length, for which `--time {time}` leaves room"
+                )
             }
             Some(limit) => format!(
                 "to be judged, the fault must outlast the limit of {}, and begin that long after the last heal",
