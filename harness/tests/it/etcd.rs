@@ -212,7 +212,17 @@ fn the_leader_of_etcd_is_replaced_by_a_new_member() {
         "my.toml",
         "[[entry]]\non = 'healthy'\nfault = 'membership'\ntarget = 'leader'\nfor = '100ms'",
     );
-    place.valid("run --system etcd --nodes 3 --heartbeat 50ms --election 300ms --schedule my.toml --min-time 1s --rate 100");
+    let left = place.harness("run --system etcd --nodes 3 --heartbeat 50ms --election 300ms --schedule my.toml --min-time 1s --rate 100");
+
+    // etcd itself panics if a client's status request meets the removal (etcd#21966). Nothing else may go wrong.
+    let verdict = place.latest("verdict.json");
+    let failures = verdict["failures"].as_array().cloned().unwrap_or_default();
+    let is_of_etcd = |failure: &serde_json::Value| {
+        failure["title"].as_str().unwrap().contains("failed to find local ID")
+    };
+    assert!(failures.iter().all(is_of_etcd), "{verdict:#}");
+    assert_eq!(left.code, i32::from(!failures.is_empty()), "{verdict:#}");
+
     let receipts = place.read("results/latest/faults.jsonl");
     assert!(receipts.contains(", life 2 votes as of entry "), "{receipts}");
 }

@@ -122,6 +122,8 @@ struct Inner {
     snapshot_intervals: Mutex<starting::SnapshotIntervals>,
     /// Nodes that were removed from the cluster and have not been replaced yet.
     removed: Mutex<BTreeSet<NodeId>>,
+    /// Nodes that are not asked for their status, because their removal was requested.
+    leaving: Mutex<BTreeSet<NodeId>>,
     active_faults: Mutex<starting::ActiveFaults>,
     /// A lock for each node, so that a fault and the service manager do not both start it.
     starts: BTreeMap<NodeId, Mutex<()>>,

@@ -70,7 +70,7 @@ pub trait Nodes: Send + Sync {
 /// Reaches the nodes past the proxies.
 impl Nodes for Deployment {
     fn address(&self, node: NodeId) -> Option<SocketAddr> {
-        Deployment::address(self, node)
+        self.status_address(node)
     }
 
     fn probe(&self, address: SocketAddr) -> Box<dyn Probe> {

@@ -74,6 +74,26 @@ impl Deployment {
         self.tested_system().profile().nodes.is_added_before_start
     }
 
+    /// Returns where to ask `node` for its status. `None` while it is down, or [is leaving](Self::set_leaving).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn status_address(&self, node: NodeId) -> Option<SocketAddr> {
+        self.address(node).filter(|_| !self.inner.leaving.lock().contains(&node))
+    }
+
+    /// Sets whether the leader has been asked to remove the node.
+    ///
+    /// A removed member of etcd panics at a status request. The harness asks many times a second, as no operator would, so
+    /// that one bug would end nearly every run. Other systems are asked on, because their answers are checked.
+    fn set_leaving(&self, node: NodeId, is_leaving: bool) {
+        let mut leaving = self.inner.leaving.lock();
+        if is_leaving && self.is_added_before_start() {
+            leaving.insert(node);
+        } else {
+            leaving.remove(&node);
+        }
+    }
+
     /// Records that the node has been removed.
     fn mark_removed(&self, node: NodeId) {
         self.inner.removed.lock().insert(node);
@@ -94,6 +114,7 @@ impl Deployment {
         if self.inner.removed.lock().contains(&node) {
             self.inner.reset_for_replacement(node)?;
             self.inner.removed.lock().remove(&node);
+            self.set_leaving(node, false);
         }
         Ok(())
     }
@@ -214,7 +235,7 @@ impl<W: RunObserver> RealEnvironment<W> {
     ) -> Result<Views, EnvironmentError> {
         let mut asked = JoinSet::new();
         for node in self.deployment.nodes() {
-            let Some(address) = self.deployment.address(node) else { continue };
+            let Some(address) = self.deployment.status_address(node) else { continue };
             let administrator = Arc::clone(self.administrator()?);
             let limit = VIEW_LIMIT + self.deployment.travel_time();
             asked.spawn(async move {
@@ -270,7 +291,7 @@ impl<W: RunObserver> RealEnvironment<W> {
                     }
                     Some(change) => {
                         asked_term = Some(view.term);
-                        let answer = administrator.change(*address, change, CALL_LIMIT).await;
+                        let answer = self.request_change(&**administrator, *address, change).await;
                         answer.err().unwrap_or_else(|| "the change is not visible yet".to_owned())
                     }
                 },
@@ -284,6 +305,24 @@ impl<W: RunObserver> RealEnvironment<W> {
             }
             sleep(PAUSE).await;
         }
+    }
+
+    /// Asks the leader at `address` for one change of the members.
+    async fn request_change(
+        &self,
+        administrator: &dyn Administrator,
+        address: SocketAddr,
+        change: Change,
+    ) -> Result<(), String> {
+        let Change::Remove(Member { node, .. }) = change else {
+            return administrator.change(address, change, CALL_LIMIT).await;
+        };
+
+        self.deployment.set_leaving(node, true);
+        let answer = administrator.change(address, change, CALL_LIMIT).await;
+        // After a refusal, the node may be the leader that must be asked again.
+        self.deployment.set_leaving(node, answer.is_ok());
+        answer
     }
 
     /// Adds the node as a learner, and promotes it if it must become a voter.

@@ -99,6 +99,7 @@ impl Inner {
             is_upgraded: Mutex::default(),
             snapshot_intervals: Mutex::default(),
             removed: Mutex::default(),
+            leaving: Mutex::default(),
             active_faults: Mutex::default(),
             services: Mutex::default(),
             outside: Mutex::default(),
