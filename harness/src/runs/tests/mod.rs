@@ -43,6 +43,14 @@ fn chosen() -> Vec<(Combination, Outcome, &'static str)> {
             Red,
             "`fault` tells losses apart",
         ),
+        (
+            Night,
+            DropsWritesUnderLoad,
+            Some(ReadsWhileCutOff),
+            Comment,
+            Red,
+            "a loss explains no return",
+        ),
         (Night, CrashesAfterRestart, None, Comment, RightlyGreen, "a listed bug is accepted"),
         (
             RetestOfRun,

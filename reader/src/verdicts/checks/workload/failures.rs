@@ -46,6 +46,7 @@ impl Occurrence {
             AnswerKind::LostWrite => (FailureKind::LOST_WRITE, false),
             AnswerKind::MissedWrite => (FailureKind::MissedWrite, true),
             AnswerKind::StaleRead { is_proven } => (FailureKind::StaleRead, !is_proven),
+            AnswerKind::MissBesideLoss => (FailureKind::ILLEGAL_ORDER, false),
             AnswerKind::AppliedTwice => (FailureKind::AppliedTwice, false),
             AnswerKind::RefusedChange => return Self::of_reason(Some(Reason::RefusedChange)),
             AnswerKind::NeverWritten => return Self::of_reason(Some(Reason::UnwrittenState)),

@@ -88,6 +88,14 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
     let has_all_resting_keys =
         !has_loss && fates.iter().all(is_settled) && has_asked_for_all(recording, &inquiries);
 
+    // A node that has lost its own copies also misses changes that the others still show.
+    let mut forgetful = BTreeSet::new();
+    for (change, fate) in scan.missed.iter().zip(&fates) {
+        if change.misses.iter().any(|miss| miss.returned == Returned::AtOtherNode) {
+            forgetful.extend(fate.absence.iter().map(|read| read.node));
+        }
+    }
+
     let faults = effects(recording.injections, recording.observations);
     let mut answers = Vec::new();
     for (change, Fate { absence, last_answers }) in scan.missed.iter().zip(&fates) {
@@ -98,16 +106,21 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
         for &Miss { operation, last_seen, returned } in &change.misses {
             let stays_away = !absence.is_empty() && !change.shows_again_at_node(operation);
             let is_back = match returned {
+                // The value that showed again may be the older one.
+                _ if change.is_ambiguous => false,
                 Returned::AtSameNode => true,
                 Returned::AtOtherNode => {
                     defers_to_others(change, operation, last_answers, &inquiries)
                 }
                 Returned::Nowhere => false,
             };
+            let outlives_miss =
+                returned != Returned::Nowhere && !forgetful.contains(&operation.node);
             let kind = match stays_away {
                 true if has_loss => AnswerKind::LostWrite,
                 true => AnswerKind::AppliedTwice,
                 false if is_back => AnswerKind::StaleRead { is_proven: true },
+                false if has_loss && outlives_miss => AnswerKind::MissBesideLoss,
                 false => AnswerKind::MissedWrite,
             };
 
@@ -151,7 +164,14 @@ fn fates<'a>(scan: &Scan<'a>, inquiries: &[Inquiry]) -> Vec<Fate<'a>> {
 fn excuse_misses(answers: &mut [WrongAnswer<'_>]) {
     let stale = answers.iter().filter(|answer| matches!(answer.kind, AnswerKind::StaleRead { .. }));
     let stale_nodes = BTreeSet::from_iter(stale.map(|answer| answer.operation.node));
+    let has_proof =
+        answers.iter().any(|answer| answer.kind == AnswerKind::StaleRead { is_proven: true });
+
     for answer in answers {
+        // The run then lists both a loss and a stale read, and the miss is one or the other.
+        if answer.kind == AnswerKind::MissBesideLoss && has_proof {
+            answer.kind = AnswerKind::MissedWrite;
+        }
         if answer.kind == AnswerKind::MissedWrite
             && answer.has_all_resting_keys
             && stale_nodes.contains(&answer.operation.node)

@@ -26,6 +26,9 @@ pub(crate) enum AnswerKind {
     StaleRead {
         is_proven: bool,
     },
+    /// The answer lacks a change that was still there afterwards. So the run's loss does not explain it, but it is no
+    /// proven stale read either.
+    MissBesideLoss,
     AppliedTwice,
     RefusedChange,
     NeverWritten,

@@ -246,8 +246,8 @@ impl<'a> Scan<'a> {
             return;
         }
         let explained = self.missed.extract_if(.., |change| {
-            change.follows_refusal
-                && change.misses.iter().all(|miss| miss.returned == Returned::Nowhere)
+            let has_returned = change.misses.iter().any(|miss| miss.returned != Returned::Nowhere);
+            change.follows_refusal && (change.is_ambiguous || !has_returned)
         });
         for miss in Vec::from_iter(explained.flat_map(|change| change.misses)) {
             self.classify(miss.operation, AnswerKind::RefusedChange);
@@ -329,9 +329,11 @@ impl<'a> Scan<'a> {
             }
             let refutation = old.and_then(|old| refutation(old, read, writes));
             let showings = returns.nodes_after(read, change).chain(refutation.map(|cas| cas.node));
-            let returned =
-                if is_ambiguous { Returned::Nowhere } else { Returned::of(read, showings) };
             let repeated = old.and_then(|old| sources.only_writes.get(old));
+            // If several writes have stored the old value, any of them may explain both answers.
+            let is_unclear = is_ambiguous && repeated.is_none();
+            let returned =
+                if is_unclear { Returned::Nowhere } else { Returned::of(read, showings) };
             let given_up = repeated.and_then(|write| completed(write));
             let new_change = || MissedChange {
                 made: change.earliest,

@@ -214,6 +214,16 @@ fn a_missed_change_has_the_kind_that_later_answers_show() {
         (&format!("n1 write 3; {stale_elsewhere}; {{n1 read 3}}"), both, "only n3 is seen to lag"),
         (&format!("n1 cas [1,3]; {stale}; {{n1 read 3}}"), both, "a change built on the old value"),
         (&format!("{stale}; {{n1 read@x 7}}"), both, "the key was not read at the end"),
+        (
+            "n1 read 2; n1 write 3; n1 write@y 5; {n1 read@y null; n2 read 3}",
+            "illegal-order lost-write",
+            "2 outlived its miss",
+        ),
+        (
+            "n1 write 3; n1 write@y 5; {n1 read@y null; n2 read 3}",
+            "lost-write",
+            "2 may be lost too",
+        ),
         (&format!("{stale}; {{n1 read 1}}"), "lost-write stale-read", "a lag excuses no loss"),
     ] {
         let script = format!("n1 write 1; n1 write 2; n2 read 1; {later}");
