@@ -217,9 +217,8 @@ fn the_leader_of_etcd_is_replaced_by_a_new_member() {
     // etcd itself panics if a client's status request meets the removal (etcd#21966). Nothing else may go wrong.
     let verdict = place.latest("verdict.json");
     let failures = verdict["failures"].as_array().cloned().unwrap_or_default();
-    let is_of_etcd = |failure: &serde_json::Value| {
-        failure["title"].as_str().unwrap().contains("failed to find local ID")
-    };
+    let is_of_etcd =
+        |failure: &Value| failure["title"].as_str().unwrap().contains("failed to find local ID");
     assert!(failures.iter().all(is_of_etcd), "{verdict:#}");
     assert_eq!(left.code, i32::from(!failures.is_empty()), "{verdict:#}");
 
