@@ -83,7 +83,8 @@ impl Workload for Registers {
                 (FunctionWeights { read: 44, write: 30, cas: 26, delete: 0 }, Values::Small(5))
             }
         };
-        let mut generator = Opening::new(script, KeyedGenerator::new(settings, mix, values), settings);
+        let mut generator =
+            Opening::new(script, KeyedGenerator::new(settings, mix, values), settings);
         if mix.delete == 0 {
             generator.exclude("delete");
         }
