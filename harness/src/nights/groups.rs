@@ -127,7 +127,8 @@ impl<'a> FailureGroup<'a> {
         Self { entry, ..group }
     }
 
-    /// Returns the entry of the latest night whose conditions an occurrence fits. One with its id comes first.
+    /// Returns the entry in tonight's plan that accepts an occurrence by its conditions. An entry that has the id of the
+    /// occurrence is preferred.
     fn fitting_entry(
         &self,
         seen: &Occurrence<'_>,

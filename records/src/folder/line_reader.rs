@@ -109,7 +109,7 @@ pub fn log_lines(mut log: impl BufRead) -> impl Iterator<Item = io::Result<Vec<u
     std::iter::from_fn(move || (&mut log).take(PIECE_BYTES).split(b'\n').next())
 }
 
-/// Seeks to the next data of a sparse file, whose buffer must be empty. Zeros that were written are no hole.
+/// Skips a hole in a sparse file. The buffer of `input` must be empty. Zeros that were really written are not skipped.
 #[cfg(target_os = "linux")]
 fn skip_hole(input: &mut BufReader<File>) -> u64 {
     use nix::errno::Errno;

@@ -66,7 +66,7 @@ struct KeyState {
     sum: i64,
     /// When the last read began whose answer was right.
     seen_right: Option<Nanos>,
-    /// The nodes whose latest read was wrong, each with the times of its first and its last wrong answer.
+    /// The times of the first and the last wrong answer of each node. A right answer removes the node.
     wrong_nodes: BTreeMap<Option<NodeId>, (Nanos, Nanos)>,
 }
 

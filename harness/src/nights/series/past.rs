@@ -87,7 +87,7 @@ pub(crate) struct PastSeries {
 }
 
 impl PastSeries {
-    /// Returns the series or night whose folder or page `path` is. `None` for any other path.
+    /// Reads a series or a night from its folder or its page. Returns `None` if `path` is neither.
     pub(crate) fn at(path: &Path) -> Result<Option<Self>, Failure> {
         let is_page =
             path.is_file() && [PAGE, LIST, nights::PAGE].iter().any(|name| path.ends_with(name));

@@ -225,7 +225,7 @@ pub(crate) fn first_of_last_words(log: &[String]) -> Option<usize> {
     LastWords::of(&OutputLine::read_all(log), false).lines.first().copied()
 }
 
-/// Quotes the first of these lines for a title. Frames count only if there is nothing else.
+/// Returns the start of the lines at `indexes`, for a title. Stack frames are left out unless all lines are frames.
 fn quote(lines: &[OutputLine<'_>], indexes: &BTreeSet<usize>) -> String {
     let mut quoted = Vec::from_iter(indexes.iter().map(|index| &lines[*index]));
     if !quoted.iter().all(|line| line.is_frame()) {

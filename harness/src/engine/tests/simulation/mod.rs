@@ -59,7 +59,7 @@ type Action = Box<dyn FnOnce(&Cluster) + Send>;
 pub(crate) struct Simulation {
     keys: Option<String>,
     schedule: Option<String>,
-    /// The run whose plan is played.
+    /// The run to replay.
     original: Option<RunFolder>,
     behaviour: Behaviour,
     options: Options,

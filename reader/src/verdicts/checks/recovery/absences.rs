@@ -31,7 +31,7 @@ pub(super) struct Absence<'a> {
 /// A time in which the remaining nodes were asked, and no node acknowledged a change.
 pub(super) struct Silence {
     pub(super) span: Wait,
-    /// The part of the span in which clients kept asking, and at whose end every remaining node still failed to serve.
+    /// The part of the span during which clients kept asking. At its end, every remaining node still failed to serve.
     /// `None` if some node was not asked.
     pub(super) proven: Option<Wait>,
     /// The errors of the attempts at the remaining nodes.

@@ -38,7 +38,7 @@ impl Inquiry {
 struct LastAnswers<'a> {
     /// The nodes that answered a read.
     answering: BTreeSet<Option<NodeId>>,
-    /// The nodes whose last answer was wrong, each with its reads since its last right answer.
+    /// The wrong reads of each node since its last right answer. A node that ended with a right answer is absent.
     lacking: BTreeMap<Option<NodeId>, Vec<&'a Operation>>,
     /// When the inquiry ended.
     end: u64,
