@@ -29,6 +29,7 @@ mod register;
 mod rivals;
 mod scene;
 mod shards;
+mod suspects;
 mod transactions;
 mod window;
 
