@@ -2,7 +2,8 @@
 //! change.
 
 use crate::verdicts::fact::FactKey;
-use crate::verdicts::failures::crash::{detail, error_words};
+use crate::verdicts::failures::crash::{error_words, parts};
+use crate::verdicts::failures::signature::{CrashParts, LastWordsDigest};
 use crate::verdicts::failures::{
     DistinctFailure, FailureKind, Gravity, Signature, without_details,
 };
@@ -58,6 +59,27 @@ impl Check {
     }
 }
 
+impl CrashParts {
+    /// Splits the detail of a crash that was recorded without its parts.
+    pub(crate) fn of_released_detail(detail: &str) -> Self {
+        let mut parts = detail.split(" ‖ ");
+        let start = parts.next().unwrap_or_default();
+        let (error, place) = start.split_once(" ·").unwrap_or((start, ""));
+
+        let last_words = parts.next().map(|words| LastWordsDigest {
+            words: words.to_owned(),
+            source_lines: parts
+                .next()
+                .unwrap_or_default()
+                .split_terminator(',')
+                .map(str::to_owned)
+                .collect(),
+            context: parts.next().unwrap_or_default().to_owned(),
+        });
+        Self { error: error.to_owned(), place: place.trim().to_owned(), last_words }
+    }
+}
+
 impl DistinctFailure {
     /// Adds the ids that 0.7.0 and 0.8.0 gave to a crash of the live run.
     pub(crate) fn with_former_id_of(self, crash: Crash<'_>) -> Self {
@@ -100,7 +122,7 @@ impl DistinctFailure {
 
         let error = error_words(&cause.error);
         let is_silent = error.is_empty() && cause.functions.is_empty();
-        let detail = if is_silent { String::new() } else { detail(&error, &cause) };
+        let detail = if is_silent { String::new() } else { parts(error, &cause).detail() };
         let id = Signature::new(FailureKind::Crash, detail).id();
         if !self.has_id(&id) {
             self.former_ids.push(id);

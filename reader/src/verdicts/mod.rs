@@ -50,7 +50,7 @@ pub use document::{
     UnknownKey, VerdictDocument, Violation,
 };
 #[doc(hidden)]
-pub use document::{CheckName, Reason};
+pub use document::{CheckName, RaftRule, Reason};
 pub use evidence::injection::detail;
 #[doc(hidden)]
 pub use evidence::{facts::is_handover, injection};

@@ -121,10 +121,11 @@ pub(super) fn of_failure(
         return vec![Symptom::new(&crash, workload)];
     }
     let names = |symptom: &Symptom, failure: &DistinctFailure| {
-        let Signature { kind, detail } = &failure.signature;
-        // The detail of a check without reasons was its title.
-        let detail = if matches!(kind, FailureKind::Other(_)) { &failure.title } else { detail };
-        symptom.identity() == kind.to_string() || symptom.identity() == detail
+        let Signature { kind, detail, .. } = &failure.signature;
+        // The detail of a check without reasons was its symptom, which a former id hashes.
+        let former_id = Signature::new(kind.clone(), symptom.identity()).id();
+        let was_detail = matches!(kind, FailureKind::Check(_)) && failure.has_id(&former_id);
+        symptom.identity() == kind.to_string() || symptom.identity() == detail || was_detail
     };
     let all = Vec::from_iter(of_check(check, workload).into_iter().map(|(symptom, _)| symptom));
     if let Some(own) = all.iter().find(|symptom| names(symptom, failure)) {

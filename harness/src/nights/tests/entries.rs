@@ -1,7 +1,7 @@
 //! Tests which failures an entry of `[[known]]` accepts: by its conditions, and by the id of an earlier release.
 
 use super::*;
-use reader::verdicts::failures::{DistinctFailure, FailureKind};
+use reader::verdicts::failures::{DistinctFailure, FailureKind, Signature};
 use records::RunFolder;
 use serde_json::json;
 
@@ -180,7 +180,7 @@ const FAREWELL: &str = "crash-c409b2";
 fn crashed_in_release(output: &str) -> RunRecord {
     let mut run = crashed(output);
     let recorded = &mut run.failures[0];
-    recorded.failure.signature.detail = "Shutting down ·".to_owned();
+    recorded.failure.signature = Signature::new(FailureKind::Crash, "Shutting down ·");
     recorded.failure.former_ids.clear();
     recorded.failure.outputs.clear();
     recorded.proof = vec!["The last lines of n1 at 1.000 s".to_owned()];

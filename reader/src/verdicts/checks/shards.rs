@@ -16,6 +16,25 @@ use std::collections::BTreeMap;
 const KEPT: usize = 256;
 const NOT_PREPARED: &str = "no fault began while a transaction across shards was prepared, so their commit protocol was hardly tested";
 
+/// What the reports of two nodes disagree about.
+#[derive(Clone, Copy)]
+enum Contradiction {
+    Maps,
+    Leaders,
+    States,
+}
+
+impl Contradiction {
+    fn failure(self, check: &Check) -> DistinctFailure {
+        let (code, title) = match self {
+            Self::Maps => ("maps", "two nodes had different maps of one version"),
+            Self::Leaders => ("leaders", "a group had two leaders in one term"),
+            Self::States => ("states", "replicas hold different states after the same entries"),
+        };
+        DistinctFailure::of_check(check, code, title)
+    }
+}
+
 /// Compares the lines of `shards.jsonl` with the earlier ones.
 #[derive(Default)]
 pub struct ShardComparison {
@@ -34,22 +53,24 @@ impl ShardComparison {
         self.compare(event).map(|(_, text)| text)
     }
 
-    /// Like [`Self::add`], with the code by which the failure is told from others.
-    fn compare(&mut self, event: &ShardEvent) -> Option<(&'static str, String)> {
+    /// Like [`Self::add`], with the kind of the contradiction.
+    fn compare(&mut self, event: &ShardEvent) -> Option<(Contradiction, String)> {
         match event {
             ShardEvent::Map { node, map } => {
                 let (other, old) = self.map.replace((*node, map.clone()))?;
                 (old.version == map.version && old != *map).then(|| {
                     let version = map.version;
                     (
-                        "maps",
+                        Contradiction::Maps,
                         format!("{other} and {node} reported different maps of version {version}"),
                     )
                 })
             }
             ShardEvent::Replica { node, replica } => {
-                let leaders = self.compare_leader(*node, replica).map(|text| ("leaders", text));
-                leaders.or_else(|| Some(("states", self.compare_digest(*node, replica)?)))
+                let leaders =
+                    self.compare_leader(*node, replica).map(|text| (Contradiction::Leaders, text));
+                leaders
+                    .or_else(|| Some((Contradiction::States, self.compare_digest(*node, replica)?)))
             }
             ShardEvent::Fault { .. } | ShardEvent::End { .. } => None,
         }
@@ -102,12 +123,12 @@ pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check 
     let mut while_prepared = 0_u64;
     let mut while_in_transit = 0_u64;
     for ShardRecord { time, what } in records {
-        if let Some((code, text)) = comparison.compare(what) {
+        if let Some((contradiction, text)) = comparison.compare(what) {
             let message = format!("{text} (seen at {:.1} s)", time.as_seconds());
             let mut check = check(Verdict::Invalid, message)
                 .with_symptom(Some(text.clone()))
                 .fact("differences", vec![text]);
-            check.set_failures([DistinctFailure::of_check(&check, code)]);
+            check.set_failures([contradiction.failure(&check)]);
             return check;
         }
         match what {

@@ -1,6 +1,6 @@
-//! The names of checks and the reasons of failures, by which code decides.
+//! The names of checks, the reasons of failures and the rules of Raft, by which code decides.
 //!
-//! Both enums can grow: `verdict.json` holds them as text, and `harness::verdict` has the released copies.
+//! These enums can grow: `verdict.json` holds them as text, and `harness::verdict` has the released copies.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -35,6 +35,16 @@ pub enum CheckName {
     History,
     Records,
     Run,
+}
+
+impl CheckName {
+    pub(crate) fn code(self) -> String {
+        json!(self).as_str().unwrap_or_default().to_owned()
+    }
+
+    pub(crate) fn from_code(code: &str) -> Option<Self> {
+        Self::deserialize(json!(code)).ok()
+    }
 }
 
 /// Why a check did not pass. Code decides by the reason, and never by the message. A reason has a code,
@@ -77,5 +87,33 @@ impl Reason {
     pub fn from_code(code: &str) -> Option<Self> {
         let broken = Rule::from_code(code).map(Self::Broken);
         broken.or_else(|| Self::deserialize(json!(code)).ok())
+    }
+}
+
+/// A rule of Raft, named after what breaks it. `docs/test/raft-rules.md` explains each under its code, which never changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RaftRule {
+    DoubleVote,
+    UnelectedLeader,
+    TermWentBack,
+    VoteForOutdatedLog,
+    ForgottenEntries,
+    KeptTail,
+    MisplacedEntry,
+    LogMismatch,
+    CommitWithoutMajority,
+    CommitOfOldTerm,
+    CommittedEntryLost,
+}
+
+impl RaftRule {
+    /// Returns the kind of its failures, such as `raft-double-vote`.
+    pub(crate) fn code(self) -> String {
+        format!("raft-{}", json!(self).as_str().unwrap_or_default())
+    }
+
+    pub(crate) fn from_code(code: &str) -> Option<Self> {
+        Self::deserialize(json!(code.strip_prefix("raft-")?)).ok()
     }
 }

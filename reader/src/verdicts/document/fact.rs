@@ -100,8 +100,6 @@ pub(crate) struct Remark {
 
 /// The rule of Raft that was broken first, as a sentence.
 pub(crate) const RAFT_PROMISE: FactKey<String> = FactKey::new("broken_rule");
-/// The kinds of failure that a check has not sought throughout the run.
-pub(crate) const UNTESTED_KINDS: FactKey<Vec<String>> = FactKey::new("untested_kinds");
 /// Whether the other nodes were seen to serve without the leader. Absent if the system does not claim that.
 pub(crate) const FAILOVER_SEEN: FactKey<bool> = FactKey::new("failover_seen");
 /// A shorter text than the message, if exhibits show the details.

@@ -3,13 +3,13 @@
 mod codes;
 pub(crate) mod fact;
 
-pub use codes::{CheckName, Reason};
+pub use codes::{CheckName, RaftRule, Reason};
 
 use fact::{FactKey, OTHER_FAILURES};
 use history::{Nanos, NodeId};
 use records::values::verdict::Verdict;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
 /// The fact of a check that has the time of each of its violations, if they have no operations.
@@ -157,13 +157,13 @@ impl Check {
     /// Like [`Self::new`], for a check that the harness knows.
     #[doc(hidden)]
     pub fn of(name: CheckName, verdict: Verdict, message: impl Into<String>) -> Self {
-        Self::new(json!(name).as_str().unwrap_or_default(), verdict, message)
+        Self::new(&name.code(), verdict, message)
     }
 
     /// Returns the name, if the harness knows it.
     #[doc(hidden)]
     pub fn known_name(&self) -> Option<CheckName> {
-        CheckName::deserialize(json!(self.name)).ok()
+        CheckName::from_code(&self.name)
     }
 
     #[doc(hidden)]

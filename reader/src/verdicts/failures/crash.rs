@@ -2,13 +2,11 @@
 //!
 //! Lines and folders are left out, so that a fix elsewhere and a build on another machine keep the signature. If the
 //! error or the place is unknown, the shapes of the process's last words take their place; see `last_words`.
-//!
-//! The detail of the signature is `error · functions`, which is all that 0.8.0 had. If anything else may tell the crash
-//! from others, three more parts follow: a hash of these words, their source lines, and a hash of their context.
 
 use super::crash_output::CrashOutput;
 use super::last_words::{LastWords, OutputLine};
 use super::shape::{shape, source_lines, with_one_eof, without_keys};
+use super::signature::{CrashParts, LastWordsDigest};
 use super::{DistinctFailure, FailureKind, Gravity, Signature};
 use records::fatal_error::{FatalError, is_rust_panic};
 use records::logs::crash::{Cause, find_before, names_function};
@@ -26,10 +24,6 @@ const TITLE_LINES: usize = 3;
 const TITLE_LIMIT: usize = 240;
 /// How many characters of a line a headline quotes.
 const HEADLINE_LIMIT: usize = 500;
-/// Follows the error, also if no functions do. So no crash has the id that 0.7.0 gave to another.
-pub(super) const BEFORE_FUNCTIONS: &str = " ·";
-/// Precedes each further part of a signature.
-const BEFORE_PART: &str = " ‖ ";
 
 /// What tells a crash from others.
 #[derive(Default)]
@@ -93,15 +87,17 @@ impl DistinctFailure {
             unknown.map(|what| format!(" · {what} unknown, so its last lines identify it")),
         );
 
-        let mut detail = detail(&identity.error, &cause);
+        let mut parts = parts(identity.error, &cause);
         if unknown.is_some() || !identity.words.is_empty() {
-            let parts =
-                [hash(&identity.words), identity.source_lines.join(","), hash(&identity.context)];
-            detail.extend(parts.map(|part| format!("{BEFORE_PART}{part}")));
+            parts.last_words = Some(LastWordsDigest {
+                words: hash(&identity.words),
+                source_lines: identity.source_lines,
+                context: hash(&identity.context),
+            });
         }
         Self {
             outputs: vec![CrashOutput::new(&lines, &identity.own, &identity.telling, signal)],
-            ..Self::new(Signature::new(FailureKind::Crash, detail), Gravity::Crash, title)
+            ..Self::new(Signature::of_crash(parts), Gravity::Crash, title)
         }
     }
 
@@ -238,10 +234,10 @@ fn quote(lines: &[OutputLine<'_>], indexes: &BTreeSet<usize>) -> String {
     label(&Vec::from_iter(texts).join(" / "), TITLE_LIMIT)
 }
 
-/// Returns the start of a signature's detail, which is all that 0.8.0 had.
-pub(crate) fn detail(error: &str, cause: &Cause) -> String {
+/// Returns the error and the place of a crash, which is all that the signatures of 0.8.0 had.
+pub(crate) fn parts(error: String, cause: &Cause) -> CrashParts {
     let place = Vec::from_iter(cause.functions.iter().chain(&cause.statement).map(String::as_str));
-    format!("{error}{BEFORE_FUNCTIONS} {}", place.join(" ")).trim_end().to_owned()
+    CrashParts { error, place: place.join(" "), last_words: None }
 }
 
 pub(crate) fn error_words(error: &str) -> String {
@@ -259,38 +255,6 @@ pub(super) fn signal_name(signal: i32) -> String {
 /// Only an exit and an abort are the program's own decision, which its last lines may explain.
 pub(super) fn is_sudden(signal: Option<i32>) -> bool {
     signal.is_some_and(|signal| signal != libc::SIGABRT)
-}
-
-impl Signature {
-    /// Returns whether two signatures may be those of one failure. Two crashes may be one if they differ only in their
-    /// source lines, in the ordinary lines before them, or because one was logged without a stack trace.
-    pub fn may_equal(&self, other: &Self) -> bool {
-        if (&self.kind, &other.kind) != (&FailureKind::Crash, &FailureKind::Crash) {
-            return self == other;
-        }
-        let [own, others] = [self, other].map(|signature| {
-            let mut parts = signature.detail.split(BEFORE_PART);
-            let start = parts.next().unwrap_or_default();
-            let (error, place) = start.split_once(BEFORE_FUNCTIONS).unwrap_or((start, ""));
-            (error, place, parts.next())
-        });
-        match (own, others) {
-            ((error, "", _), (other_error, place, _))
-            | ((other_error, place, _), (error, "", _))
-                if !place.is_empty() =>
-            {
-                !error.is_empty() && error == other_error
-            }
-            _ => own == others,
-        }
-    }
-
-    /// Like [`Self::may_equal`], for two failures of one build. No edit can have moved their source lines.
-    pub fn may_equal_in_one_build(&self, other: &Self) -> bool {
-        let [own, others] =
-            [self, other].map(|signature| signature.detail.split(BEFORE_PART).nth(2));
-        self.may_equal(other) && own.zip(others).is_none_or(|(own, others)| own == others)
-    }
 }
 
 /// Removes from a message what differs between two occurrences of one failure, and keeps its first words.

@@ -1,6 +1,6 @@
 //! The kinds of failures. Files and ids hold a kind as its code, which never changes.
 
-use crate::verdicts::Reason;
+use crate::verdicts::{CheckName, RaftRule, Reason};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::fmt;
@@ -23,8 +23,12 @@ pub enum FailureKind {
     Undecided,
     /// The kind has the code of this reason.
     Reason(Reason),
-    /// The name of a check that has no reasons, a rule of Raft, or a code that a later version has written.
-    Other(String),
+    /// The messages of the nodes broke this rule.
+    Raft(RaftRule),
+    /// This check failed, and it has no reasons.
+    Check(CheckName),
+    /// A code that this version does not know, because another version has written it.
+    Unknown(String),
 }
 
 const CODES: [(FailureKind, &str); 9] = [
@@ -53,7 +57,9 @@ impl fmt::Display for FailureKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Reason(reason) => f.write_str(&reason.code()),
-            Self::Other(code) => f.write_str(code),
+            Self::Raft(rule) => f.write_str(&rule.code()),
+            Self::Check(name) => f.write_str(&name.code()),
+            Self::Unknown(code) => f.write_str(code),
             _ => {
                 let row = CODES.into_iter().find(|(kind, _)| kind == self);
                 f.write_str(row.expect("every other kind has a row").1)
@@ -64,10 +70,13 @@ impl fmt::Display for FailureKind {
 
 impl From<String> for FailureKind {
     fn from(code: String) -> Self {
-        match CODES.into_iter().find(|(_, known)| *known == code) {
-            Some((kind, _)) => kind,
-            None => Reason::from_code(&code).map_or(Self::Other(code), Self::Reason),
-        }
+        let listed = CODES.into_iter().find(|(_, known)| *known == code);
+        listed
+            .map(|(kind, _)| kind)
+            .or_else(|| Reason::from_code(&code).map(Self::Reason))
+            .or_else(|| RaftRule::from_code(&code).map(Self::Raft))
+            .or_else(|| CheckName::from_code(&code).map(Self::Check))
+            .unwrap_or(Self::Unknown(code))
     }
 }
 

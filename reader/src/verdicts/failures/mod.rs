@@ -3,7 +3,7 @@
 //! A check records its failures with [`Check::set_failures`], and [`failures`] lists those of all checks. Two failures
 //! are the same if their signatures are equal. Nothing here says what caused a failure: only `shrink` measures that.
 //!
-//! `kind` lists the kinds. `crash` makes the failure of a crash, `reasons` that of any other kind or check, and `json`
+//! `kind` lists the kinds, and `signature` gives ids. `crash` makes the failure of a crash, `reasons` that of any other kind or check, and `json`
 //! adds the list to `verdict.json`. `reach` says whether another run has a failure too, and what a run has tested.
 //! A crash that was not understood is known by the `shape` of its `last_words`, and `crash_output` keeps what it printed.
 
@@ -17,6 +17,7 @@ mod last_words;
 mod reach;
 mod reasons;
 mod shape;
+pub(crate) mod signature;
 #[cfg(test)]
 mod tests;
 
@@ -25,6 +26,7 @@ pub use crash_output::CrashOutput;
 pub use kind::FailureKind;
 pub(super) use last_words::is_of_network;
 pub use reach::Reach;
+pub use signature::Signature;
 
 use super::fact::FactKey;
 use super::{Check, CheckName, OutcomeKind, Verdict, VerdictDocument, Violation};
@@ -35,31 +37,8 @@ use std::collections::BTreeSet;
 
 /// The failures that a check has recorded.
 pub(super) const FAILURES: FactKey<Vec<DistinctFailure>> = FactKey::new("distinct_failures");
-
-/// What tells a failure from others. It holds only what was seen, and never a fault, a node, a key or a time.
-///
-/// Plans list the ids of signatures. So a signature holds only codes and the words of the server or the user, and if it
-/// has to change, the failure keeps the old id in [`DistinctFailure::former_ids`].
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Signature {
-    pub kind: FailureKind,
-    /// What tells failures of one kind apart, such as the name of an assertion. Empty if the kind says all.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub detail: String,
-}
-
-impl Signature {
-    pub fn new(kind: FailureKind, detail: impl Into<String>) -> Self {
-        Self { kind, detail: detail.into() }
-    }
-
-    /// Returns the kind and a hash, such as `crash-3fa2c1`.
-    pub fn id(&self) -> String {
-        let text = format!("{}\n{}", self.kind, self.detail);
-        let hash = records::values::hash::fnv1a(text.as_bytes());
-        format!("{}-{:06x}", self.kind, (hash ^ (hash >> 32)) & 0xff_ffff)
-    }
-}
+/// The kinds of failure that a check has not sought throughout the run.
+pub(super) const UNTESTED_KINDS: FactKey<Vec<FailureKind>> = FactKey::new("untested_kinds");
 
 /// How much harm a failure does. A greater value is graver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

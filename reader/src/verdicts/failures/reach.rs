@@ -1,8 +1,7 @@
 //! Which failures of two runs are the same, and what a run has tested. `trials` decides from both what a run says.
 
-use super::crash::BEFORE_FUNCTIONS;
-use super::{DistinctFailure, FailureKind, Gravity, failures};
-use crate::verdicts::{Check, CheckName, Reason, Verdict, VerdictDocument, fact};
+use super::{DistinctFailure, FailureKind, Gravity, UNTESTED_KINDS, failures};
+use crate::verdicts::{CheckName, Reason, Verdict, VerdictDocument, fact};
 use faults::{Fault, PowerLoss};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -35,13 +34,13 @@ impl DistinctFailure {
 
     /// Returns whether the failure showed on a copy of a node's files, after a power loss that was only simulated.
     pub fn is_of_crash_state(&self) -> bool {
-        self.check == "states"
+        CheckName::from_code(&self.check) == Some(CheckName::States)
     }
 
     /// Returns whether two crashes have the same error. A function in the backtrace may only have been renamed.
     pub(crate) fn has_error_of(&self, other: &Self) -> bool {
         let [error, other_error] =
-            [self, other].map(|crash| crash.signature.detail.split(BEFORE_FUNCTIONS).next());
+            [self, other].map(|crash| crash.signature.crash().map(|parts| parts.error));
         error == other_error
     }
 }
@@ -58,7 +57,7 @@ pub struct Reach {
     pub(crate) checks: BTreeSet<String>,
     /// The kinds of failure that these checks have not sought throughout the run.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) untested_kinds: BTreeSet<String>,
+    pub(crate) untested_kinds: BTreeSet<FailureKind>,
     /// Whether the other nodes served without the leader. Runs of 0.8.0 and earlier did not look.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_seen_failover: bool,
@@ -85,7 +84,7 @@ impl Reach {
 
             // This check is left out if no server reported anything. A damaged file may have lost a report.
             if named(CheckName::Corruption).or(named(CheckName::Records)).is_none() {
-                checks.insert(Check::of(CheckName::Corruption, Verdict::Valid, "").name);
+                checks.insert(CheckName::Corruption.code());
             }
         }
         let effective = document.coverage.faults.iter().filter(|(_, class)| class.effective > 0);
@@ -93,7 +92,7 @@ impl Reach {
         if named(CheckName::Coverage).is_some_and(|check| check.has(fact::ALL_SYNCED)) {
             classes.insert(PowerLoss.name().to_owned());
         }
-        let untested = document.checks.iter().filter_map(|check| check.get(fact::UNTESTED_KINDS));
+        let untested = document.checks.iter().filter_map(|check| check.get(UNTESTED_KINDS));
         let untested_kinds = untested.flatten().collect();
         let failover = named(CheckName::Recovery).and_then(|check| check.get(fact::FAILOVER_SEEN));
         let has_seen_failover = failover == Some(true);
@@ -114,7 +113,7 @@ impl Reach {
     /// Returns whether the other nodes served without the leader. `None` if the run did not look for that.
     #[doc(hidden)]
     pub fn failover(&self) -> Option<bool> {
-        let is_untested = self.untested_kinds.contains(&Reason::NoFailover.code());
+        let is_untested = self.untested_kinds.contains(&FailureKind::Reason(Reason::NoFailover));
         (self.has_seen_failover || is_untested).then_some(self.has_seen_failover)
     }
 

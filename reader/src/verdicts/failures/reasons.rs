@@ -32,11 +32,12 @@ impl DistinctFailure {
         Self::new(Signature::new(kind, ""), gravity, title)
     }
 
-    /// Returns the failure of an invalid check that has no reasons. `code` tells its ways of failing apart.
-    pub(in crate::verdicts) fn of_check(check: &Check, code: &str) -> Self {
-        let mut failure = check.released_failure(check.symptom());
-        failure.former_ids.push(failure.id());
-        failure.signature.detail = code.to_owned();
+    /// Returns the failure of an invalid check that has no reasons. `code` tells its ways of failing apart. The id
+    /// hashes the code, so a code never changes.
+    pub fn of_check(check: &Check, code: &str, title: &str) -> Self {
+        let signature = Signature::new(FailureKind::from(check.name.clone()), code);
+        let mut failure = Self::new(signature, Gravity::WrongAnswer, title);
+        failure.former_ids.push(check.released_failure(check.symptom()).id());
         failure.proved_first_by(check)
     }
 
@@ -98,11 +99,21 @@ impl DistinctFailure {
     }
 }
 
+/// Returns the title of a check that has only one way of failing.
+fn only_title(check: &Check) -> String {
+    let title = match check.known_name() {
+        Some(CheckName::Protocol) => "a node broke its protocol",
+        Some(CheckName::Revisions) => "the revisions of two answers contradict each other",
+        _ => return without_details(check.symptom()),
+    };
+    title.to_owned()
+}
+
 /// Returns the failures of an invalid check that has recorded none: one for each reason, or else one for the check.
 pub(super) fn implied_failures(check: &Check) -> Vec<DistinctFailure> {
     let is_recovery = check.is(CheckName::Recovery);
     if check.code().is_none() && !is_recovery && !check.predates_failures() {
-        return vec![DistinctFailure::of_check(check, "")];
+        return vec![DistinctFailure::of_check(check, "", &only_title(check))];
     }
     let of_code = |code: &str| match Reason::from_code(code) {
         Some(reason) => DistinctFailure::of_reason(reason),

@@ -1,7 +1,7 @@
 //! Tests the signatures of crashes, and the order of the list.
 
 use super::*;
-use crate::verdicts::Reason;
+use crate::verdicts::{RaftRule, Reason};
 use workloads::Rule;
 
 fn crash(log: &str) -> DistinctFailure {
@@ -77,6 +77,36 @@ fn a_panic_without_a_backtrace_may_be_one_with_any() {
         crash(&format!("thread 'a' panicked at /rustc/a.rs:1:2:\nboom\n{frame}")).signature
     });
     assert!(bare.may_equal(&cut) && load.may_equal(&bare) && !cut.may_equal(&load));
+}
+
+#[test]
+fn a_dot_in_an_error_does_not_begin_the_place() {
+    let [plain, longer] = ["boom", "boom · disk"].map(|error| {
+        let log = format!("thread 'a' panicked at /rustc/a.rs:1:2:\n{error}");
+        Signature::deserialize(serde_json::json!(crash(&log).signature)).unwrap()
+    });
+    assert!(!plain.may_equal(&longer), "both lack a place, and their errors differ");
+}
+
+#[test]
+fn a_crash_that_was_recorded_without_its_parts_has_the_same_parts() {
+    for log in ["panic: entry 7", "", "thread 'a' panicked at a.rs:1:2:\nboom\n  1: db::cut"] {
+        let signature = crash(log).signature;
+        let released = Signature::new(FailureKind::Crash, &signature.detail);
+        assert_eq!((&released, released.crash()), (&signature, signature.crash()), "{log}");
+    }
+}
+
+#[test]
+fn only_a_code_of_another_version_stays_a_string() {
+    for (code, kind) in [
+        ("raft-double-vote", FailureKind::Raft(RaftRule::DoubleVote)),
+        ("restores", FailureKind::Check(CheckName::Restores)),
+        ("raft-new-rule", FailureKind::Unknown("raft-new-rule".to_owned())),
+    ] {
+        assert_eq!(FailureKind::from(code.to_owned()), kind);
+        assert_eq!(kind.to_string(), code, "ids hash the code");
+    }
 }
 
 #[test]

@@ -56,7 +56,7 @@ impl SoughtFailure {
         let kind = &self.failure.signature.kind;
         let lacks_failover =
             *kind == FailureKind::Reason(Reason::NoFailover) && !run.has_seen_failover;
-        let is_left_out = lacks_failover || run.untested_kinds.contains(&kind.to_string());
+        let is_left_out = lacks_failover || run.untested_kinds.contains(kind);
         if is_hidden || is_left_out || !self.needs.is_subset(&run.classes) {
             return TrialOutcome::Untested;
         }

@@ -5,7 +5,7 @@
 
 use super::proof::{RaftMessage, entry};
 use super::results::RuleResults;
-use super::rule::RaftRule::{ForgottenEntries, KeptTail, VoteForOutdatedLog};
+use crate::verdicts::RaftRule::{ForgottenEntries, KeptTail, VoteForOutdatedLog};
 use faults::message::calls::{Position, RaftAnswer, RaftCall, RaftRequest};
 use history::NodeId;
 use std::collections::BTreeMap;

@@ -6,7 +6,7 @@
 use super::elections::TERM_LIMIT;
 use super::proof::{RaftMessage, entry};
 use super::results::{RuleResults, forget_oldest};
-use super::rule::RaftRule::{CommitOfOldTerm, CommitWithoutMajority, CommittedEntryLost};
+use crate::verdicts::RaftRule::{CommitOfOldTerm, CommitWithoutMajority, CommittedEntryLost};
 use faults::message::calls::{Position, RaftAnswer, RaftCall, RaftRequest};
 use history::NodeId;
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 
 use super::proof::RaftMessage;
 use super::results::{RuleResults, forget_oldest};
-use super::rule::RaftRule::{DoubleVote, TermWentBack, UnelectedLeader};
+use crate::verdicts::RaftRule::{DoubleVote, TermWentBack, UnelectedLeader};
 use faults::message::calls::{RaftAnswer, RaftCall, RaftRequest};
 use history::NodeId;
 use std::collections::{BTreeMap, BTreeSet};

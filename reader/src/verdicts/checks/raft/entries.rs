@@ -3,7 +3,7 @@
 use super::commits::Commits;
 use super::proof::{RaftMessage, entry};
 use super::results::{RuleResults, forget_oldest};
-use super::rule::RaftRule::{CommittedEntryLost, KeptTail, LogMismatch, MisplacedEntry};
+use crate::verdicts::RaftRule::{CommittedEntryLost, KeptTail, LogMismatch, MisplacedEntry};
 use faults::message::calls::{Position, RaftCall, SentEntry};
 use history::NodeId;
 use std::collections::BTreeMap;

@@ -22,12 +22,12 @@ pub(crate) use proof::RaftProof;
 pub use rules::RaftRules;
 
 use super::coverage::counted;
+use crate::verdicts::RaftRule;
 use crate::verdicts::fact::{self, FactKey};
-use crate::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
+use crate::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature, UNTESTED_KINDS};
 use crate::verdicts::{Check, CheckName, Verdict};
 use records::values::text::thousands;
 use results::RuleCoverage;
-use rule::RaftRule;
 use std::collections::BTreeMap;
 
 /// The first violation of each rule, the earliest first.
@@ -60,7 +60,7 @@ impl RaftRules {
         }
         let untested =
             rules.iter().filter(|(_, rule)| rule.messages == 0 || rule.left_out.is_some());
-        check.set(fact::UNTESTED_KINDS, untested.map(|(rule, _)| rule.code()).collect());
+        check.set(UNTESTED_KINDS, untested.map(|(rule, _)| FailureKind::Raft(*rule)).collect());
         check.with(RULES, rules).fact("messages", self.messages)
     }
 
@@ -116,7 +116,7 @@ fn omissions(rules: &BTreeMap<RaftRule, RuleCoverage>) -> Vec<String> {
 }
 
 fn failure(proof: &RaftProof) -> DistinctFailure {
-    let signature = Signature::new(FailureKind::Other(proof.rule.code()), "");
+    let signature = Signature::new(FailureKind::Raft(proof.rule), "");
     DistinctFailure {
         headline: proof.headline.clone(),
         time: proof.steps.last().map(|step| step.time),

@@ -1,6 +1,6 @@
 //! The proof that a rule is broken: two or three messages, in the words of the paper.
 
-use super::rule::RaftRule;
+use crate::verdicts::RaftRule;
 use faults::message::calls::{Position, RaftAnswer, RaftCall, RaftRequest};
 use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};

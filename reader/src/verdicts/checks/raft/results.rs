@@ -1,7 +1,7 @@
 //! What the rules have found so far, and which of them can still be judged.
 
 use super::proof::{ProofStep, RaftMessage, RaftProof};
-use super::rule::RaftRule;
+use crate::verdicts::RaftRule;
 use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,25 +1,6 @@
 //! The rules of Raft that messages can break, and what each needs in order to be judged.
 
-use serde::{Deserialize, Serialize};
-
-/// A rule, named after what breaks it. `docs/test/raft-rules.md` explains each under its code, which never changes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum RaftRule {
-    DoubleVote,
-    UnelectedLeader,
-    TermWentBack,
-    VoteForOutdatedLog,
-    ForgottenEntries,
-    KeptTail,
-    MisplacedEntry,
-    LogMismatch,
-    CommitWithoutMajority,
-    CommitOfOldTerm,
-    CommittedEntryLost,
-}
-
-use RaftRule::*;
+use crate::verdicts::RaftRule::{self, *};
 
 impl RaftRule {
     pub(super) const ALL: [Self; 11] = [
@@ -35,11 +16,6 @@ impl RaftRule {
         CommitOfOldTerm,
         CommittedEntryLost,
     ];
-
-    /// Returns the kind of its failures, such as `raft-double-vote`.
-    pub(crate) fn code(self) -> String {
-        format!("raft-{}", serde_json::json!(self).as_str().unwrap_or_default())
-    }
 
     /// Returns the rule as a sentence, with its place in the paper.
     pub(crate) fn promise(self) -> &'static str {

@@ -6,7 +6,7 @@ use super::elections::Elections;
 use super::entries::{ShownEntries, judge_places};
 use super::proof::RaftMessage;
 use super::results::RuleResults;
-use super::rule::RaftRule;
+use crate::verdicts::RaftRule;
 use faults::message::calls::{CallEvent, CallRecord, RaftCall, RaftRequest, SentEntry};
 use history::NodeId;
 

@@ -217,8 +217,8 @@ fn a_rule_that_cannot_be_decided_is_left_out_and_named() {
     assert_eq!(check.verdict, Verdict::Valid);
     let start = "some rules of Raft were not judged from 6.0 s, when a message could not be read: raft-unelected-leader, ";
     assert!(check.warnings[0].starts_with(start), "{:?}", check.warnings);
-    let untested = check.get(fact::UNTESTED_KINDS).unwrap();
-    let is_untested = |rule: RaftRule| untested.contains(&rule.code());
+    let untested = check.get(UNTESTED_KINDS).unwrap();
+    let is_untested = |rule: RaftRule| untested.contains(&FailureKind::Raft(rule));
     assert!(is_untested(RaftRule::UnelectedLeader) && !is_untested(RaftRule::DoubleVote));
 }
 

@@ -10,7 +10,7 @@ use crate::verdicts::checks::shortfall::{Remedy, Shortfall};
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::fact;
-use crate::verdicts::failures::{DistinctFailure, failures_of};
+use crate::verdicts::failures::{DistinctFailure, FailureKind, UNTESTED_KINDS, failures_of};
 use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation};
 use faults::Round;
 use history::{Kind, NodeId};
@@ -67,7 +67,7 @@ pub(in crate::verdicts) fn add_to(
     }
     check.set(fact::FAILOVER_SEEN, is_seen);
     if (!is_seen || suspect.is_some()) && check.verdict != Verdict::Invalid {
-        check.push(fact::UNTESTED_KINDS, Reason::NoFailover.code());
+        check.push(UNTESTED_KINDS, FailureKind::Reason(Reason::NoFailover));
     }
     check
 }

@@ -5,7 +5,7 @@
 
 use super::accesses::{Access, Accesses, shown};
 use super::windows::{KeyEvidence, of_list, of_register};
-use super::{Interval, Objection};
+use super::{Defect, Interval, Objection};
 use history::Nanos;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -130,7 +130,7 @@ impl<'a> Comparison<'a> {
         let missing = self.accesses.find(key_without_write, index)?;
         let value = shown(&self.keys[key_without_write.as_str()].value);
         Some(Objection {
-            code: "torn",
+            defect: Defect::Torn,
             key: Some(key_without_write.clone()),
             claim: format!(
                 "holds a transaction's write to key {key_with_write}, but key {key_without_write} from before it"
@@ -175,7 +175,7 @@ impl<'a> Comparison<'a> {
                 "holds {value} for key {key} and {new} for key {other}, which did not stand together"
             );
             return Objection {
-                code: "mixed",
+                defect: Defect::Mixed,
                 key: Some(key.to_owned()),
                 claim,
                 reasons: vec![gone, came],
@@ -186,14 +186,14 @@ impl<'a> Comparison<'a> {
         );
         let reasons =
             vec![gone, format!("That was earlier, but the restored cluster holds {value}.")];
-        Objection { code: "too-old", key: Some(key.to_owned()), claim, reasons }
+        Objection { defect: Defect::TooOld, key: Some(key.to_owned()), claim, reasons }
     }
 
     fn too_new(&self, key: &str, opener: Option<&Access<'_>>) -> Objection {
         let value = shown(&self.keys[key].value);
         let opener = opener.map(Access::describe).unwrap_or_default();
         Objection {
-            code: "too-new",
+            defect: Defect::TooNew,
             key: Some(key.to_owned()),
             claim: format!("holds {value} for key {key}, which came only later"),
             reasons: vec![format!("Key {key} did not hold {value} before the {opener}.")],

@@ -35,11 +35,41 @@ use std::collections::BTreeMap;
 /// The maximum length of a headline or a quoted reason.
 const MAX_CHARACTERS: usize = 200;
 
+/// The ways in which a backup can be wrong. Each is a failure of its own.
+#[derive(Clone, Copy, Debug)]
+enum Defect {
+    Unusable,
+    Torn,
+    Mixed,
+    TooOld,
+    TooNew,
+    ContradictsRead,
+    Duplicated,
+    Misordered,
+    Unwritten,
+}
+
+impl Defect {
+    fn failure(self, check: &Check) -> DistinctFailure {
+        let (code, title) = match self {
+            Self::Unusable => ("unusable", "a complete backup cannot be restored"),
+            Self::Torn => ("torn", "a backup holds only a part of a transaction"),
+            Self::Mixed => ("mixed", "a backup holds values that did not stand together"),
+            Self::TooOld => ("too-old", "a backup lacks an acknowledged write"),
+            Self::TooNew => ("too-new", "a backup holds a value that came only later"),
+            Self::ContradictsRead => ("contradicts-read", "a list in a backup contradicts a read"),
+            Self::Duplicated => ("duplicated", "a backup holds an element twice"),
+            Self::Misordered => ("misordered", "a backup holds elements in a wrong order"),
+            Self::Unwritten => ("unwritten", "a backup holds a value that no operation left"),
+        };
+        DistinctFailure::of_check(check, code, title)
+    }
+}
+
 /// Why a restored state cannot be right.
 #[derive(Debug)]
 struct Objection {
-    /// Tells the failure from others. Its id hashes this code, so the code never changes.
-    code: &'static str,
+    defect: Defect,
     key: Option<String>,
     /// Continues a sentence that begins with the backup, as in "lacks …".
     claim: String,
@@ -91,7 +121,7 @@ pub(crate) fn restores(facts: &Facts<'_>, receipts: &[Receipt]) -> Option<Check>
             Some(RestoreOutcome::Unusable { at, reason }) => {
                 let claim = format!("was reported complete, but cannot be restored: {reason}");
                 let objection =
-                    Objection { code: "unusable", key: None, claim, reasons: Vec::new() };
+                    Objection { defect: Defect::Unusable, key: None, claim, reasons: Vec::new() };
                 let interval = Interval { from: at, until: at, revision: None };
                 summary.objections.push((interval, objection));
             }
@@ -172,7 +202,7 @@ impl RestoreSummary {
             check.add_violation_at(interval.until, violation);
         }
         if let Some((_, first)) = self.objections.first() {
-            check.set_failures([DistinctFailure::of_check(&check, first.code)]);
+            check.set_failures([first.defect.failure(&check)]);
         }
         check
     }

@@ -4,8 +4,8 @@
 //! certainly came later and left or saw another value. Between the two lies a *window*. A value that was written
 //! several times has a window for each write.
 
-use super::Objection;
 use super::accesses::{Access, shown};
+use super::{Defect, Objection};
 use history::Nanos;
 use serde_json::Value;
 use std::collections::{HashMap, HashSet};
@@ -122,7 +122,7 @@ pub(super) fn of_list<'a>(
             let reasons = vec![format!("Neither list continues the other: {}.", access.describe())];
             let claim = format!("holds {} for key {key}, which contradicts a read", shown(&value));
             return Err(Objection {
-                code: "contradicts-read",
+                defect: Defect::ContradictsRead,
                 key: Some(key.to_owned()),
                 claim,
                 reasons,
@@ -180,7 +180,7 @@ fn appends_of<'a>(
 
 fn duplicated(key: &str, element: &Value) -> Objection {
     let claim = format!("holds the element {} of key {key} twice", shown(element));
-    Objection { code: "duplicated", key: Some(key.to_owned()), claim, reasons: Vec::new() }
+    Objection { defect: Defect::Duplicated, key: Some(key.to_owned()), claim, reasons: Vec::new() }
 }
 
 fn misordered(key: &str, before: &Access<'_>, after: &Access<'_>) -> Objection {
@@ -188,7 +188,7 @@ fn misordered(key: &str, before: &Access<'_>, after: &Access<'_>) -> Objection {
     let before = before.describe();
     let after = after.describe();
     let reasons = vec![format!("The {before} stands before the {after}.")];
-    Objection { code: "misordered", key: Some(key.to_owned()), claim, reasons }
+    Objection { defect: Defect::Misordered, key: Some(key.to_owned()), claim, reasons }
 }
 
 fn first_acknowledged<'a>(accesses: Vec<&'a Access<'a>>) -> Option<&'a Access<'a>> {
@@ -205,7 +205,7 @@ fn indexes(accesses: &[&Access<'_>]) -> HashSet<u64> {
 fn unwritten(key: &str, value: &Value) -> Objection {
     let value = shown(value);
     Objection {
-        code: "unwritten",
+        defect: Defect::Unwritten,
         key: Some(key.to_owned()),
         claim: format!("holds {value} for key {key}, which no operation left there"),
         reasons: vec![format!(
