@@ -62,9 +62,3 @@ pub const ASSERTIONS_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 /// The error code of an operation that a node refused with a code that the client does not know. The outcome is
 /// unknown, but the node did answer.
 pub const UNKNOWN_ERROR: &str = "unknown-error";
-/// How the reason ends for a class that a plan omits only for lack of time. This text never changes.
-pub const LEFT_TO_OTHER_SEEDS: &str = "other seeds play these";
-/// The reason for a class that a plan omits because of a value such as `all,-kill`. This text never changes.
-pub const EXCLUDED_BY_FLAG: &str = "excluded by `--faults`";
-/// How the reason begins for a class that a plan omits only because a machine cannot inject it. This text never changes.
-pub const UNAVAILABLE_HERE: &str = "unavailable here, because ";

@@ -8,7 +8,7 @@
 use faults::{Fault, Receipt};
 use reader::verdicts::failures::{DistinctFailure, Signature};
 use reader::verdicts::judging;
-use records::{LEFT_TO_OTHER_SEEDS, RunFolder};
+use records::RunFolder;
 use runner::plans::{Plan, Request};
 use std::collections::BTreeMap;
 
@@ -58,8 +58,7 @@ impl Steering {
         if request.schedule.is_some() || request.bug.is_some() {
             return Self::default();
         }
-        let of_other_seeds =
-            plan.omitted.iter().filter(|omitted| omitted.reason.ends_with(LEFT_TO_OTHER_SEEDS));
+        let of_other_seeds = plan.omitted.iter().filter(|omitted| omitted.is_left_to_other_seeds());
         let of_other_seeds = of_other_seeds.map(|omitted| &omitted.fault);
         let classes = plan.faults.iter().chain(&plan.swarm).chain(of_other_seeds);
         let drawn = request.drawn_faults().and(request.faults.clone());

@@ -50,10 +50,8 @@ pub(crate) fn read(run: &RunFolder) -> Vec<RatePeriod> {
 fn from_warning(run: &RunFolder) -> Option<Vec<RatePeriod>> {
     let document = judging::read_verdict(run)?;
     let mut warnings = document.checks.iter().flat_map(|check| &check.warnings);
-    let rest = warnings.find_map(|warning| warning.strip_prefix("the rate was lowered from "))?;
-    let (planned, rest) = rest.split_once(" to ")?;
-    let (last, _) = rest.split_once(' ')?;
-    Some(overload::longest_search(planned.parse().ok()?, last.parse().ok()?))
+    let (planned, last) = warnings.find_map(|warning| records::released::lowered_rate(warning))?;
+    Some(overload::longest_search(planned, last))
 }
 
 /// Returns the rates that a run tried in turn. Empty if it kept one rate.

@@ -1,10 +1,11 @@
 //! The first released `Plan`, which has only the fields of its time.
 
 use super::cli::RunArgs;
-use super::parts::plan::released_plan;
+use super::parts::plan::{Field, released_plan};
 use crate::engine::worker::ClientRole;
-pub use records::plan::{ClientCounts, Omitted};
+pub use records::plan::ClientCounts;
 use records::plan::{OwnWorkload, Pacing, PlanRecord, Programs};
+pub use records::released::Omitted;
 use records::values::duration;
 use records::values::exit::Failure;
 use records::values::seed::Seed;
@@ -21,14 +22,14 @@ macro_rules! declare {
 
         impl From<plans::Plan> for Plan {
             fn from(plan: plans::Plan) -> Self {
-                Self { $($field: plan.record.$field,)* }
+                Self { $($field: plan.record.$field.converted(),)* }
             }
         }
 
         impl Plan {
             pub(super) fn successor(&self) -> plans::Plan {
                 plans::Plan::from(PlanRecord {
-                    $($field: Clone::clone(&self.$field),)*
+                    $($field: Clone::clone(&self.$field).converted(),)*
                     containers: None,
                     drawn_arguments: Vec::new(),
                     upgrade: None,
@@ -67,7 +68,7 @@ impl Plan {
                     return Err(Failure::usage(reason).hint("try a longer `--time`"));
                 }
                 plan.intensities.remove(&fault);
-                plan.omitted.push(Omitted { fault, reason: reason.clone() });
+                plan.omitted.push(Omitted { fault, reason: reason.clone() }.into());
             }
         }
         Ok(plan.into())

@@ -23,6 +23,12 @@ impl Check {
         self.reason().or_else(|| reason(self))
     }
 
+    /// Returns whether the first crash is the report of a sanitizer, in a verdict that has no fact for that.
+    pub(crate) fn has_released_sanitizer_report(&self) -> bool {
+        let exits = self.get(fact::UNEXPLAINED).unwrap_or_default();
+        exits.first().is_some_and(|text| text.starts_with("a sanitizer found a defect"))
+    }
+
     /// Returns the nodes of a failure whose record has only a sentence.
     pub(crate) fn released_nodes(&self) -> Vec<NodeId> {
         named_nodes(&self.message)

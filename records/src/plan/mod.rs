@@ -15,6 +15,7 @@ mod containers;
 mod isolation;
 mod kinds;
 pub mod model;
+mod omission;
 mod pacing;
 mod upgrade;
 pub mod workload;
@@ -22,6 +23,7 @@ pub mod workload;
 pub use containers::{ImageRecord, ProjectRecord};
 pub use isolation::Isolation;
 pub use kinds::{KindProfile, Ports};
+pub use omission::{Omission, OmissionCause};
 pub use pacing::Pacing;
 pub use upgrade::{NodeVariant, UpgradePlan};
 pub use workload::{OwnWorkload, PROGRAMS, Programs};
@@ -168,7 +170,7 @@ pub struct PlanRecord {
     /// The classes of faults that `--faults all` or `--faults swarm` left out, each with the reason. A class may be
     /// left out only for this seed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub omitted: Vec<Omitted>,
+    pub omitted: Vec<Omission>,
     /// Whether to retry an ineffective fault until its class has had an effect. Only a drawn `schedule` does this,
     /// as earlier releases have them; schedules from files are played as written.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -337,15 +339,6 @@ impl ClientCounts {
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 fn is_zero(count: &usize) -> bool {
     *count == 0
-}
-
-/// A class of faults that a plan leaves out.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Omitted {
-    /// The name of the class.
-    pub fault: String,
-    /// The reason.
-    pub reason: String,
 }
 
 #[cfg(test)]

@@ -359,7 +359,7 @@ impl Recovery {
                 self.service.relapses = relapses;
             }
             Observed::RateLowered => self.service.relapses.forgive(),
-            Observed::Note { text } if text.starts_with(crate::released::LOWERED_RATE) => {
+            Observed::Note { text } if crate::released::lowered_rate(text).is_some() => {
                 self.service.relapses.forgive();
             }
             Observed::Phase { phase: Phase::Settle } => {

@@ -1,15 +1,17 @@
 //! The observations of earlier releases, which cannot grow. `harness` exports them, and every line of `cluster.jsonl`
 //! can be read as one. `conversion` translates them to and from their successors, whose fields have the documentation.
-//! `crash` reads a log as 0.7.0 did.
+//! `crash` reads a log as 0.7.0 did, and `omitted` reads why an old plan left out a class.
 
 mod conversion;
 #[doc(hidden)]
 pub mod crash;
+pub(crate) mod omitted;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use conversion::Line;
 pub use conversion::{converted, finding, finding_text};
+pub use omitted::Omitted;
 
 use crate::event::Phase;
 use crate::lost_output::LostOutput;
@@ -18,8 +20,12 @@ use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Begins the note that is the only record of a lowered rate in a run of 0.8.0.
-pub(crate) const LOWERED_RATE: &str = "the rate was lowered from ";
+/// Reads the planned rate and the last rate from a note or a warning of 0.8.0, which had no other record of a lowered rate.
+pub fn lowered_rate(text: &str) -> Option<(u32, u32)> {
+    let (planned, rest) = text.strip_prefix("the rate was lowered from ")?.split_once(" to ")?;
+    let (last, _) = rest.split_once(' ')?;
+    Some((planned.parse().ok()?, last.parse().ok()?))
+}
 
 /// One observation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

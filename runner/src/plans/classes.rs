@@ -3,13 +3,13 @@
 use super::machines::{Machines, local};
 use super::schedule::entries::find_fault;
 use super::schedule::kinds;
-use super::{Omitted, Request, choice, scaling};
+use super::{Request, choice, scaling};
 use crate::systems::System;
 use faults::{Fault, NodeKind};
 use records::plan::workload::why_not_compared;
+use records::plan::{Omission, OmissionCause};
 use records::values::exit::Failure;
 use records::values::seed::Seed;
-use records::{EXCLUDED_BY_FLAG, UNAVAILABLE_HERE};
 use std::collections::{BTreeMap, BTreeSet};
 use workloads::Workload;
 
@@ -23,7 +23,7 @@ pub(super) struct SelectedFaults {
     /// For `swarm`, the classes from which the seed chooses.
     pub(super) swarm: Vec<String>,
     /// Classes that are left out, with the reason.
-    pub(super) omitted: Vec<Omitted>,
+    pub(super) omitted: Vec<Omission>,
 }
 
 impl SelectedFaults {
@@ -39,7 +39,11 @@ impl SelectedFaults {
             return Err(Failure::usage(message).hint("`--faults none` runs without faults"));
         }
         let excluded = self.classes.extract_if(.., |class| class == name);
-        let omitted = excluded.map(|fault| Omitted { fault, reason: EXCLUDED_BY_FLAG.to_owned() });
+        let omitted = excluded.map(|fault| Omission {
+            fault,
+            reason: "excluded by `--faults`".to_owned(),
+            cause: OmissionCause::ExcludedByFlag,
+        });
         self.omitted.extend(omitted);
         Ok(())
     }
@@ -130,22 +134,25 @@ fn all_usable_faults(
             && !has_fast_rounds
             && let Some(why) = fault.left_out_of_all()
         {
-            Some(why.to_owned())
+            Some((why.to_owned(), OmissionCause::Unfit))
         } else {
             let only_by_name = claims.why_only_by_name(fault.power());
             match applicable(*fault) {
-                Err(UnusableClass::Unavailable(why)) if only_by_name.is_none() => {
-                    Some(format!("{UNAVAILABLE_HERE}{why}"))
-                }
-                Err(why) => Some(why.to_string()),
-                Ok(()) => only_by_name.map(str::to_owned),
+                Err(UnusableClass::Unavailable(why)) if only_by_name.is_none() => Some((
+                    format!("unavailable here, because {why}"),
+                    OmissionCause::Unavailable(why),
+                )),
+                Err(why) => Some((why.to_string(), OmissionCause::Unfit)),
+                Ok(()) => only_by_name.map(|why| (why.to_owned(), OmissionCause::Unfit)),
             }
         };
         match reason_to_omit {
             None => {
                 usable.insert(fault.name().to_owned());
             }
-            Some(reason) => omitted.push(Omitted { fault: fault.name().to_owned(), reason }),
+            Some((reason, cause)) => {
+                omitted.push(Omission { fault: fault.name().to_owned(), reason, cause });
+            }
         }
     }
     SelectedFaults { classes: usable.into_iter().collect(), omitted, ..SelectedFaults::default() }

@@ -36,7 +36,7 @@ pub use schedule_file::writing::{schedule_text, scripts_text};
 pub use subject::Subject;
 pub use workload::model::load_model;
 
-pub use records::plan::{ClientCounts, Omitted};
+pub use records::plan::ClientCounts;
 pub(crate) use records::plan::{Pacing, PlanRecord};
 
 use crate::systems::{Selection, compose};

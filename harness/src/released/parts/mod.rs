@@ -23,7 +23,8 @@ pub mod records {
 /// The plan of a run: everything that is decided before the run starts.
 pub mod plans {
     pub use super::plan::Plan;
-    pub use runner::plans::{ClientCounts, Omitted, Request};
+    pub use ::records::released::Omitted;
+    pub use runner::plans::{ClientCounts, Request};
 }
 
 /// The checks that decide the verdict of a run or a foreign history.

@@ -1,9 +1,33 @@
 //! The two released types of a plan. Each has the public fields of [`PlanRecord`] and the methods that need a system.
 
-use records::plan::PlanRecord;
+use records::plan::{Omission, PlanRecord};
+use records::released::Omitted;
 use records::values::exit::Failure;
 use records::values::seed::Seed;
 use runner::plans::{self, Request};
+
+/// Converts a field between a released plan and the record. Only the omitted classes have different types.
+pub(in crate::released) trait Field<T> {
+    fn converted(self) -> T;
+}
+
+impl<T> Field<T> for T {
+    fn converted(self) -> T {
+        self
+    }
+}
+
+impl Field<Vec<Omitted>> for Vec<Omission> {
+    fn converted(self) -> Vec<Omitted> {
+        self.into_iter().map(Omitted::from).collect()
+    }
+}
+
+impl Field<Vec<Omission>> for Vec<Omitted> {
+    fn converted(self) -> Vec<Omission> {
+        self.into_iter().map(Omission::from).collect()
+    }
+}
 
 /// Calls `$declare!` with the fields that both types have, and gives the `Plan` that it declares their methods.
 macro_rules! released_plan {
@@ -45,7 +69,7 @@ macro_rules! released_plan {
             faults: Vec<String>,
             intensities: std::collections::BTreeMap<String, faults::Intensity>,
             swarm: Vec<String>,
-            omitted: Vec<records::plan::Omitted>,
+            omitted: Vec<records::released::Omitted>,
             repeat_ineffective: bool,
             schedule: faults::Schedule,
             rounds: Vec<faults::Round>,
@@ -131,14 +155,14 @@ macro_rules! declare {
         impl From<plans::Plan> for Plan {
             fn from(whole: plans::Plan) -> Self {
                 let PlanRecord { $($field,)* shards, relays, .. } = whole.record.clone();
-                Self { $($field,)* shards, relays, whole: Box::new(whole) }
+                Self { $($field: $field.converted(),)* shards, relays, whole: Box::new(whole) }
             }
         }
 
         impl Plan {
             pub(in crate::released) fn successor(&self) -> plans::Plan {
                 let Self { $($field,)* shards, relays, whole } = self.clone();
-                let record = PlanRecord { $($field,)* shards, relays, ..whole.record };
+                let record = PlanRecord { $($field: $field.converted(),)* shards, relays, ..whole.record };
                 plans::Plan { record, subject: whole.subject }
             }
         }

@@ -105,6 +105,13 @@ pub fn attach(document: &mut VerdictDocument, sources: &Sources<'_>) {
     check.set(EXHIBITS, exhibits);
 }
 
+/// Gives the gravest failure these exhibits, each a title with its lines. A simulation has no records to make them from.
+pub fn attach_lines(document: &mut VerdictDocument, exhibits: Vec<(String, Vec<String>)>) {
+    let Some(position) = gravest_position(&document.checks) else { return };
+    let exhibits = exhibits.into_iter().map(|(title, lines)| Exhibit::of_lines(title, lines));
+    document.checks[position].set(EXHIBITS, exhibits.collect());
+}
+
 /// Returns the messages of the first proof of the check `raft`.
 fn raft_messages(check: &Check) -> Option<Exhibit> {
     let proof = check.get(raft::PROOFS)?.into_iter().next()?;

@@ -177,7 +177,7 @@ impl Terminal {
     /// Says which classes of faults a plan omits.
     #[doc(hidden)]
     pub fn show_omissions(&self, plan: &PlanRecord) {
-        for event in status::omissions(plan, self.verbose) {
+        for event in status::omissions(plan, self.verbose, self.is_for_series) {
             self.emit(Duration::ZERO, event);
         }
     }

@@ -1,11 +1,10 @@
 //! Formats each event as one line: a status word, right-aligned in twelve columns, then the facts
 //! and the time since the start of the run.
 
-use crate::verdicts::checks::coverage::classes::{fits_system, machine_warning, omitted_by_reason};
+use crate::verdicts::checks::coverage::classes::{machine_warning, omitted_by_reason};
 use history::NodeId;
-use records::LEFT_TO_OTHER_SEEDS;
 use records::event::{Event, Phase, WorkProgress};
-use records::plan::PlanRecord;
+use records::plan::{Omission, PlanRecord};
 use records::values::duration::short;
 use std::time::Duration;
 
@@ -90,12 +89,17 @@ pub fn line(event: &Event, at: Duration) -> Option<String> {
 
 /// Returns the events that name the omitted classes of faults. Unless `is_verbose`, those that do not fit the system
 /// share one event, so that the others stand out.
-pub(super) fn omissions(plan: &PlanRecord, is_verbose: bool) -> Vec<Event> {
+pub(super) fn omissions(plan: &PlanRecord, is_verbose: bool, is_series: bool) -> Vec<Event> {
     let mut groups = omitted_by_reason(plan);
+    if is_series && !is_verbose {
+        // The other runs of the series play these.
+        groups.retain(|group| !group.is_left_to_other_seeds());
+    }
+
     let mut events = Vec::new();
-    if !is_verbose && groups.iter().filter(|group| !fits_system(group)).count() > 1 {
-        groups.retain(fits_system);
-        let unfit = plan.omitted.iter().filter(|class| !fits_system(class));
+    if !is_verbose && groups.iter().filter(|group| !group.fits_system()).count() > 1 {
+        groups.retain(Omission::fits_system);
+        let unfit = plan.omitted.iter().filter(|class| !class.fits_system());
         let fault = Vec::from_iter(unfit.map(|class| class.fault.as_str())).join(", ");
         let reason = "these faults do not fit this setup; the report says why".to_owned();
         events.push(Event::Omitted { fault, reason });
@@ -129,7 +133,6 @@ pub(super) fn brief(event: &Event, at: Duration, faults: u64) -> Option<String> 
 /// Like [`line`], but only for the events that concern a whole series.
 pub(super) fn of_series(event: &Event, at: Duration) -> Option<String> {
     match event {
-        Event::Omitted { reason, .. } if reason.ends_with(LEFT_TO_OTHER_SEEDS) => None,
         Event::Planned { .. }
         | Event::SeededBug(_)
         | Event::SharedNetwork(_)

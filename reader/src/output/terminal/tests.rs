@@ -9,7 +9,8 @@ use crate::verdicts::{
 };
 use history::{Nanos, NodeId};
 use records::event::{Event, Phase, WorkProgress};
-use records::plan::{Omitted, PlanRecord};
+use records::plan::PlanRecord;
+use records::released::Omitted;
 use records::values::exit::Failure;
 use std::time::Duration;
 
@@ -140,9 +141,9 @@ fn only_omissions_that_fit_the_system_keep_a_line_of_their_own() {
         ("power-loss", "unavailable here, because there is no /dev/fuse"),
         ("starve", "other seeds play these"),
     ] {
-        plan.omitted.push(Omitted { fault: fault.to_owned(), reason: reason.to_owned() });
+        plan.omitted.push(Omitted { fault: fault.to_owned(), reason: reason.to_owned() }.into());
     }
-    let events = status::omissions(&plan, false);
+    let events = status::omissions(&plan, false, false);
     let lines = events.iter().filter_map(|event| status::line(event, Duration::ZERO));
     let expected = [
         "    Omitting clock, partition: these faults do not fit this setup; the report says why",
@@ -150,7 +151,8 @@ fn only_omissions_that_fit_the_system_keep_a_line_of_their_own() {
         "     Warning power-loss cannot be tested: there is no /dev/fuse",
     ];
     assert_eq!(Vec::from_iter(lines), expected);
-    assert_eq!(status::omissions(&plan, true).len(), 4);
+    assert_eq!(status::omissions(&plan, true, false).len(), 4);
+    assert_eq!(status::omissions(&plan, false, true).len(), 2, "a series plays `starve` too");
 }
 
 fn document(verdict: Verdict, check: Check) -> VerdictDocument {
@@ -393,10 +395,8 @@ fn a_check_that_passed_has_a_row_if_its_facts_limit_the_pass() {
 fn a_series_keeps_no_progress_and_repeats_no_line() {
     let terminal = Terminal { live: false, verbose: false, ..Terminal::for_series(false) };
     let mut state = ScreenState::default();
-    let reason = records::LEFT_TO_OTHER_SEEDS.to_owned();
-    let left_to_others = Event::Omitted { fault: "flap".to_owned(), reason };
     let mut words = Vec::new();
-    for event in [events(), vec![left_to_others], events()].concat() {
+    for event in [events(), events()].concat() {
         let line = terminal.show(&mut state, Duration::ZERO, &event).unwrap_or_default();
         words.extend(line.split_whitespace().next().map(str::to_owned));
     }

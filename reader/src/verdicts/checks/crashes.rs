@@ -1,7 +1,6 @@
 //! The check `crashes`: no node may exit unless a fault explains it.
 
 use crate::verdicts::evidence::facts::{Facts, Injection};
-use crate::verdicts::explanation::SANITIZER;
 use crate::verdicts::failures::crash::last_error;
 use crate::verdicts::failures::{DistinctFailure, is_of_network};
 use crate::verdicts::{Check, CheckName, Verdict, fact};
@@ -55,6 +54,7 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
         failures,
         unexplained,
         first_crashed,
+        is_first_from_sanitizer,
         mut doubtful,
         permitted,
         permitted_errors,
@@ -85,6 +85,9 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     .fact("by_fault", by_fault)
     .fact("permitted", permitted)
     .with(fact::UNEXPLAINED, unexplained);
+    if is_first_from_sanitizer {
+        check.set(fact::SANITIZER, true);
+    }
     if !failures.is_empty() {
         check.set_failures(failures);
     }
@@ -100,6 +103,7 @@ struct Exits {
     unexplained: Vec<String>,
     /// The node of the first unexplained exit.
     first_crashed: Option<NodeId>,
+    is_first_from_sanitizer: bool,
     /// The exits that a fault or a busy machine may or may not explain.
     doubtful: Vec<String>,
     /// The exits of nodes that a fault allowed to stop.
@@ -162,7 +166,10 @@ impl Exits {
         if is_late && is_excused(facts, crash.time) {
             self.doubtful.push(format!("{text}; but a machine of the run was starved"));
         } else {
-            self.first_crashed.get_or_insert(crash.node);
+            if self.first_crashed.is_none() {
+                self.first_crashed = Some(crash.node);
+                self.is_first_from_sanitizer = !is_late && is_sanitizer_report(crash.log);
+            }
             let lines = released::crash::excerpt(&released::crash::shortened(crash.log));
             let last_line = lines.last().map(|line| (*line).to_owned());
             self.unexplained.push(describe(crash, released::crash::message(&lines).or(last_line)));
@@ -239,7 +246,7 @@ fn describe(crash: Crash<'_>, reason: Option<String>) -> String {
             format!("{node} did not stay up: it ended again and again ({status}) until {at:.1} s")
         }
         _ if is_sanitizer_report(log) => {
-            format!("{SANITIZER} in {node} at {at:.1} s{reason}")
+            format!("a sanitizer found a defect in {node} at {at:.1} s{reason}")
         }
         CrashKind::Exit(status) => format!("{ended} ({status}){reason}"),
         CrashKind::SurvivedPanic => {

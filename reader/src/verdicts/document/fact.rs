@@ -98,8 +98,10 @@ pub(crate) struct Remark {
 
 // Any check
 
-/// The rule of Raft that was broken first, as a sentence.
-pub(crate) const RAFT_PROMISE: FactKey<String> = FactKey::new("broken_rule");
+/// Present if the first failure of the check `crashes` is the report of a sanitizer.
+pub(crate) const SANITIZER: FactKey<bool> = FactKey::new("sanitizer");
+/// The rule of Raft or the promise of a simulation that was broken first, as a sentence.
+pub(crate) const BROKEN_RULE: FactKey<String> = FactKey::new("broken_rule");
 /// Whether the other nodes were seen to serve without the leader. Absent if the system does not claim that.
 pub(crate) const FAILOVER_SEEN: FactKey<bool> = FactKey::new("failover_seen");
 /// A shorter text than the message, if exhibits show the details.

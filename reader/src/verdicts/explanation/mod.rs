@@ -46,7 +46,6 @@ pub(crate) use kinds::{AnswerKind, WrongAnswer, wrong_answers};
 pub(crate) use last_state::last_state_operations;
 pub(crate) use levels::LevelTable;
 pub(crate) use origin::{ORIGIN, Origin};
-pub(super) use promise::SANITIZER;
 pub use promise::promise;
 pub(crate) use proof::only_reads;
 pub(crate) use register::describe_value_after;

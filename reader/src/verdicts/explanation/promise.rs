@@ -5,8 +5,13 @@ use crate::verdicts::fact;
 use records::values::text::capitalized;
 use workloads::Workload;
 
-/// How the check `crashes` begins to tell the report of a sanitizer. Stored verdicts are recognised by these words.
-pub(crate) const SANITIZER: &str = "a sanitizer found a defect";
+impl Check {
+    /// Records the rule that was broken first, as a sentence. The check has several rules.
+    #[doc(hidden)]
+    pub fn set_broken_rule(&mut self, sentence: &str) {
+        self.set(fact::BROKEN_RULE, sentence.to_owned());
+    }
+}
 
 /// Returns the promise that an invalid verdict of this check shows to be broken.
 pub fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
@@ -33,7 +38,7 @@ pub fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
         }
         Some(Assertions) => "Every `always` holds, and no `unreachable` is reached.",
         Some(Programs) => "Your check passes once all faults have ended.",
-        Some(Crashes) if is_from_sanitizer(check) => {
+        Some(Crashes) if check.has(fact::SANITIZER) || check.has_released_sanitizer_report() => {
             "A node has no data race, memory error or other defect that its sanitizer finds."
         }
         Some(Crashes) => "A node keeps running unless a fault stops it.",
@@ -51,8 +56,8 @@ pub fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
             _ => "Every node serves clients again whenever all faults have ended.",
         },
         Some(Replicas) => "Nodes agree on their log and on the state that it leads to.",
-        Some(Raft) => {
-            check.get_str(fact::RAFT_PROMISE).unwrap_or("The nodes keep the rules of Raft.")
+        Some(Raft | Promises) => {
+            check.get_str(fact::BROKEN_RULE).unwrap_or("The nodes keep the rules of Raft.")
         }
         Some(Shards) => "Each group has one leader per term, and its replicas agree on its state.",
         Some(Restores) => {
@@ -113,10 +118,4 @@ fn isolation(level: &str) -> String {
         _ => "are isolated from each other",
     };
     format!("Transactions {meaning} ({level}).")
-}
-
-/// Returns whether the first failure of the check `crashes` is the report of a sanitizer.
-fn is_from_sanitizer(check: &Check) -> bool {
-    let exits = check.get(fact::UNEXPLAINED).unwrap_or_default();
-    exits.first().is_some_and(|text| text.starts_with(SANITIZER))
 }

@@ -6,10 +6,9 @@
 
 pub(super) mod settings;
 
-use crate::plans::Omitted;
 use crate::systems::System;
 use faults::{Capability, Fault, Intensity, Random, registry};
-use records::LEFT_TO_OTHER_SEEDS;
+use records::plan::{Omission, OmissionCause};
 use records::values::duration;
 use records::values::seed::Seed;
 use std::collections::{BTreeMap, BTreeSet};
@@ -72,7 +71,7 @@ pub(super) fn some_of_all(
     uses_udp: bool,
     time: Duration,
     seed: Seed,
-) -> (Vec<String>, Vec<Omitted>) {
+) -> (Vec<String>, Vec<Omission>) {
     let is_core = |fault: &dyn Fault| {
         // `message` is available here only if the system's file asks for it.
         let is_asked_for = fault.power() == Capability::Message;
@@ -84,9 +83,13 @@ pub(super) fn some_of_all(
     let drawn = deal(&others, places_for_others, seed, CLASSES_STREAM);
     let count = core.len() + drawn.len();
     let time = duration::text(time);
-    let reason = format!("{time} allows at most {count} classes; {LEFT_TO_OTHER_SEEDS}");
+    let reason = format!("{time} allows at most {count} classes; other seeds play these");
     let not_drawn = others.iter().filter(|class| !drawn.contains(class));
-    let omitted = not_drawn.map(|class| Omitted { fault: class.clone(), reason: reason.clone() });
+    let omitted = not_drawn.map(|class| Omission {
+        fault: class.clone(),
+        reason: reason.clone(),
+        cause: OmissionCause::LeftToOtherSeeds,
+    });
     let omitted = omitted.collect();
     let chosen: BTreeSet<String> = core.into_iter().chain(drawn).collect();
     (chosen.into_iter().collect(), omitted)

@@ -8,8 +8,7 @@ use crate::verdicts::causes::advice::cannot_matter;
 use crate::verdicts::checks::shortfall::{Remedy, Shortfall};
 use crate::verdicts::fact::FactKey;
 use crate::verdicts::{Check, Verdict, VerdictDocument};
-use records::plan::{Omitted, PlanRecord};
-use records::{EXCLUDED_BY_FLAG, LEFT_TO_OTHER_SEEDS, UNAVAILABLE_HERE};
+use records::plan::{Omission, OmissionCause, PlanRecord};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -39,8 +38,7 @@ impl ClassTests {
             });
         let mut missing = conditions.facts.requested.to_vec();
         missing.retain(|class| !tested.contains(class));
-        let undrawn =
-            plan.omitted.iter().filter(|class| class.reason.ends_with(LEFT_TO_OTHER_SEEDS));
+        let undrawn = plan.omitted.iter().filter(|class| class.is_left_to_other_seeds());
         untested.extend(undrawn.map(|class| class.fault.clone()));
         Self { tested, untested, missing }
     }
@@ -76,27 +74,20 @@ impl VerdictDocument {
 }
 
 /// Returns the omitted classes, with one entry for all that share a reason.
-pub(crate) fn omitted_by_reason(plan: &PlanRecord) -> Vec<Omitted> {
-    let mut classes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+pub(crate) fn omitted_by_reason(plan: &PlanRecord) -> Vec<Omission> {
+    let mut groups: BTreeMap<&str, Omission> = BTreeMap::new();
     for omitted in &plan.omitted {
-        classes.entry(&omitted.reason).or_default().push(&omitted.fault);
+        groups
+            .entry(&omitted.reason)
+            .and_modify(|group| group.fault += &format!(", {}", omitted.fault))
+            .or_insert_with(|| omitted.clone());
     }
-    classes
-        .into_iter()
-        .map(|(reason, names)| Omitted { fault: names.join(", "), reason: reason.to_owned() })
-        .collect()
-}
-
-/// Returns whether another seed, another machine or plain `--faults all` would have tested the class.
-pub(crate) fn fits_system(omitted: &Omitted) -> bool {
-    omitted.reason.ends_with(LEFT_TO_OTHER_SEEDS)
-        || omitted.reason.starts_with(UNAVAILABLE_HERE)
-        || omitted.reason == EXCLUDED_BY_FLAG
+    groups.into_values().collect()
 }
 
 /// Returns a warning if the machine is the only reason for the omission.
-pub(crate) fn machine_warning(omitted: &Omitted) -> Option<String> {
-    let why = omitted.reason.strip_prefix(UNAVAILABLE_HERE)?;
+pub(crate) fn machine_warning(omitted: &Omission) -> Option<String> {
+    let OmissionCause::Unavailable(why) = &omitted.cause else { return None };
     Some(format!("{} cannot be tested: {why}", omitted.fault))
 }
 
@@ -114,7 +105,7 @@ pub(super) fn part(plan: &PlanRecord, conditions: &Conditions<'_>) -> Check {
     }
     if is_of_all(plan) {
         let tested = plan.faults.iter().filter(|class| is_tested(class, plan, conditions)).count();
-        let missed = plan.omitted.iter().filter(|class| fits_system(class)).count();
+        let missed = plan.omitted.iter().filter(|class| class.fits_system()).count();
         check.set(CLASSES, ClassCounts { tested, available: plan.faults.len() + missed });
     }
     check

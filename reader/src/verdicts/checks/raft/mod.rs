@@ -23,7 +23,7 @@ pub use rules::RaftRules;
 
 use super::coverage::counted;
 use crate::verdicts::RaftRule;
-use crate::verdicts::fact::{self, FactKey};
+use crate::verdicts::fact::FactKey;
 use crate::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature, UNTESTED_KINDS};
 use crate::verdicts::{Check, CheckName, Verdict};
 use records::values::text::thousands;
@@ -55,7 +55,7 @@ impl RaftRules {
         if let Some(first) = proofs.first() {
             check.set_moment(first.steps.last().map(|step| step.time).unwrap_or_default());
             check.set_failures(proofs.iter().map(failure));
-            check.set(fact::RAFT_PROMISE, first.rule.promise().to_owned());
+            check.set_broken_rule(first.rule.promise());
             check = check.at_nodes(&[first.node]).with(PROOFS, proofs.clone());
         }
         let untested =

@@ -379,7 +379,9 @@ fn a_service_that_has_worked_must_go_on_working() {
         (
             timeouts().seen(
                 15,
-                Observed::Note { text: "the rate was lowered from 500 to 20".to_owned() },
+                Observed::Note {
+                    text: "the rate was lowered from 500 to 20 operations a second".to_owned(),
+                },
             ),
             "valid -",
             "so it was in a run of 0.8.0",
