@@ -1,12 +1,16 @@
 //! Decides when a cluster is ready for the next round of faults.
 //!
 //! Clients must have been served since the heal. Nodes that report log indexes must then apply what was committed by
-//! that time. Any other system must look as it did before the first round.
+//! that time. Any other system must look as it did before the first round. `locks` also waits for keys that seem
+//! locked.
+
+mod locks;
 
 use super::service::ServiceDuties;
 use super::{Access, Attempt, Claim, time_between};
 use crate::Role;
 use history::{Nanos, NodeId};
+use locks::Locks;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -44,6 +48,7 @@ pub(super) struct Health {
     served: BTreeMap<Access, bool>,
     /// `None` until clients are served again.
     target: Option<CatchUpTarget>,
+    locks: Locks,
 }
 
 /// What the replicas must apply before the next round.
@@ -67,6 +72,7 @@ impl Health {
     }
 
     pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_in_period: bool) {
+        self.locks.add(attempt, is_in_period);
         if attempt.is_ok() {
             *self.served.entry(Access::new(attempt.f == "read")).or_default() |= is_in_period;
         }
@@ -88,7 +94,8 @@ impl Health {
             target.index = commit.min(target.index);
         }
         let are_shards_settled = self.are_shards_settled.unwrap_or(true);
-        self.is_restored = self.has_caught_up(now, claim) && are_shards_settled;
+        let seems_locked = claim.is_stated && self.locks.has_suspect(now, claim.limit);
+        self.is_restored = self.has_caught_up(now, claim) && are_shards_settled && !seems_locked;
     }
 
     /// Returns whether every replica has applied the target. A system without indexes needs its usual roles instead.

@@ -151,7 +151,7 @@ impl KeyDuties {
 }
 
 /// Returns the keys of an operation or a transaction. The empty key stands for the data of a workload without keys.
-fn keys_of(attempt: &Attempt<'_>) -> Vec<String> {
+pub(super) fn keys_of(attempt: &Attempt<'_>) -> Vec<String> {
     let Some(steps) = attempt.steps() else {
         return vec![attempt.key.unwrap_or_default().to_owned()];
     };

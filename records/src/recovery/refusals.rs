@@ -50,15 +50,10 @@ impl Refusals {
         let mut of_data = 0;
         let mut of_readiness = 0;
         for (error, count) in errors {
-            let error = error.to_lowercase();
-            let has_any = |parts: &[&str]| parts.iter().any(|part| error.contains(part));
-            if has_any(&NO_ANSWER) {
-                continue;
-            }
-            if has_any(&OF_READINESS) {
-                of_readiness += count;
-            } else if OF_DATA.iter().any(|word| has_word(&error, word)) {
-                of_data += count;
+            match Self::of_error(error) {
+                Some(Self::OfData) => of_data += count,
+                Some(Self::OfReadiness) => of_readiness += count,
+                None => {}
             }
         }
 
@@ -69,6 +64,19 @@ impl Refusals {
             Some(Self::OfData)
         } else {
             are_nearly_all(of_data + of_readiness).then_some(Self::OfReadiness)
+        }
+    }
+
+    /// Returns `None` unless the error is a refusal.
+    pub(super) fn of_error(error: &str) -> Option<Self> {
+        let error = error.to_lowercase();
+        let has_any = |parts: &[&str]| parts.iter().any(|part| error.contains(part));
+        if has_any(&NO_ANSWER) {
+            None
+        } else if has_any(&OF_READINESS) {
+            Some(Self::OfReadiness)
+        } else {
+            OF_DATA.iter().any(|word| has_word(&error, word)).then_some(Self::OfData)
         }
     }
 }
