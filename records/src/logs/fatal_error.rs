@@ -58,6 +58,12 @@ pub struct FatalError {
     pub message: String,
     #[doc(hidden)]
     pub cause: Cause,
+    /// Like `cause`, but without the functions that only raise the error. It is for readers, and no part of an id.
+    #[doc(hidden)]
+    pub shown_cause: Cause,
+    /// The indexes of the lines with the frames of those functions, if they follow the message.
+    #[doc(hidden)]
+    pub raiser_lines: Range<usize>,
     pub(super) source: Source,
     /// The indexes of the first and the last line that a quotation needs.
     first: usize,
@@ -96,8 +102,37 @@ impl Source {
 pub fn find<T: AsRef<str>>(lines: &[T]) -> Option<FatalError> {
     let lines = &Vec::from_iter(lines.iter().map(|line| line.as_ref().trim_end()));
     let (source, mut report) = choose(lines, is_rust_panic)?;
+    let all_frames = report.frames.clone();
     raisers::remove_logger(&mut report.frames);
-    Some(FatalError::new(lines, source, &report, &raisers::place(&report.frames)))
+    let error = FatalError::new(lines, source, &report, &raisers::place(&report.frames));
+
+    // An error in the words of the runtime was not raised on purpose.
+    let raisers = if report.class.is_some() { 0 } else { raisers::count(&report.frames) };
+    if raisers > 0 {
+        report.frames.drain(..raisers);
+        report.statement = None;
+    }
+    let shown = FatalError::new(lines, source, &report, &raisers::place(&report.frames));
+    let raiser_lines = lines_of(&all_frames[..all_frames.len() - report.frames.len()]);
+    let caller = logged_caller(lines[report.first]).filter(|_| all_frames.is_empty());
+    let message = shown.message + &caller.map_or(String::new(), |place| format!(" ({place})"));
+    Some(FatalError { message, shown_cause: shown.cause, raiser_lines, ..error })
+}
+
+/// Returns the lines of several frames of Go, each of which has two.
+fn lines_of(frames: &[Frame]) -> Range<usize> {
+    match frames {
+        [first, .., last] if first.place.contains(".go:") => {
+            first.line.saturating_sub(1)..last.line + 1
+        }
+        _ => 0..0,
+    }
+}
+
+/// Returns the place that a record in JSON names, as zap and zerolog do.
+fn logged_caller(line: &str) -> Option<String> {
+    let record: serde_json::Value = serde_json::from_str(line).ok()?;
+    Some(limited(record.get("caller")?.as_str()?))
 }
 
 /// Like [`find`] in 0.8.0, which knew neither hooks nor helpers.
@@ -141,7 +176,16 @@ impl FatalError {
         let trace_end = own.last().map_or(0, |frame| frame.line + 2).max(rest.end);
         let end = if source.is_survivable() { lines.len() } else { trace_end.min(lines.len()) };
         let Report { start, first, last, .. } = *report;
-        Self { message: describe(report), cause, source, first, last, report: start..end }
+        Self {
+            message: describe(report),
+            shown_cause: cause.clone(),
+            cause,
+            raiser_lines: 0..0,
+            source,
+            first,
+            last,
+            report: start..end,
+        }
     }
 }
 
@@ -531,6 +575,53 @@ mod tests {
         }
         assert_eq!(excerpt(&["a", "b", "c"], 2), ["b", "c"]);
         assert!(excerpt(&[], 2).is_empty());
+    }
+
+    #[test]
+    fn an_error_is_placed_in_the_caller_of_the_logger() {
+        let go = |logger: &str| {
+            format!(
+                "panic: gap\n\ngoroutine 1 [running]:\n{logger}\nmain.cut()\n\t/app/log.go:12 +0x1\nmain.main()\n\t/app/main.go:5"
+            )
+        };
+        let zap = "zapcore.(*CheckedEntry).Write()\n\t/go/pkg/mod/zap@v1/entry.go:2\nzap.(*Logger).Panic()\n\t/go/pkg/mod/zap@v1/logger.go:3";
+        for (output, place, first_function_of_id) in [
+            (go(zap), "/app/log.go:12", "main.cut"),
+            (go("log.Panicf()\n\t/usr/local/go/src/log/log.go:395"), "/app/log.go:12", "main.cut"),
+            (go("main.fatalf()\n\t/app/logger.go:3"), "/app/log.go:12", "main.fatalf"),
+            (
+                "Traceback (most recent call last):\n  File \"db.py\", line 12, in cut\n    fatal()\n  \
+                 File \"logger.py\", line 3, in fatal\n    raise Gap()\nGap: at 7"
+                    .to_owned(),
+                "db.py:12",
+                "fatal",
+            ),
+            (
+                "Traceback (most recent call last):\n  File \"db.py\", line 12, in cut\n    critical()\n  \
+                 File \"db.py\", line 3, in critical\n    log[7]\nKeyError: 7"
+                    .to_owned(),
+                "db.py:3",
+                "critical",
+            ),
+            (
+                "^\nError: gap\n    at Logger.fatal (logger.js:3:9)\n    at cut (log.js:12:3)\nNode.js v20".to_owned(),
+                "log.js:12:3",
+                "Logger.fatal",
+            ),
+            (
+                "Exception in thread \"main\" Gap: at 7\n\tat base.Preconditions.checkState(Preconditions.java:5)\n\
+                 \tat db.Log.cut(Log.java:12)"
+                    .to_owned(),
+                "Log.java:12",
+                "base.Preconditions.checkState",
+            ),
+        ] {
+            let error = find(&Vec::from_iter(output.lines())).unwrap();
+            assert!(error.message.ends_with(&format!(" ({place})")), "{}", error.message);
+            assert_eq!(error.cause.functions[0], first_function_of_id, "listed ids must keep matching");
+        }
+        let record = r#"{"level":"fatal","caller":"db/log.go:12","msg":"gap"}"#;
+        assert_eq!(message(record).unwrap(), "gap (db/log.go:12)");
     }
 
     #[test]

@@ -17,15 +17,28 @@ const HELPER_WORDS: &str = "abort and assert assertion bail bug check cond crash
 /// Removes a logger's method that ends the program, and the frames that it has called.
 pub(super) fn remove_logger(frames: &mut Vec<Frame>) {
     let own = frames::own(frames);
-    let is_logger = |frame: &&Frame| matches!(&name_words(&frame.function)[..], [word] if is_among(word, LOGGER_METHODS));
 
     // The logger must have a caller, and a helper of one frame leaves room for that caller anyway.
     let called = &own[..own.len().saturating_sub(1).min(LOGGER_FRAMES)];
-    if let Some(entry @ 1..) = called.iter().rposition(is_logger) {
+    if let Some(entry @ 1..) = called.iter().rposition(|frame| is_logger(frame)) {
         let line = own[entry].line;
         let last = frames.iter().position(|frame| frame.line == line).unwrap_or_default();
         frames.drain(..=last);
     }
+}
+
+/// Returns how many of the innermost frames only raise the error for a caller in the program's own code.
+///
+/// Ids depend on [`remove_logger`], which leaves a logger of one frame and that of a library. A reader needs neither.
+pub(super) fn count(frames: &[Frame]) -> usize {
+    let Some(last_own) = frames::own(frames).pop() else { return 0 };
+    let called = frames.iter().take_while(|frame| frame.line != last_own.line).take(LOGGER_FRAMES);
+    let raises = |frame: &Frame| is_logger(frame) || frame.function.contains(".Preconditions.");
+    Vec::from_iter(called).into_iter().rposition(raises).map_or(0, |last| last + 1)
+}
+
+fn is_logger(frame: &Frame) -> bool {
+    matches!(&name_words(&frame.function)[..], [word] if is_among(word, LOGGER_METHODS))
 }
 
 /// Returns the innermost frames of the program's own code, up to one that is no helper.

@@ -11,19 +11,31 @@ use crate::verdicts::failures::crash::first_of_last_words;
 use history::{Nanos, NodeId};
 use records::event::Phase;
 use records::logs::crash::{CRASH_LINES, find_before};
+use records::values::text::label;
 use records::{Crash, CrashKind, Observation, Observed, fatal_error};
 
 /// How many lines are kept at each end of a long trace. Runtimes differ in which end has the error.
 const TRACE_END_LINES: usize = 7;
+/// How many characters of the error a headline quotes.
+const ERROR_LIMIT: usize = 160;
 
-/// Returns the exhibits of the first crash, and gives the check a headline without the error.
+/// Returns the exhibits of the first crash, and gives the check a headline.
 pub(super) fn exhibits(
     check: &mut Check,
     sources: &Sources<'_>,
     injections: &[Injection],
 ) -> Vec<Exhibit> {
     let Some(crash) = first_crash(check, sources.observations) else { return Vec::new() };
-    let headline = headline(&crash, check, sources, injections);
+    let found = find_before(crash.log, crash.signal());
+    let mut headline = headline(&crash, check, sources, injections);
+    // An error that was only logged need not be the reason.
+    let reason =
+        found.as_ref().filter(|error| !error.cause.is_only_logged && !error.message.is_empty());
+    if let Some(error) = reason {
+        let mut message = without_timestamp(&error.message);
+        quotes::shorten_paths_in([&mut message], sources.folder);
+        headline += &format!(": {}", label(&message, ERROR_LIMIT));
+    }
     check.set_headline(headline);
     let Crash { time, node, log, .. } = crash;
 
@@ -31,8 +43,8 @@ pub(super) fn exhibits(
     let others =
         if crashes > 1 { format!(", the first of {crashes} crashes") } else { String::new() };
     let when = format!("at {} s{others}", seconds(time));
-    let log = Vec::from_iter(log.iter().map(String::as_str));
-    if find_before(crash.log, crash.signal()).is_none() {
+    let mut log = Vec::from_iter(log.iter().map(String::as_str));
+    let Some(found) = found else {
         let last_lines = log.len().saturating_sub(TRACE_END_LINES);
         let start = first_of_last_words(crash.log).unwrap_or(last_lines).min(last_lines);
         let mut lines = trace(&log[start..]);
@@ -40,6 +52,9 @@ pub(super) fn exhibits(
             lines.push("(this process logged nothing about its end)".to_owned());
         }
         return vec![Exhibit::of_lines(format!("The last lines of {node} {when}"), lines)];
+    };
+    if !found.raiser_lines.is_empty() {
+        log.splice(found.raiser_lines, ["\t(the frames of the logger)"]);
     }
     let error = fatal_error::excerpt(&log, CRASH_LINES);
     let earlier = quotes::lines_before(sources.folder, node, error[0], time);

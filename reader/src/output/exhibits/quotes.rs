@@ -233,9 +233,16 @@ pub(super) fn about_keys(
         .collect()
 }
 
+pub(super) fn shorten_paths(exhibits: &mut [Exhibit], folder: &RunFolder) {
+    shorten_paths_in(exhibits.iter_mut().flat_map(|exhibit| &mut exhibit.lines), folder);
+}
+
 /// Makes paths relative to the run folder, which may have been moved, or to the directory in which the run began.
 /// Of other long paths, such as those of libraries, the last three parts are kept.
-pub(super) fn shorten_paths(exhibits: &mut [Exhibit], folder: &RunFolder) {
+pub(super) fn shorten_paths_in<'a>(
+    lines: impl IntoIterator<Item = &'a mut String>,
+    folder: &RunFolder,
+) {
     let mut bases = vec![format!("/[^ \"]*/{}", regex::escape(&folder.name()))];
     let directories = [folder.root().to_owned()].into_iter().chain(recorded_directory(folder));
     bases.extend(directories.map(|path| regex::escape(&path.to_string_lossy())));
@@ -244,7 +251,7 @@ pub(super) fn shorten_paths(exhibits: &mut [Exhibit], folder: &RunFolder) {
         return;
     };
     let Ok(long) = Regex::new(r#"(^|[ "(])(?:/[^ "/]+){3,}((?:/[^ "/]+){3})"#) else { return };
-    for line in exhibits.iter_mut().flat_map(|exhibit| &mut exhibit.lines) {
+    for line in lines {
         *line = long.replace_all(&under_base.replace_all(line, "$1"), "${1}…$2").into_owned();
     }
 }
