@@ -1,5 +1,6 @@
 //! The results of judging transactions by isolation levels.
 
+use crate::FailureEvidence;
 use checker::{CheckResult, Verdict, Violation};
 
 /// The result of judging transactions.
@@ -40,7 +41,7 @@ impl TransactionVerdict {
     }
 }
 
-/// What went wrong in a violation among transactions, in the user's terms.
+/// What went wrong in a violation of a rule or among transactions, in the user's terms.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AnomalySummary {
@@ -59,6 +60,7 @@ pub struct AnomalySummary {
     /// The proof of the violation that this summary belongs to.
     pub(crate) sentences: Vec<String>,
     pub(crate) name: Option<String>,
+    pub(crate) evidence: FailureEvidence,
 }
 
 impl AnomalySummary {
@@ -67,6 +69,13 @@ impl AnomalySummary {
     #[must_use]
     pub fn name(&self) -> Option<&str> {
         self.name.as_deref()
+    }
+
+    /// Returns the last right answer and the first wrong one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn evidence(&self) -> &FailureEvidence {
+        &self.evidence
     }
 }
 

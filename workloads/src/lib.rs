@@ -20,6 +20,7 @@
 //! | `decode`, `linearizable` | how is a history judged by a sequential specification? |
 //! | `external` | how does a program in any language serve as that specification? |
 //! | `promise`, `per_key`, `rule`, `isolation` | how is a history judged by invariants, or by isolation levels? |
+//! | `failure_evidence` | which answer of a violation was the last right one, and which the first wrong one? |
 //! | `builtin` | which workloads are there? |
 //! | `builtin::register::models` | how are registers judged if they promise less than linearizability? |
 //! | `analysis` | what else does a history show? |
@@ -30,6 +31,7 @@ mod client;
 mod decode;
 mod evidence;
 mod external;
+mod failure_evidence;
 mod generator;
 mod invocation;
 mod isolation;
@@ -46,6 +48,8 @@ pub use analysis::alternatives::{Alternatives, alternatives};
 pub use analysis::coverage::{
     CasCounts, Concurrency, FunctionCounts, WorkloadCoverage, workload_coverage,
 };
+#[doc(hidden)]
+pub use analysis::judge::judge_with_evidence;
 pub use analysis::judge::{counterexample_header, judge};
 pub use analysis::mistakes::{explain, explain_mistakes};
 pub use analysis::notation::{Notation, client_notation, misspelled_mismatches, notation};
@@ -79,6 +83,8 @@ pub use evidence::NeededAnswer;
 #[doc(hidden)]
 pub use external::ModelOutput;
 pub use external::{ExternalModel, ModelEffects};
+#[doc(hidden)]
+pub use failure_evidence::{Examination, FailureEvidence, TimedOperation};
 pub use generator::mix::Argument;
 pub use generator::settings::Settings;
 pub use generator::{Caller, Emphasis, Generator, WeightFactors};

@@ -2,7 +2,7 @@
 
 use crate::generator::is_recovery_key;
 use crate::promise::{WorkloadVerdict, truncated};
-use crate::{DecodeError, JudgeOptions};
+use crate::{DecodeError, Examination, JudgeOptions};
 use checker::{CheckResult, Halt, UnknownKey, Verdict};
 use history::{History, Operation};
 use serde_json::Value;
@@ -12,22 +12,23 @@ use std::collections::BTreeMap;
 const BYTES_PER_OPERATION: u64 = 200;
 
 /// Calls `judge` with the initial value and the operations of each key. The worst verdict wins, with the message of its
-/// first key. The message of a valid result is left to the caller.
+/// first key. The key that went wrong first comes first. The message of a valid result is left to the caller.
 ///
 /// The keys on which a run probes for recovery are left out: their values repeat, and they have no final reads.
 pub(crate) fn judge_keys<'a>(
     history: &'a History,
     options: &JudgeOptions<'_>,
     mut judge: impl FnMut(&Value, Vec<&'a Operation>) -> Result<WorkloadVerdict, DecodeError>,
-) -> Result<CheckResult, DecodeError> {
+) -> Result<Examination, DecodeError> {
     let mut keys: BTreeMap<Option<&str>, Vec<&Operation>> = BTreeMap::new();
     for operation in &history.operations {
         keys.entry(operation.key.as_deref()).or_default().push(operation);
     }
     keys.retain(|key, _| !key.is_some_and(is_recovery_key));
     let mut all = CheckResult { partitions: keys.len(), ..CheckResult::default() };
+    let mut examined = Vec::new();
     for (key, operations) in keys {
-        let of_key = CheckResult::from(match beyond_budget(key, operations.len(), options) {
+        let of_key = Examination::from(match beyond_budget(key, operations.len(), options) {
             None => judge(history.header.initial_of(key), operations)?,
             Some(unknown) => {
                 let reason = unknown.reason.clone();
@@ -35,6 +36,14 @@ pub(crate) fn judge_keys<'a>(
                 WorkloadVerdict::Unknown(reason)
             }
         });
+        examined.push((key, of_key));
+    }
+    examined.sort_by_key(|(_, of_key)| {
+        of_key.summaries.iter().map(|(_, summary)| summary.evidence.seen_wrong()).min()
+    });
+
+    let mut summaries = Vec::new();
+    for (key, Examination { result: of_key, summaries: of_violations }) in examined {
         let is_worse = matches!(
             (all.ruling, of_key.ruling),
             (Verdict::Valid, Verdict::Unknown | Verdict::Invalid)
@@ -50,8 +59,15 @@ pub(crate) fn judge_keys<'a>(
             violation.key = key.map(str::to_owned);
             all.violations.push(violation);
         }
+        for (operations, mut summary) in of_violations {
+            summary
+                .evidence
+                .objects
+                .extend(key.map(|key| format!("key {}", truncated(key.to_owned()))));
+            summaries.push((operations, summary));
+        }
     }
-    Ok(all)
+    Ok(Examination { result: all, summaries })
 }
 
 /// Returns why a key with this many operations cannot be judged, or `None` if it can.

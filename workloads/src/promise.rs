@@ -6,7 +6,7 @@
 //! a read shows an element that was never added, the violation also lists the adds of the read's
 //! other elements. Without these adds, the other elements would be reported as well.
 
-use crate::Rule;
+use crate::{AnomalySummary, Examination, FailureEvidence, Rule};
 use checker::{CheckResult, Verdict, Violation};
 use history::{History, NodeId, Operation, Outcome, value_text};
 use serde_json::Value;
@@ -26,13 +26,65 @@ pub(crate) struct PromiseViolation {
     pub(crate) operations: Vec<u64>,
     /// An explanation of the violation, in sentences.
     pub(crate) sentences: Vec<String>,
+    pub(crate) evidence: FailureEvidence,
+    /// What happened to which object. If `None`, the first sentence says that.
+    pub(crate) headline: Option<String>,
+    /// The operation whose answer is certainly wrong, and what is wrong with it.
+    pub(crate) culprit: Option<(u64, String)>,
 }
 
 impl PromiseViolation {
     /// Creates a violation whose message is the summary of its rule.
-    pub(crate) fn new(rule: Rule, proof: &[&Operation], sentence: String) -> Self {
-        let operations = proof.iter().map(|operation| operation.index).collect();
-        Self { rule, message: rule.summary().to_owned(), operations, sentences: vec![sentence] }
+    pub(crate) fn new(
+        rule: Rule,
+        proof: &[&Operation],
+        sentence: String,
+        evidence: FailureEvidence,
+    ) -> Self {
+        Self {
+            rule,
+            message: rule.summary().to_owned(),
+            operations: proof.iter().map(|operation| operation.index).collect(),
+            sentences: vec![sentence],
+            evidence,
+            headline: None,
+            culprit: None,
+        }
+    }
+
+    /// Creates a violation of one answer that is wrong by itself.
+    pub(crate) fn of_answer(rule: Rule, wrong: &Operation, sentence: String) -> Self {
+        Self::new(rule, &[wrong], sentence, FailureEvidence::new(None, wrong, Vec::new()))
+    }
+
+    pub(crate) fn with_headline(self, headline: String) -> Self {
+        Self { headline: Some(headline), ..self }
+    }
+
+    /// Marks an answer of the proof as wrong. The `objection` is drawn under it.
+    pub(crate) fn with_culprit(self, wrong: &Operation, objection: String) -> Self {
+        Self { culprit: Some((wrong.index, objection)), ..self }
+    }
+
+    fn into_violation(mut self) -> (Violation, AnomalySummary) {
+        self.operations.sort_unstable();
+        self.operations.dedup();
+        let Self { rule, operations, sentences, evidence, headline, culprit, .. } = self;
+        let (culprit, objection) = culprit.unzip();
+        let earlier_change =
+            evidence.change.filter(|change| change.completed < evidence.first_wrong.invoked);
+        let summary = AnomalySummary {
+            headline: headline.or_else(|| sentences.first().cloned()).unwrap_or_default(),
+            culprit,
+            contradicted: culprit.and(earlier_change).map(|change| change.operation),
+            objection: objection.unwrap_or_default(),
+            reasons: Vec::new(),
+            keys: Vec::new(),
+            sentences: sentences.clone(),
+            name: None,
+            evidence,
+        };
+        (direct_violation(rule.code(), operations, sentences), summary)
     }
 }
 
@@ -46,34 +98,32 @@ pub(crate) enum WorkloadVerdict {
     Unknown(String),
 }
 
-impl From<WorkloadVerdict> for CheckResult {
+impl From<WorkloadVerdict> for Examination {
     fn from(found: WorkloadVerdict) -> Self {
-        let all = |verdict, message, valid, violations| Self {
-            ruling: verdict,
+        let (ruling, message, findings) = match found {
+            WorkloadVerdict::Valid(message) => (Verdict::Valid, message, Vec::new()),
+            WorkloadVerdict::Unknown(message) => (Verdict::Unknown, message, Vec::new()),
+            WorkloadVerdict::Invalid(findings) => {
+                let messages =
+                    Vec::from_iter(findings.iter().map(|finding| finding.message.as_str()));
+                (Verdict::Invalid, messages.join("; "), findings)
+            }
+        };
+
+        let valid = usize::from(ruling == Verdict::Valid);
+        let mut examination = Self::from(CheckResult {
+            ruling,
             message,
             partitions: 1,
             valid,
-            violations,
-            ..Self::default()
-        };
-        match found {
-            WorkloadVerdict::Valid(message) => all(Verdict::Valid, message, 1, Vec::new()),
-            WorkloadVerdict::Unknown(message) => all(Verdict::Unknown, message, 0, Vec::new()),
-            WorkloadVerdict::Invalid(findings) => {
-                let messages: Vec<&str> =
-                    findings.iter().map(|finding| finding.message.as_str()).collect();
-                let message = messages.join("; ");
-                all(Verdict::Invalid, message, 0, findings.into_iter().map(violation).collect())
-            }
+            ..CheckResult::default()
+        });
+        for (violation, summary) in findings.into_iter().map(PromiseViolation::into_violation) {
+            examination.summaries.push((violation.operations.clone(), summary));
+            examination.result.violations.push(violation);
         }
+        examination
     }
-}
-
-fn violation(finding: PromiseViolation) -> Violation {
-    let mut operations = finding.operations;
-    operations.sort_unstable();
-    operations.dedup();
-    direct_violation(finding.rule.code(), operations, finding.sentences)
 }
 
 /// Returns a violation that needs no order of the operations.
@@ -112,7 +162,7 @@ impl ImpossibleAnswers {
         self.count += 1;
         self.first.get_or_insert_with(|| {
             let sentence = wrong_answer(operation, operation.f.as_str(), why);
-            PromiseViolation::new(Rule::ImpossibleAnswer, &[operation], sentence)
+            PromiseViolation::of_answer(Rule::ImpossibleAnswer, operation, sentence)
         });
     }
 
@@ -389,7 +439,16 @@ pub(crate) mod tests {
             workload.judge(history, &options()).expect("its operations")
         };
         let judgement = judge(whole);
+        let examination =
+            by_name(workload).expect("it is listed").judge_with_evidence(whole, &options());
+        let examination = examination.expect("its operations");
+        let is_by_rules = by_name(workload)
+            .is_some_and(|listed| listed.judge_transactions(whole, &options()).is_none());
         for violation in &judgement.violations {
+            if is_by_rules && crate::Rule::from_code(violation.by).is_some() {
+                let summary = examination.summary(&violation.operations, &violation.sentences);
+                assert!(summary.is_some(), "{workload} must judge in `judge_with_evidence`");
+            }
             let kept = violation.operations.iter().copied().collect();
             let file = history::write_counterexample(Vec::new(), whole, &kept).expect("memory");
             let again = judge(&read_jsonl(&file[..]).expect("a history"));

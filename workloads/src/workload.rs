@@ -3,8 +3,9 @@
 use crate::client::completion_of_error;
 use crate::generator::change_and_read;
 use crate::{
-    BoxFuture, Completion, DecodeError, Generator, Invocation, IsolationResult, JudgeOptions,
-    KvClient, OnlineJudge, Properties, Settings, StoreProgram, TransactionVerdict, execute,
+    BoxFuture, Completion, DecodeError, Examination, Generator, Invocation, IsolationResult,
+    JudgeOptions, KvClient, OnlineJudge, Properties, Settings, StoreProgram, TransactionVerdict,
+    execute,
 };
 use checker::{CheckResult, Limits};
 use history::{Header, History, Nanos, NodeId, Operation};
@@ -116,6 +117,20 @@ pub trait Workload: Sync {
         history: &History,
         options: &JudgeOptions<'_>,
     ) -> Result<CheckResult, DecodeError>;
+
+    /// Like [`Self::judge`], but keeps the evidence of each violation. A built-in workload that checks its own
+    /// invariants judges here. By default, the caller takes the evidence from the operations of the counterexample.
+    ///
+    /// # Errors
+    /// As for [`Self::judge`].
+    #[doc(hidden)]
+    fn judge_with_evidence(
+        &self,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Result<Examination, DecodeError> {
+        self.judge(history, options).map(Examination::from)
+    }
 
     /// Judges `history` by isolation levels. Returns `None` if the operations of this workload are not transactions.
     fn judge_isolation(

@@ -5,7 +5,7 @@
 //! other read began after it.
 
 use crate::promise::{FINAL, answer_and_end};
-use crate::{DecodeError, JudgeOptions, Workload};
+use crate::{DecodeError, Examination, JudgeOptions, Workload};
 use checker::{CheckResult, Earlier, Verdict};
 use history::{Header, History, Operation, Order};
 
@@ -18,16 +18,29 @@ pub fn judge(
     history: &History,
     options: &JudgeOptions<'_>,
 ) -> Result<CheckResult, DecodeError> {
+    Ok(judge_with_evidence(workload, history, options)?.result)
+}
+
+/// Like [`judge`], but keeps the evidence of each violation.
+///
+/// # Errors
+/// As for [`Workload::judge`].
+pub fn judge_with_evidence(
+    workload: &dyn Workload,
+    history: &History,
+    options: &JudgeOptions<'_>,
+) -> Result<Examination, DecodeError> {
     if workload.properties().is_eventual
         && let Some(marked) = with_final_reads(history)
     {
-        let mut judgement = workload.judge(&marked, options)?;
+        let mut examination = workload.judge_with_evidence(&marked, options)?;
+        let judgement = &mut examination.result;
         if judgement.ruling == Verdict::Valid {
             judgement.message += "; no read is marked `:final?`, so only the very last ones count";
         }
-        return Ok(judgement);
+        return Ok(examination);
     }
-    workload.judge(history, options)
+    workload.judge_with_evidence(history, options)
 }
 
 /// Returns the history with its last reads marked as final. Returns `None` if some reads are

@@ -9,7 +9,9 @@ use crate::promise::{
     shortened,
 };
 use crate::properties::{AnswerSource, Culprit, Properties};
-use crate::{Caller, DecodeError, Generator, Invocation, JudgeOptions, Rule, Settings, Workload};
+use crate::{
+    Caller, DecodeError, Examination, Generator, Invocation, JudgeOptions, Rule, Settings, Workload,
+};
 use checker::CheckResult;
 use history::{History, NodeId, Operation};
 use serde_json::{Value, json};
@@ -73,7 +75,19 @@ impl Workload for Echo {
         vec![echo(&format!("after the faults, {node}, {attempt}"))]
     }
 
-    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
+    fn judge(
+        &self,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Result<CheckResult, DecodeError> {
+        Ok(self.judge_with_evidence(history, options)?.result)
+    }
+
+    fn judge_with_evidence(
+        &self,
+        history: &History,
+        _: &JudgeOptions<'_>,
+    ) -> Result<Examination, DecodeError> {
         let mut right = 0;
         let mut wrong = 0;
         let mut first = None;
@@ -91,7 +105,10 @@ impl Workload for Echo {
             let sent = shortened(&operation.input);
             let said = shortened(answer_field(answer, "echo"));
             let sentence = format!("{caller} sent {sent} and received {said}.");
-            first.get_or_insert(PromiseViolation::new(Rule::WrongEcho, &[operation], sentence));
+            first.get_or_insert(
+                PromiseViolation::of_answer(Rule::WrongEcho, operation, sentence)
+                    .with_culprit(operation, format!("the request was {sent}")),
+            );
         }
         let found = match first {
             Some(finding) => WorkloadVerdict::Invalid(vec![PromiseViolation {

@@ -17,7 +17,10 @@ use crate::promise::{
     answer_field, explain_failure, failed, pluralized, precedes, process_and_node, shortened,
 };
 use crate::properties::{AnswerSource, Culprit, Properties};
-use crate::{Caller, DecodeError, Generator, Invocation, JudgeOptions, Rule, Settings, Workload};
+use crate::{
+    Caller, DecodeError, Examination, FailureEvidence, Generator, Invocation, JudgeOptions, Rule,
+    Settings, Workload,
+};
 use checker::CheckResult;
 use history::{History, NodeId, Operation};
 use serde_json::{Value, json};
@@ -155,12 +158,20 @@ impl Workload for EventualCounter {
         QUIET_PERIOD
     }
 
-    /// Collects the adds and final reads, and checks the sums. Other reads need only be well-formed.
     fn judge(
         &self,
         history: &History,
         options: &JudgeOptions<'_>,
     ) -> Result<CheckResult, DecodeError> {
+        Ok(self.judge_with_evidence(history, options)?.result)
+    }
+
+    /// Collects the adds and final reads, and checks the sums. Other reads need only be well-formed.
+    fn judge_with_evidence(
+        &self,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Result<Examination, DecodeError> {
         let initial = decode::initial(history, initial_sum)?;
         let mut adds: Vec<(&Operation, i128)> = Vec::new();
         let mut failures = Vec::new();
@@ -277,25 +288,25 @@ fn wrong_sum(
     adds: &[(&Operation, i128)],
     failures: &[(&Operation, i128)],
 ) -> PromiseViolation {
-    let mut operations: Vec<u64> = adds.iter().map(|(add, _)| add.index).collect();
-    operations.push(read.index);
-    let mut sentences = vec![format!(
-        "The final read of {} shows {sum}; expected {possible}.",
-        process_and_node(read)
-    )];
+    let proof = Vec::from_iter(adds.iter().map(|(add, _)| *add).chain([read]));
+    let sentence =
+        format!("The final read of {} shows {sum}; expected {possible}.", process_and_node(read));
+    // A sum does not tell which add is wrong, and any earlier sum may have lagged. So the window spans all adds.
+    let evidence = FailureEvidence::new(adds.first().map(|(add, _)| *add), read, Vec::new());
+    let mut found = PromiseViolation::new(Rule::WrongSum, &proof, sentence, evidence);
+
     // The usual mistake is an add that happened and is recorded as failed.
     let mut failures = failures.iter().filter(|(add, _)| !precedes(read, add));
     if let Some((add, amount)) =
         failures.find(|(_, amount)| *amount != 0 && possible.has(sum - amount))
     {
-        operations.push(add.index);
-        sentences
+        found.operations.push(add.index);
+        found
+            .sentences
             .push(format!("It would be right if {} had added {amount}.", process_and_node(add)));
-        sentences.extend(explain_failure(add));
+        found.sentences.extend(explain_failure(add));
     }
-    let rule = Rule::WrongSum;
-    let message = String::new();
-    PromiseViolation { rule, message, operations, sentences }
+    found.with_culprit(read, format!("expected {possible}"))
 }
 
 /// Returns the sum that a read must include, and the amounts that it may include. It must include

@@ -20,7 +20,8 @@ use crate::promise::{
 };
 use crate::properties::{AnswerSource, Culprit, Object, Properties};
 use crate::{
-    Caller, Datum, DecodeError, Generator, Invocation, JudgeOptions, Rule, Settings, Workload,
+    Caller, Datum, DecodeError, Examination, FailureEvidence, Generator, Invocation, JudgeOptions,
+    Rule, Settings, Workload,
 };
 use checker::CheckResult;
 use history::{History, NodeId, Operation};
@@ -209,7 +210,19 @@ impl Workload for GrowingSet {
         QUIET_PERIOD
     }
 
-    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
+    fn judge(
+        &self,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Result<CheckResult, DecodeError> {
+        Ok(self.judge_with_evidence(history, options)?.result)
+    }
+
+    fn judge_with_evidence(
+        &self,
+        history: &History,
+        _: &JudgeOptions<'_>,
+    ) -> Result<Examination, DecodeError> {
         Ok(self.examine(&history.header.initial, history.operations.iter())?.into())
     }
 
@@ -298,8 +311,47 @@ impl SetHistory<'_> {
                 }
             }
         }
-        let first = first.map(|(element, add, read)| loss(element, add, read, missing.len()));
+
+        let first = first.map(|(element, add, read)| {
+            let kept = acknowledged.iter().filter(|add| !missing.contains(add.element));
+            let sightings = self.sightings(element, add, read, &Vec::from_iter(kept));
+            loss(element, add, sightings, read, missing.len())
+        });
         LostElements { acknowledged: acknowledged.len(), first }
+    }
+
+    /// Returns the last read that showed a lost element on the node of `final_read`, and the first sign of the loss.
+    ///
+    /// A node may lag. So if it never showed the element, the sign is its first read after the longest lag of a `kept` one.
+    fn sightings<'a>(
+        &'a self,
+        element: &Datum,
+        add: &Operation,
+        final_read: &'a Operation,
+        kept: &[&AcknowledgedAdd<'_>],
+    ) -> (Option<&'a Operation>, &'a Operation) {
+        let on_node = || {
+            self.reads.iter().filter(|read| {
+                read.operation.node == final_read.node && read.operation.index < final_read.index
+            })
+        };
+        let shown_by =
+            on_node().rfind(|read| read.shown.contains(element)).map(|read| read.operation);
+
+        let lag = |read: &SetRead<'_>| {
+            let shown: HashSet<&Datum> = read.shown.iter().collect();
+            let oldest =
+                kept.iter().filter(|add| !shown.contains(add.element)).map(|add| add.end).min()?;
+            read.operation.start.checked_sub(oldest)
+        };
+        let due = match shown_by {
+            Some(read) => read.end.max(add.end),
+            None => add.end.map(|end| {
+                end.saturating_add(self.reads.iter().filter_map(lag).max().unwrap_or(0))
+            }),
+        };
+        let sign = on_node().find(|read| Some(read.operation.start) > due);
+        (shown_by, sign.map_or(final_read, |read| read.operation))
     }
 
     /// Returns the add of each element that was acknowledged first, in invocation order.
@@ -321,12 +373,20 @@ impl SetHistory<'_> {
             let element = self.initial.iter().find(|element| !read.shown.contains(element))?;
             let element = truncated(element.to_string());
             let reader = process_and_node(read.operation);
-            Some(PromiseViolation {
-                rule: Rule::InitialElementLost,
-                message: format!("{element} is lost: present at first, but missing at the end"),
-                operations: vec![read.operation.index],
-                sentences: vec![format!("The final read of {reader} does not show {element}.")],
-            })
+            let sentence = format!("The final read of {reader} does not show {element}.");
+            let evidence =
+                FailureEvidence::new(None, read.operation, vec![format!("element {element}")]);
+            let found = PromiseViolation::new(
+                Rule::InitialElementLost,
+                &[read.operation],
+                sentence,
+                evidence,
+            );
+            let message = format!("{element} is lost: present at first, but missing at the end");
+            Some(
+                PromiseViolation { message, ..found }
+                    .with_culprit(read.operation, format!("{element} is missing")),
+            )
         })
     }
 
@@ -357,8 +417,8 @@ impl SetHistory<'_> {
         // other elements would look as if they had never been added when the counterexample is
         // judged alone.
         let adds = read.shown.iter().filter_map(|element| self.adds.get(element)).flatten();
-        let mut operations: Vec<u64> = adds.map(|add| add.index).collect();
-        operations.push(read.operation.index);
+        let proof = Vec::from_iter(adds.copied().chain([read.operation]));
+        let add = self.adds.get(unexplained).and_then(|adds| adds.first().copied());
         let (rule, why, advice) = match self.adds.get(unexplained) {
             None => (Rule::NeverAdded, "which no client added", None),
             Some(adds) => match adds.iter().find(|add| failed(add)) {
@@ -371,17 +431,23 @@ impl SetHistory<'_> {
         let unexplained = truncated(unexplained.to_string());
         let sentence =
             format!("The read of {} shows {unexplained}, {why}.", process_and_node(read.operation));
-        PromiseViolation {
-            rule,
-            message: format!("a read shows {unexplained}, {why}"),
-            operations,
-            sentences: std::iter::once(sentence).chain(advice).collect(),
-        }
+        let objects = vec![format!("element {unexplained}")];
+        let evidence = FailureEvidence::of_change(add, None, read.operation, objects);
+        let mut found = PromiseViolation::new(rule, &proof, sentence, evidence);
+        found.message = format!("a read shows {unexplained}, {why}");
+        found.sentences.extend(advice);
+        found.with_culprit(read.operation, format!("{unexplained} must not be there"))
     }
 }
 
 /// Reports that the final `read` lacks the `element` of `add`. `lost_count` includes that element.
-fn loss(element: &Datum, add: &Operation, read: &Operation, lost_count: usize) -> PromiseViolation {
+fn loss(
+    element: &Datum,
+    add: &Operation,
+    (shown_by, first_wrong): (Option<&Operation>, &Operation),
+    read: &Operation,
+    lost_count: usize,
+) -> PromiseViolation {
     let element = truncated(element.to_string());
     let subject = match lost_count {
         1 => format!("{element} is"),
@@ -392,10 +458,29 @@ fn loss(element: &Datum, add: &Operation, read: &Operation, lost_count: usize) -
         process_and_node(add),
         process_and_node(read)
     );
+    let node = read.node.map_or("The system".to_owned(), |node| node.to_string());
+    let headline = match add.f.as_str() {
+        "broadcast" => format!(
+            "{node} lacked message {element} at the end, although its broadcast had been acknowledged"
+        ),
+        _ => format!(
+            "{node} returned the set without {element} after adding it had been acknowledged"
+        ),
+    };
+
+    let evidence = FailureEvidence::of_change(
+        Some(add),
+        shown_by,
+        first_wrong,
+        vec![format!("element {element}")],
+    );
+    let found = PromiseViolation::new(Rule::ElementLost, &[add, read], sentence, evidence);
     PromiseViolation {
         message: format!("{subject} lost: acknowledged, but missing at the end"),
-        ..PromiseViolation::new(Rule::ElementLost, &[add, read], sentence)
+        ..found
     }
+    .with_headline(headline)
+    .with_culprit(read, format!("{element} is missing"))
 }
 
 struct AcknowledgedAdd<'a> {

@@ -15,8 +15,8 @@ use crate::promise::{
     process_and_node, shortened,
 };
 use crate::{
-    ClientError, Datum, DecodeError, Generator, Invocation, JudgeOptions, Properties, Rule,
-    Settings, Workload,
+    ClientError, Datum, DecodeError, Examination, FailureEvidence, Generator, Invocation,
+    JudgeOptions, Properties, Rule, Settings, Workload,
 };
 use checker::{CheckResult, Verdict};
 use history::{History, NodeId, Operation};
@@ -75,15 +75,23 @@ impl Workload for OrderedBroadcast {
         QUIET_PERIOD
     }
 
-    /// Judges each topic twice: as a set, for lost and invented messages, and against its longest read, for order
-    /// and repetitions. The verdict is unknown if no message was delivered.
     fn judge(
         &self,
         history: &History,
         options: &JudgeOptions<'_>,
     ) -> Result<CheckResult, DecodeError> {
+        Ok(self.judge_with_evidence(history, options)?.result)
+    }
+
+    /// Judges each topic twice: as a set, for lost and invented messages, and against its longest read, for order
+    /// and repetitions. The verdict is unknown if no message was delivered.
+    fn judge_with_evidence(
+        &self,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Result<Examination, DecodeError> {
         let mut delivered = 0;
-        let mut result = judge_keys(history, options, |initial, operations| {
+        let mut examination = judge_keys(history, options, |initial, operations| {
             let set_verdict = GrowingSet::Broadcast.examine(initial, operations.iter().copied())?;
             let reads: Vec<Listing<'_>> =
                 operations.iter().filter_map(|read| Some((*read, messages(read)?))).collect();
@@ -93,6 +101,7 @@ impl Workload for OrderedBroadcast {
                 None => verdict_of_ordered_topic(set_verdict, &reads, &operations),
             })
         })?;
+        let result = &mut examination.result;
         if result.ruling == Verdict::Valid {
             if delivered == 0 {
                 result.ruling = Verdict::Unknown;
@@ -102,7 +111,7 @@ impl Workload for OrderedBroadcast {
                 result.message = format!("{messages} in one order, none lost or repeated");
             }
         }
-        Ok(result)
+        Ok(examination)
     }
 
     fn describe(&self, operation: &Operation) -> String {
@@ -141,9 +150,9 @@ fn order_violation(
     let longest = *reads.iter().max_by_key(|(_, messages)| messages.len())?;
     let before_final = reads.iter().copied().filter(|(read, _)| read.input != FINAL);
     let longest_before_final = before_final.max_by_key(|(_, messages)| messages.len());
-    repetition(longest, initial, operations)
-        .or_else(|| reads.iter().find_map(|read| disagreement(*read, longest)))
-        .or_else(|| reads.iter().find_map(|read| omission(*read, longest_before_final?)))
+    repetition(longest.1, reads, initial, operations)
+        .or_else(|| first_disagreement(reads))
+        .or_else(|| reads.iter().find_map(|read| omission(*read, longest_before_final?, reads)))
 }
 
 /// Corrects the verdict on a topic as a set by what its final reads show. The reads must agree on the order.
@@ -173,9 +182,10 @@ fn verdict_of_ordered_topic(
     }
 }
 
-/// Finds a message that a read lists more often than it was broadcast.
+/// Finds a message that the longest read, `messages`, lists more often than it was broadcast, and the first read that did.
 fn repetition(
-    (read, messages): Listing<'_>,
+    messages: &[Value],
+    reads: &[Listing<'_>],
     initial: &Value,
     operations: &[&Operation],
 ) -> Option<PromiseViolation> {
@@ -188,18 +198,36 @@ fn repetition(
     for message in sent.chain(initial_items(initial).ok()?) {
         *copies.entry(message).or_default() += 1;
     }
-    let message = messages.iter().find(|message| {
+    let position = messages.iter().position(|message| {
         let Some(datum) = Datum::from_json(message) else { return false };
         let Some(left) = copies.get_mut(&datum) else { return false };
         *left -= 1;
         *left < 0
     })?;
+    let message = &messages[position];
+    let (read, _) = *reads.iter().find(|(_, listed)| listed.starts_with(&messages[..=position]))?;
+
     let proof =
         Vec::from_iter(broadcasts.filter(|broadcast| broadcast.input == *message).chain([read]));
     let reader = process_and_node(read);
     let message = shortened(message);
     let sentence = format!("{reader} read message {message} more often than it was broadcast.");
-    Some(PromiseViolation::new(Rule::MessageRepeated, &proof, sentence))
+    let objects = vec![format!("message {message}")];
+    let evidence = FailureEvidence::of_change(proof.first().copied(), None, read, objects);
+    let found = PromiseViolation::new(Rule::MessageRepeated, &proof, sentence, evidence);
+    Some(found.with_culprit(read, format!("{message} appears too often")))
+}
+
+/// Finds the first read that disagrees with an earlier one.
+fn first_disagreement(reads: &[Listing<'_>]) -> Option<PromiseViolation> {
+    let mut longest = *reads.first()?;
+    for read in reads {
+        if let Some(found) = disagreement(longest, *read) {
+            return Some(found);
+        }
+        longest = std::cmp::max_by_key(longest, *read, |(_, messages)| messages.len());
+    }
+    None
 }
 
 /// Finds the first position at which two reads differ.
@@ -211,12 +239,18 @@ fn disagreement(a: Listing<'_>, b: Listing<'_>) -> Option<PromiseViolation> {
         format!("{} read message {}", process_and_node(read), shortened(&messages[at]))
     });
     let sentence = format!("{first} at position {}, but {second} there.", at + 1);
-    Some(PromiseViolation::new(Rule::OrderDisputed, &[read_a, read_b], sentence))
+    let evidence =
+        FailureEvidence::of_conflict(read_a, [read_b], vec![format!("position {}", at + 1)]);
+    Some(PromiseViolation::new(Rule::OrderDisputed, &[read_a, read_b], sentence, evidence))
 }
 
 /// Finds a message that a node delivered before the final reads, and that a final read lacks. Its broadcast need not
 /// have been acknowledged.
-fn omission((last, shown): Listing<'_>, (read, earlier): Listing<'_>) -> Option<PromiseViolation> {
+fn omission(
+    (last, shown): Listing<'_>,
+    (read, earlier): Listing<'_>,
+    reads: &[Listing<'_>],
+) -> Option<PromiseViolation> {
     let message = earlier.get(shown.len())?;
     if last.input != FINAL || !precedes(read, last) {
         return None;
@@ -225,7 +259,16 @@ fn omission((last, shown): Listing<'_>, (read, earlier): Listing<'_>) -> Option<
     let message = shortened(message);
     let sentence =
         format!("{reader} read message {message}, but the final read of {last_reader} lacks it.");
-    Some(PromiseViolation::new(Rule::MessageLost, &[read, last], sentence))
+
+    // Another node may only lag, but the node that had shown the message has lost it once it answers without it.
+    let lacks_it = |(later, listed): &&Listing<'_>| {
+        later.node == read.node && precedes(read, later) && listed.len() <= shown.len()
+    };
+    let first_wrong = reads.iter().find(lacks_it).map_or(last, |(later, _)| later);
+    let evidence =
+        FailureEvidence::new(Some(read), first_wrong, vec![format!("message {message}")]);
+    let found = PromiseViolation::new(Rule::MessageLost, &[read, last], sentence, evidence);
+    Some(found.with_culprit(last, format!("{message} is missing")))
 }
 
 async fn perform(store: &mut dyn Store, invocation: &Invocation) -> Result<Value, ClientError> {

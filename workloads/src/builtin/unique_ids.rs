@@ -11,7 +11,10 @@ use crate::promise::{
     process_and_node, shortened,
 };
 use crate::properties::{AnswerSource, Culprit, Properties};
-use crate::{Caller, DecodeError, Generator, Invocation, JudgeOptions, Rule, Settings, Workload};
+use crate::{
+    Caller, DecodeError, Examination, FailureEvidence, Generator, Invocation, JudgeOptions, Rule,
+    Settings, Workload,
+};
 use checker::CheckResult;
 use history::{History, NodeId, Operation, value_text};
 use serde_json::Value;
@@ -83,7 +86,19 @@ impl Workload for UniqueIds {
         })
     }
 
-    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
+    fn judge(
+        &self,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Result<CheckResult, DecodeError> {
+        Ok(self.judge_with_evidence(history, options)?.result)
+    }
+
+    fn judge_with_evidence(
+        &self,
+        history: &History,
+        _: &JudgeOptions<'_>,
+    ) -> Result<Examination, DecodeError> {
         let mut given: HashMap<String, &Operation> = HashMap::new();
         let mut again = 0;
         let mut first = None;
@@ -104,7 +119,9 @@ impl Workload for UniqueIds {
                 let [earlier, later] = [before, operation].map(process_and_node);
                 let sentence =
                     format!("{earlier} received the id {}, and so did {later}.", shortened(id));
-                PromiseViolation::new(Rule::DuplicateId, &[before, operation], sentence)
+                let objects = vec![format!("id {}", shortened(id))];
+                let evidence = FailureEvidence::of_conflict(before, [operation], objects);
+                PromiseViolation::new(Rule::DuplicateId, &[before, operation], sentence, evidence)
             });
         }
         let found = match first {

@@ -26,7 +26,7 @@ pub(in crate::verdicts) fn add_fault_bars(checks: &mut [Check], facts: &Facts<'_
             let shown = if number == 0 && Origin::of(check).has_faults() {
                 Vec::from_iter(effects.iter().filter(|fault| is_named(fault.start)).cloned())
             } else {
-                let window = Window::of_violation(&check.violations[number]);
+                let window = Window::of_violation(check, number);
                 window.map_or(Vec::new(), |window| window.suspects(&effects, facts.observations))
             };
             let bars = Vec::from_iter(shown.iter().flat_map(Injection::bars));

@@ -54,9 +54,17 @@ pub fn scene(
     let check = document.gravest_check()?;
     let Scene { from, to, mut nodes, key, .. } =
         of_operations(check).or_else(|| of_moment(check, observations))?;
+    let failure = failures(document).into_iter().next()?;
+    // The proof of a loss goes on to the final reads, long after the first sign.
+    let is_proved_later =
+        check.violations.first().is_some_and(|proof| !proof.operations.is_empty());
+    let to = failure
+        .time
+        .filter(|time| is_proved_later && from <= *time)
+        .map_or(to, |time| time.min(to));
     let is_divergence = check.reason() == Some(Reason::DifferentStates);
     let agreement = if is_divergence { last_agreement(observations) } else { None };
-    let opening = opening(failures(document).first()?, to, injections);
+    let opening = opening(&failure, to, injections);
     let mut from = match agreement {
         Some((agreed, _)) => agreed,
         None if is_divergence => Nanos(0),

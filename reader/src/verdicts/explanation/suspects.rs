@@ -177,6 +177,8 @@ mod tests {
             seen_wrong: Nanos(30 * SECOND),
             nodes: vec![NodeId(1)],
             symptom,
+            change: None,
+            proof_nodes: vec![NodeId(1)],
         }
     }
 

@@ -1,14 +1,28 @@
 //! The window of a failure: from the last time that its state was seen right to the first time that it was seen wrong.
 
-use super::proof::answer;
-use super::{WrongAnswer, divergence};
+use super::proof::{answer, only_reads};
+use super::{Recording, WrongAnswer, divergence};
 use crate::verdicts::evidence::facts::{Facts, completed};
+use crate::verdicts::fact::FactKey;
 use crate::verdicts::failures::{DistinctFailure, FailureKind, Gravity};
-use crate::verdicts::{Check, CheckName, OutcomeKind, Reason, Violation};
+use crate::verdicts::{Check, CheckName, OperationRow, OutcomeKind, Reason, Violation};
 use history::{Nanos, NodeId};
 use records::{Observation, Observed};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::mem::discriminant;
-use workloads::Rule;
+use workloads::{FailureEvidence, Properties, Rule, TimedOperation};
+
+/// The fact of a workload's check that has the evidence of its explained violations, and of failures without a proof.
+const EVIDENCE: FactKey<Vec<StoredEvidence>> = FactKey::new("failure_evidence");
+
+#[derive(Serialize, Deserialize)]
+struct StoredEvidence {
+    /// The position of the proof among the violations of the check.
+    violation: Option<usize>,
+    #[serde(flatten)]
+    evidence: FailureEvidence,
+}
 
 /// When and where a failure came about.
 #[derive(Debug)]
@@ -19,6 +33,10 @@ pub(in crate::verdicts) struct Window {
     /// The nodes at which the failure first showed. Empty if it concerns the whole cluster.
     pub(super) nodes: Vec<NodeId>,
     pub(super) symptom: Symptom,
+    /// The operation whose change was lost or contradicted, if that is known.
+    pub(super) change: Option<TimedOperation>,
+    /// The nodes of the change, of the last right answer, of the first wrong one and of the other operations of the proof.
+    pub(super) proof_nodes: Vec<NodeId>,
 }
 
 /// The groups of failures that different faults lead to.
@@ -47,12 +65,17 @@ impl Window {
         let seen_wrong =
             failure.time.or(observed).or_else(|| check.moment(failure.violation.unwrap_or(0)))?;
         let symptom = Symptom::of(failure, check);
-        let mut proofs = check.violations.iter().filter_map(Self::of_violation);
-        let proof = proofs.find(|proof| proof.seen_wrong == seen_wrong);
-        let nodes = match &proof {
-            Some(proof) => proof.nodes.clone(),
-            None => failed_nodes(symptom, seen_wrong, check, facts),
-        };
+        let proof = failure.violation.and_then(|number| check.violations.get(number));
+        let stored = check.get(EVIDENCE).unwrap_or_default().into_iter();
+        let mut candidates = stored
+            .filter(|stored| stored.violation == failure.violation)
+            .map(|stored| stored.evidence)
+            .chain(proof.into_iter().chain(&check.violations).filter_map(evidence_of_proof));
+        if let Some(evidence) = candidates.find(|evidence| evidence.seen_wrong() == seen_wrong) {
+            return Some(Self::of_evidence(&evidence, proof, symptom));
+        }
+
+        let nodes = failed_nodes(symptom, seen_wrong, check, facts);
         let node = nodes.first().copied();
         let seen_right = failure.seen_right.or_else(|| match symptom {
             Symptom::Divergence => divergence::earliest_start(facts),
@@ -63,28 +86,36 @@ impl Window {
             Symptom::Crash => {
                 last_served(node, seen_wrong, facts).max(last_ready(node?, seen_wrong, facts))
             }
-            Symptom::Loss | Symptom::WrongAnswer => {
-                let shown = || Self::of_violation(check.violations.get(failure.violation?)?);
-                proof.or_else(shown)?.seen_right
-            }
+            Symptom::Loss | Symptom::WrongAnswer => Some(evidence_of_proof(proof?)?.seen_right()),
         });
         let seen_right = seen_right.map(|time| time.min(seen_wrong));
-        Some(Self { seen_right, seen_wrong, nodes, symptom })
+        let proof_nodes = nodes_of(proof, &[]);
+        Some(Self { seen_right, seen_wrong, nodes, symptom, change: None, proof_nodes })
     }
 
-    /// Returns the window from the contradicted operation of a proof, or else its first one, to its last answer.
-    pub(super) fn of_violation(violation: &Violation) -> Option<Self> {
-        let rows = &violation.operations;
-        let answered = rows.iter().filter(|row| row.outcome != OutcomeKind::Info);
-        let last = answered.max_by_key(|row| row.completed)?;
-        let contradicted = violation.explanation.as_ref().and_then(|text| text.contradicted);
-        let right = rows.iter().find(|row| Some(row.operation) == contradicted).or(rows.first());
-        Some(Self {
-            seen_right: right.map(|row| row.invoked),
-            seen_wrong: last.completed?,
-            nodes: Vec::from_iter(last.node),
-            symptom: Symptom::WrongAnswer,
-        })
+    /// Returns the window of the violation at position `number`. `None` if its proof has no answer.
+    pub(super) fn of_violation(check: &Check, number: usize) -> Option<Self> {
+        let proof = &check.violations[number];
+        let mut stored = check.get(EVIDENCE).unwrap_or_default().into_iter();
+        let stored = stored.find(|stored| stored.violation == Some(number));
+        let evidence = stored.map(|stored| stored.evidence).or_else(|| evidence_of_proof(proof))?;
+        Some(Self::of_evidence(&evidence, Some(proof), Symptom::WrongAnswer))
+    }
+
+    fn of_evidence(
+        evidence: &FailureEvidence,
+        proof: Option<&Violation>,
+        symptom: Symptom,
+    ) -> Self {
+        let FailureEvidence { change, last_right, first_wrong, .. } = *evidence;
+        Self {
+            seen_right: Some(evidence.seen_right()),
+            seen_wrong: evidence.seen_wrong(),
+            nodes: Vec::from_iter(first_wrong.node),
+            symptom,
+            change,
+            proof_nodes: nodes_of(proof, &[change, last_right, Some(first_wrong)]),
+        }
     }
 }
 
@@ -106,30 +137,88 @@ impl Symptom {
     }
 }
 
-/// Takes the window of each failure from the earliest of the `answers` of its kind. Its proof may be a later one.
-pub(in crate::verdicts) fn date_by_first_misses(check: &mut Check, answers: &[WrongAnswer<'_>]) {
-    if answers.is_empty() {
-        return;
-    }
-    let of_proofs =
+/// Stores the evidence of a workload's violations and failures, and dates the failures by it.
+///
+/// The workload supplies the evidence of a broken rule. A wrong answer of a known kind is dated by the earliest
+/// answer of that kind, although its proof may be a later one. Any other violation is dated by its proof.
+pub(in crate::verdicts) fn date_by_first_misses(check: &mut Check, recording: &Recording<'_>) {
+    let summaries = recording.summaries.iter().take(super::EXPLAINED);
+    let mut stored = Vec::from_iter(summaries.enumerate().filter_map(|(number, summary)| {
+        Some(StoredEvidence { violation: Some(number), evidence: (*summary)?.evidence().clone() })
+    }));
+
+    let answers = recording.answers;
+    let examples =
         Vec::from_iter(check.violations.iter().map(|proof| WrongAnswer::of(proof, answers)));
     check.annotate_failures(|failure| {
-        let example = match failure.violation {
-            Some(number) => of_proofs[number],
-            None => answers.iter().find(|answer| completed(answer.operation) == failure.time),
+        let violation = failure.violation;
+        let of_rule =
+            stored.iter().find(|stored| violation.is_some() && stored.violation == violation);
+        let evidence = if let Some(stored) = of_rule {
+            stored.evidence.clone()
+        } else {
+            let example = match violation {
+                Some(number) => examples[number],
+                None => answers.iter().find(|answer| completed(answer.operation) == failure.time),
+            };
+            let earliest = example.and_then(|example| earliest_alike(example, answers));
+            let is_earlier = |found: &FailureEvidence| Some(found.seen_wrong()) <= failure.time;
+            let Some(evidence) = earliest.filter(is_earlier) else { return };
+            stored.push(StoredEvidence { violation, evidence: evidence.clone() });
+            evidence
         };
-        let kind = example.map(|example| discriminant(&example.kind));
-        let alike = answers.iter().filter(|answer| Some(discriminant(&answer.kind)) == kind);
-        // An answer may tell of any moment since its invocation.
-        let windows =
-            alike.filter_map(|miss| Some((completed(miss.operation)?, miss.missed?.invoked)));
-        if let Some((seen_wrong, seen_right)) = windows.min()
-            && Some(seen_wrong) <= failure.time
-        {
-            failure.time = Some(seen_wrong);
-            failure.seen_right = Some(seen_right);
-        }
+        failure.seen_right = Some(evidence.seen_right());
+        failure.time = Some(evidence.seen_wrong());
     });
+    if !stored.is_empty() {
+        check.set(EVIDENCE, stored);
+    }
+}
+
+/// Returns the evidence of the earliest of the `answers` that misses a change in the same way as `example`.
+fn earliest_alike(
+    example: &WrongAnswer<'_>,
+    answers: &[WrongAnswer<'_>],
+) -> Option<FailureEvidence> {
+    let alike =
+        answers.iter().filter(|answer| discriminant(&answer.kind) == discriminant(&example.kind));
+    let misses = alike.filter_map(|answer| Some((answer.operation, answer.missed?)));
+    let (wrong, missed) =
+        misses.min_by_key(|(wrong, missed)| (completed(wrong), missed.invoked))?;
+
+    let objects = Vec::from_iter(wrong.key.iter().map(|key| format!("key {key}")));
+    Some(match only_reads(missed, Properties::DEFAULT.reads) {
+        true => FailureEvidence::new(Some(missed), wrong, objects),
+        false => FailureEvidence::of_change(Some(missed), None, wrong, objects),
+    })
+}
+
+/// Returns the evidence that a counterexample gives by itself: it is contradictory from its last answer on, and starts
+/// with the contradicted operation, or else with its first one.
+fn evidence_of_proof(proof: &Violation) -> Option<FailureEvidence> {
+    let timed = |row: &OperationRow| {
+        let OperationRow { operation, node, invoked, completed, .. } = *row;
+        TimedOperation { operation, node, invoked, completed: completed.unwrap_or(invoked) }
+    };
+    let rows = &proof.operations;
+    let answered = rows.iter().filter(|row| row.outcome != OutcomeKind::Info);
+    let last = answered.max_by_key(|row| row.completed)?;
+    let contradicted = proof.explanation.as_ref().and_then(|text| text.contradicted);
+    let contradicted = rows.iter().find(|row| Some(row.operation) == contradicted);
+
+    Some(FailureEvidence {
+        change: contradicted.map(timed),
+        last_right: contradicted.or(rows.first()).map(timed),
+        first_wrong: timed(last),
+        objects: Vec::from_iter(proof.key.iter().map(|key| format!("key {key}"))),
+    })
+}
+
+/// Returns the nodes of a proof and of further operations, each once.
+fn nodes_of(proof: Option<&Violation>, further: &[Option<TimedOperation>]) -> Vec<NodeId> {
+    let rows = proof.iter().flat_map(|proof| &proof.operations).filter_map(|row| row.node);
+    let further = further.iter().flatten().filter_map(|operation| operation.node);
+    Vec::from_iter(BTreeSet::from_iter(rows.chain(further)))
 }
 
 /// Returns the nodes at which a failure showed at `time`, if no proof ends then.

@@ -7,10 +7,9 @@ use super::paths::PathRules;
 use super::tracker::{ObjectTracker, Proof, signature};
 use crate::decode::unknown_function;
 use crate::promise::{
-    WorkloadVerdict, answer_and_end, direct_violation, find, pluralized, select, shortened,
+    PromiseViolation, WorkloadVerdict, answer_and_end, find, pluralized, select, shortened,
 };
-use crate::{DecodeError, Rule};
-use checker::{CheckResult, Violation};
+use crate::{DecodeError, Examination, FailureEvidence, Rule};
 use history::{Event, History, Nanos, Operation, Outcome};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -33,7 +32,7 @@ pub struct Difference {
     pub show: Option<String>,
     /// What was seen, in one sentence.
     pub sentence: String,
-    violation: Violation,
+    violation: PromiseViolation,
 }
 
 /// Returns the difference with the fewest requests for each signature, in the order of the violations. Missing data comes first.
@@ -93,7 +92,7 @@ fn track(history: &History) -> ObjectTracker {
     tracker
 }
 
-pub(super) fn judge(history: &History) -> Result<CheckResult, DecodeError> {
+pub(super) fn judge(history: &History) -> Result<Examination, DecodeError> {
     for operation in &history.operations {
         if !FUNCTIONS.contains(&operation.f.as_str()) {
             return Err(DecodeError::new(operation, unknown_function(operation, FUNCTIONS)));
@@ -111,8 +110,14 @@ pub(super) fn judge(history: &History) -> Result<CheckResult, DecodeError> {
     }
     let signatures = Vec::from_iter(tracker.proofs.into_keys());
     let message = format!("states differ at {}", listed(&signatures));
-    let violations = differences.into_iter().map(|difference| difference.violation).collect();
-    Ok(CheckResult { message, violations, ..WorkloadVerdict::Invalid(Vec::new()).into() })
+    let (objects, violations): (Vec<_>, Vec<_>) =
+        differences.into_iter().map(|difference| (difference.object, difference.violation)).unzip();
+    let mut examination = Examination::from(WorkloadVerdict::Invalid(violations));
+    examination.result.message = message;
+    for (violation, object) in examination.result.violations.iter_mut().zip(objects) {
+        violation.key = Some(object);
+    }
+    Ok(examination)
 }
 
 pub(super) fn facts(history: &History) -> Vec<(&'static str, Value)> {
@@ -259,7 +264,10 @@ pub fn listed(items: &[String]) -> String {
 fn differences_in(tracker: &ObjectTracker, history: &History) -> Vec<Difference> {
     let mut proofs = Vec::from_iter(&tracker.proofs);
     proofs.sort_by_key(|(_, proof)| (!proof.dispute.lacks_data(), proof.requests.len()));
-    proofs.iter().map(|(signature, proof)| difference(signature, proof, tracker, history)).collect()
+    proofs
+        .iter()
+        .filter_map(|(signature, proof)| difference(signature, proof, tracker, history))
+        .collect()
 }
 
 fn difference(
@@ -267,7 +275,7 @@ fn difference(
     proof: &Proof,
     tracker: &ObjectTracker,
     history: &History,
-) -> Difference {
+) -> Option<Difference> {
     let object = &tracker.objects[proof.object];
     let requests = Vec::from_iter(
         proof.requests.iter().filter_map(|request| find(history, request.operation)),
@@ -276,12 +284,13 @@ fn difference(
     let rules = &tracker.rules[&object.kind];
     let commands = Vec::from_iter(requests.iter().map(|request| command(request).to_owned()));
     let show = tracker.offer.0.get(&object.kind).and_then(|kind| kind.show.as_ref());
+    let first_sign = object.first_sign(&proof.dispute, rules);
     let sentence = format!(
         "After {} to {} {}{}, {}.",
         pluralized(requests.len(), "request"),
         object.kind,
         object.name,
-        faults(proof, object.first_sign(&proof.dispute, rules), history),
+        faults(proof, first_sign, history),
         contrast(&proof.dispute),
     );
     let Dispute { readings, since, paths, .. } = &proof.dispute;
@@ -294,20 +303,32 @@ fn difference(
         let line = format!("api.ignore = [{}]", json!(rules.pattern(&paths[0])));
         sentences.push(format!("If this field may differ, add `{line}` to the system file."));
     }
-    let mut operations =
-        BTreeSet::from_iter(proof.requests.iter().map(|request| request.operation));
-    operations.extend(readings.iter().map(|reading| reading.operation));
-    let violation =
-        direct_violation(Rule::StateDiffers.code(), Vec::from_iter(operations), sentences);
-    Difference {
+
+    let [first, second] =
+        [find(history, readings[0].operation)?, find(history, readings[1].operation)?];
+    let baseline = proof.dispute.is_with_baseline().then_some(first);
+    let objects = vec![format!("{} {}", object.kind, object.name)];
+    // Any of the requests may be the one whose effect differs, so without a baseline the window spans them all.
+    let last_right = baseline.or(requests.first().copied());
+    let evidence = FailureEvidence::new(last_right, find(history, first_sign)?, objects);
+    let shown = [&requests[..], &[first, second]].concat();
+    let found = PromiseViolation::new(Rule::StateDiffers, &shown, String::new(), evidence);
+    let mut violation = PromiseViolation { sentences, ..found };
+    // If two nodes differ, either may be wrong.
+    if first.node == second.node {
+        let later = std::cmp::max_by_key(first, second, |read| read.index);
+        violation = violation.with_culprit(later, "this differs from the other read".to_owned());
+    }
+
+    Some(Difference {
         signature: signature.to_owned(),
         object: object.name.clone(),
         script: Script { kind: object.kind.clone(), steps: steps.collect() },
         commands,
         show: show.map(|show| show.replace("{object}", &object.name)),
         sentence,
-        violation: Violation { key: Some(object.name.clone()), ..violation },
-    }
+        violation,
+    })
 }
 
 /// Returns a request as the server's own command. The answer may spell it better than the offer.

@@ -33,8 +33,8 @@ use crate::promise::{answer_and_end, find};
 use crate::properties::Properties;
 use crate::workload::ClientProgram;
 use crate::{
-    Completion, DecodeError, Generator, Invocation, JudgeOptions, KvClient, OnlineJudge, Settings,
-    Workload,
+    Completion, DecodeError, Examination, Generator, Invocation, JudgeOptions, KvClient,
+    OnlineJudge, Settings, Workload,
 };
 use checker::{CheckResult, Limits};
 use history::{Header, History, NodeId, Operation, value_text};
@@ -100,7 +100,19 @@ impl Workload for Api {
         Some(|client, invocation, deadline| Box::pin(perform(client, invocation, deadline)))
     }
 
-    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
+    fn judge(
+        &self,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Result<CheckResult, DecodeError> {
+        Ok(self.judge_with_evidence(history, options)?.result)
+    }
+
+    fn judge_with_evidence(
+        &self,
+        history: &History,
+        _: &JudgeOptions<'_>,
+    ) -> Result<Examination, DecodeError> {
         judge::judge(history)
     }
 
@@ -110,13 +122,6 @@ impl Workload for Api {
 
     fn excerpt(&self, history: &History, operations: &BTreeSet<u64>) -> Option<History> {
         Some(judge::excerpt(history, find(history, *operations.last()?)?.key.as_ref()?))
-    }
-
-    /// If two nodes differ, either may be wrong.
-    fn culprit(&self, counterexample: &[&Operation]) -> Option<u64> {
-        let last = counterexample.last()?;
-        let mut reads = counterexample.iter().filter(|operation| operation.f == READ);
-        reads.all(|read| read.node == last.node).then_some(last.index)
     }
 
     fn online(&self, header: &Header, _: Limits) -> Option<Box<dyn OnlineJudge>> {

@@ -149,7 +149,7 @@ fn only_a_lasting_difference_from_a_certain_state_is_a_violation() {
 
 fn expect(words: &str, verdict: checker::Verdict, text: &str) {
     let history = history(words);
-    let result = judge::judge(&history).unwrap();
+    let result = judge::judge(&history).unwrap().result;
     let said = format!("{result:?} {}", json!(judge::facts(&history)));
     assert!(result.ruling == verdict && said.contains(text), "{words}: {said}");
 }
@@ -269,9 +269,9 @@ fn missing_data_comes_first_and_the_form_of_an_empty_value_is_harmless() {
 #[test]
 fn a_counterexample_keeps_the_objects_on_which_its_baseline_rests() {
     let history = history("add later kill later n1=2 wait n1=2 kill later n1!3");
-    let operations = judge::judge(&history).unwrap().violations.remove(0).operations;
+    let operations = judge::judge(&history).unwrap().result.violations.remove(0).operations;
     let part = Api.excerpt(&history, &operations.into_iter().collect()).unwrap();
-    assert_eq!(judge::judge(&part).unwrap().ruling, Invalid);
+    assert_eq!(judge::judge(&part).unwrap().result.ruling, Invalid);
     assert!(part.operations.len() < history.operations.len());
 }
 
@@ -295,9 +295,9 @@ fn a_request_that_has_had_no_effect_is_preferred() {
 #[test]
 fn a_weak_promise_allows_a_loss_on_all_nodes() {
     let mut history = history("add n1=2 n2=2 kill n1=1 n2!1 n1!1");
-    assert_eq!(judge::judge(&history).unwrap().ruling, Invalid);
+    assert_eq!(judge::judge(&history).unwrap().result.ruling, Invalid);
     history.header.consistency = Some("eventual".to_owned());
-    assert_eq!(judge::judge(&history).unwrap().ruling, Valid);
+    assert_eq!(judge::judge(&history).unwrap().result.ruling, Valid);
 }
 
 #[test]
@@ -363,7 +363,7 @@ fn simulate(seed: u64, lag: u64, skipped: &str) -> History {
 #[test]
 fn late_requests_and_a_backlog_beyond_the_limit_are_no_violation() {
     for seed in 0..10 {
-        let result = judge::judge(&simulate(seed, seed * 4, "")).unwrap();
+        let result = judge::judge(&simulate(seed, seed * 4, "")).unwrap().result;
         assert_eq!(result.ruling, Valid, "seed {seed}: {}", result.message);
     }
 }

@@ -8,6 +8,7 @@
 //! Some clients keep no row for an account without money. If reads with the right total show different accounts, an
 //! account that is not shown therefore holds 0, provided that the transfers can have emptied it.
 
+mod changes;
 mod clients;
 mod reads;
 
@@ -18,11 +19,12 @@ use crate::decode::unknown_function;
 use crate::generator::random::WorkerStreams;
 use crate::promise::{
     ImpossibleAnswers, PromiseViolation, WorkloadVerdict, answer_and_end, failed, pluralized,
-    process_and_node, shortened, truncated,
+    precedes, process_and_node, shortened, truncated,
 };
 use crate::properties::{AnswerSource, Culprit, Properties};
 use crate::{
-    DecodeError, Generator, Invocation, JudgeOptions, Rule, Settings, StoreProgram, Workload,
+    DecodeError, Examination, FailureEvidence, Generator, Invocation, JudgeOptions, Rule, Settings,
+    StoreProgram, Workload,
 };
 use checker::CheckResult;
 use history::{History, NodeId, Operation, value_text};
@@ -147,7 +149,19 @@ impl Workload for Bank {
         clients::first_balances()
     }
 
-    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
+    fn judge(
+        &self,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Result<CheckResult, DecodeError> {
+        Ok(self.judge_with_evidence(history, options)?.result)
+    }
+
+    fn judge_with_evidence(
+        &self,
+        history: &History,
+        _: &JudgeOptions<'_>,
+    ) -> Result<Examination, DecodeError> {
         let initial = initial_balances(history)?;
         let mut impossible = ImpossibleAnswers::default();
         let are_lists = reads::are_lists(&history.operations);
@@ -175,7 +189,9 @@ impl Workload for Bank {
                 }
             }
         }
-        Ok(impossible.and(self.verdict(&reads, initial.as_ref(), &turnover)).into())
+        Ok(impossible
+            .and(self.verdict(&reads, initial.as_ref(), &turnover, &history.operations))
+            .into())
     }
 
     fn describe(&self, operation: &Operation) -> String {
@@ -240,6 +256,7 @@ impl Bank {
         reads: &[Read<'_>],
         initial: Option<&Balances>,
         turnover: &Turnovers,
+        operations: &[Operation],
     ) -> WorkloadVerdict {
         let mut findings = Vec::new();
         let all: Vec<&Read<'_>> = reads.iter().collect();
@@ -252,18 +269,13 @@ impl Bank {
             &|read| required_accounts(&read.balances),
             initial.map(required_accounts),
         );
-        if let Some(read) = by_accounts.wrong.first() {
-            let count = by_accounts.wrong.len();
-            findings.push(wrong_accounts(count, read, by_accounts.reference, initial));
-        }
+        findings.extend(wrong_accounts(&by_accounts, initial));
         // A read that lacks an account also has a different total, so leave those reads out here.
         let total = initial.map(|initial| initial.values().sum::<i128>());
         let by_total = compare_reads(&by_accounts.right, &|read| read.total(), total);
-        if let Some(read) = by_total.wrong.first() {
-            findings.push(wrong_total(by_total.wrong.len(), read, by_total.reference, total));
-        }
+        findings.extend(wrong_total(&by_total, total, operations));
         if self == Self::Covered {
-            findings.extend(find_negative_balance(reads));
+            findings.extend(find_negative_balance(&all));
         }
         if !findings.is_empty() {
             return WorkloadVerdict::Invalid(findings);
@@ -350,8 +362,15 @@ fn optional_accounts<'a>(
 struct ReadComparison<'a> {
     right: Vec<&'a Read<'a>>,
     wrong: Vec<&'a Read<'a>>,
-    /// A right read to show beside a wrong read. `None` if the header gave the expected value.
-    reference: Option<&'a Read<'a>>,
+}
+
+impl<'a> ReadComparison<'a> {
+    /// Returns the first wrong answer, and the last right read that had ended before it began.
+    fn turning_point(&self) -> Option<(Option<&'a Read<'a>>, &'a Read<'a>)> {
+        let wrong = *self.wrong.iter().min_by_key(|read| read.operation.end)?;
+        let mut right = self.right.iter().copied();
+        Some((right.rfind(|read| precedes(read.operation, wrong.operation)), wrong))
+    }
 }
 
 /// Compares the `property` of each read with `expected`, or with the most common value if `expected` is `None`.
@@ -368,90 +387,112 @@ fn compare_reads<'a, T: Clone + Eq + std::hash::Hash>(
         *count += 1;
     }
     let most_common = || counts.into_iter().max_by_key(|(_, rank)| *rank).map(|(value, _)| value);
-    let is_known = expected.is_some();
     let Some(expected) = expected.or_else(most_common) else { return ReadComparison::default() };
     let (right, wrong): (Vec<_>, Vec<_>) =
         reads.iter().copied().partition(|read| property(read) == expected);
-    let reference = if is_known { None } else { right.first().copied() };
-    ReadComparison { right, wrong, reference }
+    ReadComparison { right, wrong }
 }
 
-fn finding(rule: Rule, message: String, reads: &[&Read<'_>], sentence: String) -> PromiseViolation {
-    let operations = reads.iter().map(|read| read.operation.index).collect();
-    PromiseViolation { rule, message, operations, sentences: vec![sentence] }
-}
-
-/// Reports `count` reads with wrong accounts, by comparing `read` with `other`, or else with the initial balances.
-fn wrong_accounts(
-    count: usize,
-    read: &Read<'_>,
+/// Reports the read `wrong`, which came after `last_right`. If the header states no balances, it is compared with `other`.
+fn finding(
+    rule: Rule,
+    (last_right, wrong): (Option<&Read<'_>>, &Read<'_>),
     other: Option<&Read<'_>>,
-    initial: Option<&Balances>,
+    sentence: String,
+    objects: Vec<String>,
 ) -> PromiseViolation {
-    let message =
-        format!("{} without some account, or with an unknown one", pluralized(count, "read"));
+    let proof = Vec::from_iter(
+        [last_right, other, Some(wrong)].into_iter().flatten().map(|read| read.operation),
+    );
+    let evidence =
+        FailureEvidence::new(last_right.map(|read| read.operation), wrong.operation, objects);
+    PromiseViolation::new(rule, &proof, sentence, evidence)
+}
+
+/// Reports the first read with wrong accounts, by comparing it with the initial balances, or else with another read.
+fn wrong_accounts(
+    reads: &ReadComparison<'_>,
+    initial: Option<&Balances>,
+) -> Option<PromiseViolation> {
+    let point @ (last_right, read) = reads.turning_point()?;
     let names = |balances: &Balances| {
         truncated(balances.keys().map(String::as_str).collect::<Vec<_>>().join(", "))
     };
-    let Some(other) = other else {
-        let seen = names(&read.balances);
-        let expected = initial.map_or(String::new(), names);
+    let found = if let Some(initial) = initial {
+        let (seen, expected) = (names(&read.balances), names(initial));
         let sentence = format!("{} saw the accounts {seen}, not {expected}.", read.reader());
-        return finding(Rule::WrongAccounts, message, &[read], sentence);
+        finding(Rule::WrongAccounts, point, None, sentence, Vec::new())
+            .with_culprit(read.operation, format!("the accounts are {expected}"))
+    } else {
+        let other = last_right.or(reads.right.first().copied())?;
+        let (first, second) = in_order(read, other);
+        let sentence = format!(
+            "{} saw the accounts {}, and {} saw {}, but accounts neither appear nor vanish.",
+            first.reader(),
+            names(&first.balances),
+            second.reader(),
+            names(&second.balances)
+        );
+        finding(Rule::WrongAccounts, point, Some(other), sentence, Vec::new())
     };
-    let (first, second) = in_order(read, other);
-    let sentence = format!(
-        "{} saw the accounts {}, and {} saw {}, but accounts neither appear nor vanish.",
-        first.reader(),
-        names(&first.balances),
-        second.reader(),
-        names(&second.balances)
-    );
-    finding(Rule::WrongAccounts, message, &[first, second], sentence)
+    let count = pluralized(reads.wrong.len(), "read");
+    Some(PromiseViolation {
+        message: format!("{count} without some account, or with an unknown one"),
+        ..found
+    })
 }
 
-/// Reports `count` reads with a wrong total, by comparing `read` with `other`, or else with the initial `total`.
+/// Reports the first read with a wrong total, by comparing it with the initial `total`, or else with another read.
 fn wrong_total(
-    count: usize,
-    read: &Read<'_>,
-    other: Option<&Read<'_>>,
+    reads: &ReadComparison<'_>,
     total: Option<i128>,
-) -> PromiseViolation {
-    let message = format!("{} with a wrong total", pluralized(count, "read"));
-    match other {
-        Some(other) => {
-            let (first, second) = in_order(read, other);
-            let sentence = format!(
-                "{} saw a total of {}, and {} saw {}, but transfers do not change the total.",
-                first.reader(),
-                first.total(),
-                second.reader(),
-                second.total()
-            );
-            finding(Rule::WrongTotal, message, &[first, second], sentence)
-        }
-        None => {
-            let total = total.unwrap_or_default();
-            let sentence =
-                format!("{} saw a total of {}, not {total}.", read.reader(), read.total());
-            finding(Rule::WrongTotal, message, &[read], sentence)
-        }
+    operations: &[Operation],
+) -> Option<PromiseViolation> {
+    let point @ (last_right, read) = reads.turning_point()?;
+    let objects = vec!["the total".to_owned()];
+    let mut found = if let Some(total) = total {
+        let sentence = format!("{} saw a total of {}, not {total}.", read.reader(), read.total());
+        finding(Rule::WrongTotal, point, None, sentence, objects)
+            .with_culprit(read.operation, format!("these balances add up to {}", read.total()))
+    } else {
+        let other = last_right.or(reads.right.first().copied())?;
+        let (first, second) = in_order(read, other);
+        let sentence = format!(
+            "{} saw a total of {}, and {} saw {}, but transfers do not change the total.",
+            first.reader(),
+            first.total(),
+            second.reader(),
+            second.total()
+        );
+        finding(Rule::WrongTotal, point, Some(other), sentence, objects)
+    };
+    found.message = format!("{} with a wrong total", pluralized(reads.wrong.len(), "read"));
+
+    if let Some(right) = last_right {
+        let (sentences, transfers) = changes::describe(right, read, operations);
+        found.sentences.extend(sentences);
+        found.operations.extend(transfers.iter().map(|transfer| transfer.index));
     }
+    Some(found)
 }
 
-fn find_negative_balance(reads: &[Read<'_>]) -> Option<PromiseViolation> {
-    let below = |read: &Read<'_>| {
-        let (account, balance) = read.balances.iter().find(|(_, balance)| **balance < 0)?;
-        Some((account.clone(), *balance))
-    };
-    let count = reads.iter().filter(|read| below(read).is_some()).count();
-    let (read, (account, balance)) = reads.iter().find_map(|read| Some((read, below(read)?)))?;
-    let message = format!("{} with a balance below zero", pluralized(count, "read"));
-    let sentence = format!(
-        "{} saw {balance} in account {account}. If that is allowed, use `--workload bank-overdraft`.",
-        read.reader()
-    );
-    Some(finding(Rule::NegativeBalance, message, &[read], sentence))
+fn find_negative_balance(reads: &[&Read<'_>]) -> Option<PromiseViolation> {
+    let (wrong, right) =
+        reads.iter().copied().partition(|read| read.balances.values().any(|balance| *balance < 0));
+    let reads = ReadComparison { right, wrong };
+    let point @ (_, read) = reads.turning_point()?;
+    let (account, balance) = read.balances.iter().find(|(_, balance)| **balance < 0)?;
+
+    let headline = format!("{} saw {balance} in account {account}", read.reader());
+    let sentence = format!("{headline}. If that is allowed, use `--workload bank-overdraft`.");
+    let found =
+        finding(Rule::NegativeBalance, point, None, sentence, vec![format!("account {account}")]);
+    let message = format!("{} with a balance below zero", pluralized(reads.wrong.len(), "read"));
+    Some(
+        PromiseViolation { message, ..found }
+            .with_headline(headline)
+            .with_culprit(read.operation, format!("{account} is below zero")),
+    )
 }
 
 fn in_order<'a>(a: &'a Read<'a>, b: &'a Read<'a>) -> (&'a Read<'a>, &'a Read<'a>) {
@@ -493,7 +534,7 @@ mod tests {
         assert_eq!(
             judged,
             "invalid: 1 read with a wrong total [0, 2] c0 on n1 saw a total of 20, and c1 on n1 saw 15, \
-             but transfers do not change the total."
+             but transfers do not change the total. Between the two reads, these balances changed: 1 from 10 to 5."
         );
     }
 
@@ -569,10 +610,29 @@ mod tests {
     }
 
     #[test]
+    fn half_a_transfer_is_named_if_it_fits_the_balances() {
+        let read = |balances| Ok("read", "null", balances);
+        let three = Ok("transfer", r#"{"from":1,"to":2,"amount":3}"#, "null");
+        let one = Ok("transfer", r#"{"from":2,"to":1,"amount":1}"#, "null");
+        for (balances, expected) in [
+            (r#"{"1":7,"2":10}"#, "the 3 of c1's transfer had left 1, but had not reached 2."),
+            (
+                r#"{"1":11,"2":12}"#,
+                "had reached 2, but had not left 1, and the other transfers were complete.",
+            ),
+            // No transfer moved 4.
+            (r#"{"1":6,"2":10}"#, "these balances changed: 1 from 10 to 6."),
+        ] {
+            let judged = judge("bank", &[FIRST, three, one, read(balances)]);
+            assert!(judged.ends_with(expected), "{judged}");
+        }
+    }
+
+    #[test]
     fn a_balance_below_zero_is_a_violation_unless_overdrafts_are_allowed() {
         let lines = [FIRST, Ok("read", "null", r#"{"1":-5,"2":25}"#)];
         let judged = judge("bank", &lines);
-        assert!(judged.starts_with("invalid: 1 read with a balance below zero [2]"), "{judged}");
+        assert!(judged.starts_with("invalid: 1 read with a balance below zero [0, 2]"), "{judged}");
         assert!(judge("bank-overdraft", &lines).starts_with("valid"));
     }
 

@@ -22,8 +22,15 @@ impl Placement<'_> {
     /// Describes the placement: `c1 on n2 sent 7 at offset 5`.
     pub(super) fn text(&self) -> String {
         let verb = if self.is_sent { "sent" } else { "polled" };
-        let message = truncated(self.message.clone());
-        format!("{} {verb} {message} at offset {}", process_and_node(self.by), self.offset)
+        format!("{} {verb} {} at offset {}", process_and_node(self.by), self.name(), self.offset)
+    }
+
+    pub(super) fn name(&self) -> String {
+        truncated(self.message.clone())
+    }
+
+    pub(super) fn objects(&self) -> Vec<String> {
+        vec![format!("message {}", self.name()), format!("offset {}", self.offset)]
     }
 }
 

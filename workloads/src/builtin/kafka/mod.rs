@@ -15,7 +15,9 @@ use crate::PlantedViolation::{DoubledElement, LostElement, SwappedElements};
 use crate::client::store::{self, Store, StoreProgram, StoreStep};
 use crate::promise::{answer_and_end, shortened};
 use crate::properties::{AnswerSource, Properties};
-use crate::{ClientError, DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload};
+use crate::{
+    ClientError, DecodeError, Examination, Generator, Invocation, JudgeOptions, Settings, Workload,
+};
 use checker::CheckResult;
 use checker::transactions::Level;
 use history::{History, NodeId, Operation};
@@ -78,7 +80,19 @@ impl Workload for Kafka {
         Duration::from_secs(3)
     }
 
-    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
+    fn judge(
+        &self,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Result<CheckResult, DecodeError> {
+        Ok(self.judge_with_evidence(history, options)?.result)
+    }
+
+    fn judge_with_evidence(
+        &self,
+        history: &History,
+        _: &JudgeOptions<'_>,
+    ) -> Result<Examination, DecodeError> {
         let logs = match history.operations.iter().any(steps::has_steps) {
             true => steps::decode(&history.operations)?,
             false => decode::LogHistory::decode(&history.operations)?,

@@ -7,18 +7,19 @@
 //! 4. A consumer that resumes from the committed offset skips only committed messages.
 //! 5. Every message comes from a send that may have happened. At `read-uncommitted`, its transaction may abort.
 //!
-//! Only the first broken rule is reported. Otherwise a counterexample, which omits most sends,
+//! Only the first broken rule is reported, for the log that went wrong first.
+//! Otherwise a counterexample, which omits most sends,
 //! would also be reported for rule 5. A message that no poll returns may be lost or merely late, so
 //! it makes the verdict unknown.
 
 use super::decode::{LogHistory, LogOperations, Placement, Poll};
 use super::steps::has_steps;
 use super::transactions::{check_aborted, find_cycle, infer_commits, with_commits};
-use crate::Rule;
 use crate::promise::{
     PromiseViolation, WorkloadVerdict, explain_failure, failed, pluralized, precedes,
     process_and_node, truncated,
 };
+use crate::{FailureEvidence, Rule};
 use history::Operation;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -37,11 +38,13 @@ pub(super) fn judge(mut history: LogHistory<'_>, isolated: bool) -> WorkloadVerd
     }
     let LogHistory { logs, has_transactions, impossible } = history;
     let check_each_log = |check: &dyn Fn(&LogOperations<'_>) -> Checked| {
-        logs.iter().find_map(|(name, log)| {
-            let mut found = check(log).err()?;
-            found.message += &format!(" in log {}", truncated(name.clone()));
-            Some(found)
-        })
+        let of_logs = logs.iter().filter_map(|(name, log)| Some((name, check(log).err()?)));
+        let (name, mut found) = of_logs.min_by_key(|(_, found)| found.evidence.seen_wrong())?;
+        let log = format!("log {}", truncated(name.clone()));
+        found.message += &format!(" in {log}");
+        found.headline = found.headline.map(|headline| format!("In {log}, {headline}"));
+        found.evidence.objects.push(log);
+        Some(found)
     };
     let found = cycle
         .or_else(|| if has_transactions { check_each_log(&check_aborted) } else { None })
@@ -123,11 +126,11 @@ fn check_order(log: &LogOperations<'_>) -> Checked {
             if placement.offset < least {
                 let sentence =
                     format!("{}, where {least} or a later offset was expected.", placement.text());
-                return violation(
-                    Rule::PollWentBack,
-                    &[placement.by, after.unwrap_or(placement.by)],
-                    sentence,
-                );
+                let proof = [placement.by, after.unwrap_or(placement.by)];
+                let evidence = FailureEvidence::new(*after, placement.by, placement.objects());
+                return Err(PromiseViolation::new(Rule::PollWentBack, &proof, sentence, evidence)
+                    .with_headline(format!("a poll went back to offset {}", placement.offset))
+                    .with_culprit(placement.by, format!("offset {least} or a later one was due")));
             }
             least = placement.offset.saturating_add(1);
         }
@@ -138,7 +141,17 @@ fn check_order(log: &LogOperations<'_>) -> Checked {
             && earlier.offset > placement.offset
         {
             let sentence = format!("{}, and later {}.", earlier.text(), placement.text());
-            return violation(Rule::SendWentBack, &[earlier.by, placement.by], sentence);
+            let (client, from, to) = (placement.by.process, earlier.offset, placement.offset);
+            let evidence =
+                FailureEvidence::of_change(Some(earlier.by), None, placement.by, earlier.objects());
+            return Err(PromiseViolation::new(
+                Rule::SendWentBack,
+                &[earlier.by, placement.by],
+                sentence,
+                evidence,
+            )
+            .with_headline(format!("the sends of {client} went back from offset {from} to {to}"))
+            .with_culprit(placement.by, format!("an offset after {from} was due")));
         }
     }
     Ok(())
@@ -148,18 +161,57 @@ fn check_order(log: &LogOperations<'_>) -> Checked {
 fn agreed_contents<'a>(log: &'a LogOperations<'a>) -> Checked<Contents<'a>> {
     let mut contents = Contents::new();
     let mut by_message = HashMap::new();
-    for placement in log.acknowledged.iter().chain(polled(log)) {
+    // In the order of the answers, the first conflict that is found is the earliest.
+    let mut placements = Vec::from_iter(log.acknowledged.iter().chain(polled(log)));
+    placements.sort_by_key(|placement| placement.by.end);
+    for &placement in &placements {
         for (other, rule) in [
             (*contents.entry(placement.offset).or_insert(placement), Rule::OffsetReused),
             (*by_message.entry(&placement.message).or_insert(placement), Rule::MessageDuplicated),
         ] {
             if (other.offset, &other.message) != (placement.offset, &placement.message) {
-                let sentence = format!("{}, but {}.", other.text(), placement.text());
-                return violation(rule, &[other.by, placement.by], sentence);
+                return Err(conflict(rule, other, placement, &placements));
             }
         }
     }
     Ok(contents)
+}
+
+/// Reports that the placement `later` contradicts `first`, which others of `all` may have confirmed in between.
+fn conflict(
+    rule: Rule,
+    first: &Placement<'_>,
+    later: &Placement<'_>,
+    all: &[&Placement<'_>],
+) -> PromiseViolation {
+    let confirms = |other: &&&Placement<'_>| {
+        (other.offset, &other.message) == (first.offset, &first.message)
+            && precedes(other.by, later.by)
+    };
+    let shown_by = all.iter().rfind(confirms).map(|other| other.by);
+    let evidence = FailureEvidence::of_change(Some(first.by), shown_by, later.by, first.objects());
+
+    let (message, offset) = (first.name(), first.offset);
+    let headline = match rule {
+        Rule::OffsetReused => {
+            format!("offset {offset} was given to two messages, {message} and {}", later.name())
+        }
+        _ => format!("message {message} has two offsets, {offset} and {}", later.offset),
+    };
+    let sentence = format!("{}, but {}.", first.text(), later.text());
+    let mut found = PromiseViolation::new(rule, &[first.by, later.by], sentence, evidence)
+        .with_headline(headline);
+    let broken = match rule {
+        Rule::OffsetReused => "An offset must keep its message for ever.",
+        _ => "The message was sent once, so it must have one offset.",
+    };
+    found.sentences.push(broken.to_owned());
+
+    // Of two answers that overlap, either may be the wrong one.
+    match precedes(first.by, later.by) {
+        true => found.with_culprit(later.by, format!("{message} was already at offset {offset}")),
+        false => found,
+    }
 }
 
 /// Checks rule 3: a poll skips no known message.
@@ -174,7 +226,11 @@ fn check_complete(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked {
                 got.text()
             );
             let proof = [due.by, got.by, after.unwrap_or(got.by)];
-            return violation(Rule::PollSkipped, &proof, sentence);
+            let (message, offset) = (due.name(), due.offset);
+            let evidence = FailureEvidence::of_change(Some(due.by), None, got.by, due.objects());
+            return Err(PromiseViolation::new(Rule::PollSkipped, &proof, sentence, evidence)
+                .with_headline(format!("a poll skipped message {message} at offset {offset}"))
+                .with_culprit(got.by, format!("{message} at offset {offset} is missing")));
         }
     }
     Ok(())
@@ -192,7 +248,18 @@ fn check_committed(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked 
                 skipped.text(),
                 process_and_node(list)
             );
-            return violation(Rule::CommitSkipped, &[skipped.by, list], sentence);
+            let evidence = FailureEvidence::new(Some(skipped.by), list, skipped.objects());
+            return Err(PromiseViolation::new(
+                Rule::CommitSkipped,
+                &[skipped.by, list],
+                sentence,
+                evidence,
+            )
+            .with_headline(format!(
+                "the committed offset {offset} skips message {}",
+                skipped.name()
+            ))
+            .with_culprit(list, format!("no client had committed offset {}", skipped.offset)));
         }
     }
     Ok(())
@@ -221,15 +288,16 @@ fn check_sources(log: &LogOperations<'_>, isolated: bool) -> Checked {
                 Rule::UnsentMessage,
                 &proof,
                 format!("{}. {why}", placement.text()),
-            );
+                FailureEvidence::of_change(send, None, placement.by, placement.objects()),
+            )
+            .with_headline(format!(
+                "a poll returned message {}, which had not been sent",
+                placement.name()
+            ));
             // `judge` completes the message with the name of the log.
             let message = "a message that was not sent is".to_owned();
             return Err(PromiseViolation { message, ..found });
         }
     }
     Ok(())
-}
-
-fn violation<T>(rule: Rule, proof: &[&Operation], sentence: String) -> Checked<T> {
-    Err(PromiseViolation::new(rule, proof, sentence))
 }

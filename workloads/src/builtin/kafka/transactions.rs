@@ -8,9 +8,9 @@
 
 use super::decode::{LogHistory, LogOperations, Placement};
 use super::steps::{is_transaction, log_name, polled};
-use crate::Rule;
 use crate::decode::answer;
 use crate::promise::{PromiseViolation, explain_failure, process_and_node, truncated};
+use crate::{FailureEvidence, Rule};
 use history::{Operation, Outcome, value_text};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
@@ -107,7 +107,12 @@ pub(super) fn check_aborted(log: &LogOperations<'_>) -> Result<(), PromiseViolat
                 Rule::UncommittedPoll,
                 &[send, placement.by],
                 sentence,
-            ));
+                FailureEvidence::of_change(Some(send), None, placement.by, placement.objects()),
+            )
+            .with_headline(format!(
+                "a poll returned message {} of an aborted transaction",
+                placement.name()
+            )));
         }
     }
     Ok(())
@@ -132,7 +137,7 @@ pub(super) fn find_cycle(history: &LogHistory<'_>) -> Option<PromiseViolation> {
             };
             if let Some(depth) = depths.get(&writer.index) {
                 let edges = path[*depth..].iter().filter_map(|entry| entry.unexplored.last());
-                return Some(cycle(edges));
+                return cycle(&Vec::from_iter(edges));
             } else if unvisited.remove(&writer.index).is_some() {
                 depths.insert(writer.index, path.len());
                 let unexplored = dependencies(history, writer);
@@ -167,9 +172,9 @@ fn dependencies<'a>(history: &LogHistory<'a>, reader: &'a Operation) -> Vec<Depe
 }
 
 /// Builds the violation for polls that form a cycle.
-fn cycle<'a>(reads: impl Iterator<Item = &'a Dependency<'a>>) -> PromiseViolation {
-    let (operations, mut sentences): (Vec<_>, Vec<_>) =
-        reads.map(|read| (read.reader.index, format!("{}.", read.text()))).unzip();
+fn cycle(reads: &[&Dependency<'_>]) -> Option<PromiseViolation> {
+    let operations = Vec::from_iter(reads.iter().map(|read| read.reader));
+    let mut sentences = Vec::from_iter(reads.iter().map(|read| format!("{}.", read.text())));
     let (rule, conclusion) = match operations.len() {
         1 => (Rule::UncommittedPoll, "That is the same transaction, so it had not committed yet."),
         _ => (
@@ -178,5 +183,17 @@ fn cycle<'a>(reads: impl Iterator<Item = &'a Dependency<'a>>) -> PromiseViolatio
         ),
     };
     sentences.push(conclusion.to_owned());
-    PromiseViolation { rule, message: rule.summary().to_owned(), operations, sentences }
+
+    let headline = match operations.len() {
+        1 => "A transaction polled its own message before it had committed".to_owned(),
+        count => format!("{count} transactions polled each other's messages"),
+    };
+    let messages = reads.iter().map(|read| format!("message {}", truncated(read.message.clone())));
+    let evidence = FailureEvidence::of_conflict(
+        operations.first()?,
+        operations.iter().copied(),
+        messages.collect(),
+    );
+    let found = PromiseViolation::new(rule, &operations, String::new(), evidence);
+    Some(PromiseViolation { sentences, ..found }.with_headline(headline))
 }

@@ -1,8 +1,8 @@
 //! Checks fencing tokens against the guarded writes and the acquires.
 
 use super::operation::{LockFunction, LockOperation, lock_name, named, violation};
-use crate::Rule;
 use crate::promise::{PromiseViolation, failed, precedes};
+use crate::{FailureEvidence, Rule};
 use history::Outcome;
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -66,7 +66,18 @@ pub(super) fn late_write(operations: &[LockOperation<'_>]) -> Option<PromiseViol
                 lock_name(read.lock())
             );
             let proof = [Some(*write), Some(*newer), Some(read)];
-            return Some(violation(Rule::LateWrite, message, &proof, sentences));
+            let objects = vec![lock_name(read.lock())];
+            let evidence = FailureEvidence::of_change(
+                Some(write.recorded),
+                Some(newer.recorded),
+                read.recorded,
+                objects,
+            );
+            let found = violation(Rule::LateWrite, message, &proof, sentences, evidence);
+            return Some(found.with_culprit(
+                read.recorded,
+                format!("{value} was written with the old token {token}"),
+            ));
         }
     }
     None
@@ -104,7 +115,10 @@ pub(super) fn unissued_token(operations: &[LockOperation<'_>]) -> Option<Promise
                 format!("No acquire can have got token {token} before {} ended.", named(operation));
             let message =
                 format!("token {token} of {} was valid before it was issued", lock_name(lock));
-            violation(Rule::UnissuedToken, message, &[Some(operation)], vec![sentence])
+            let objects = vec![format!("token {token} of {}", lock_name(lock))];
+            let evidence = FailureEvidence::new(None, operation.recorded, objects);
+            violation(Rule::UnissuedToken, message, &[Some(operation)], vec![sentence], evidence)
+                .with_culprit(operation.recorded, format!("token {token} had not been issued"))
         })
     })
 }

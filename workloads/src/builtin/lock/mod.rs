@@ -24,7 +24,9 @@ use crate::decode::lock::LockDecoder;
 use crate::generator::opening::Opening;
 use crate::promise::{WorkloadVerdict, part};
 use crate::properties::{AnswerSource, Properties};
-use crate::{DecodeError, Generator, Invocation, JudgeOptions, Rule, Settings, Workload, decode};
+use crate::{
+    DecodeError, Examination, Generator, Invocation, JudgeOptions, Settings, Workload, decode,
+};
 use checker::specs::lock::Lock;
 use checker::{CheckResult, Verdict};
 use history::{History, NodeId, Operation};
@@ -85,26 +87,19 @@ impl Workload for Locks {
         history: &History,
         options: &JudgeOptions<'_>,
     ) -> Result<CheckResult, DecodeError> {
+        Ok(self.judge_with_evidence(history, options)?.result)
+    }
+
+    fn judge_with_evidence(
+        &self,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Result<Examination, DecodeError> {
         if operation::have_leases(&history.operations) {
             return judge_with_leases(history, options);
         }
         decode::refuse_initial_value(history)?;
-        decode::judge(&LockDecoder, &Lock::default(), history, options)
-    }
-
-    /// Returns the index of the operation with the wrong answer, by judging the counterexample
-    /// again.
-    fn culprit(&self, counterexample: &[&Operation]) -> Option<u64> {
-        let decoded = counterexample.iter().flat_map(|operation| LockOperation::decode(operation));
-        let operations: Vec<_> = decoded.collect();
-        let mut found = match tenures::judge(&operations) {
-            WorkloadVerdict::Invalid(mut found) => found.remove(0),
-            _ => fencing::late_write(&operations)?,
-        };
-        let rules_without_culprit =
-            [Rule::IssuedTwice, Rule::ReleasedTwice, Rule::ImpossibleAnswer];
-        // Under the other rules, the proof ends with the wrong answer.
-        if rules_without_culprit.contains(&found.rule) { None } else { found.operations.pop() }
+        decode::judge(&LockDecoder, &Lock::default(), history, options).map(Examination::from)
     }
 
     fn describe(&self, operation: &Operation) -> String {
@@ -136,11 +131,11 @@ pub(crate) fn has_expected_form(operation: &Operation) -> Option<bool> {
 fn judge_with_leases(
     history: &History,
     options: &JudgeOptions<'_>,
-) -> Result<CheckResult, DecodeError> {
+) -> Result<Examination, DecodeError> {
     let decoded = history.operations.iter().map(LockOperation::decode);
     let operations = decoded.collect::<Result<Vec<_>, _>>()?;
-    let locks = CheckResult::from(tenures::judge(&operations));
-    if locks.ruling == Verdict::Invalid {
+    let locks = Examination::from(tenures::judge(&operations));
+    if locks.result.ruling == Verdict::Invalid {
         return Ok(locks);
     }
     let accesses: Vec<Operation> =
@@ -154,7 +149,7 @@ fn judge_with_leases(
     {
         return Ok(WorkloadVerdict::Invalid(vec![found]).into());
     }
-    Ok(if accesses.is_empty() || values.ruling == Verdict::Valid { locks } else { values })
+    Ok(if accesses.is_empty() || values.ruling == Verdict::Valid { locks } else { values.into() })
 }
 
 #[cfg(test)]

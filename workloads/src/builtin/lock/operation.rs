@@ -3,7 +3,7 @@
 use crate::client::store::{self, Guard, Store, StoreStep};
 use crate::decode::{answer, unknown_function};
 use crate::promise::{PromiseViolation, process_and_node, shortened};
-use crate::{ClientError, DecodeError, Invocation, Rule};
+use crate::{ClientError, DecodeError, FailureEvidence, Invocation, Rule};
 use history::{Operation, Outcome, value_text};
 use serde_json::{Value, json};
 use std::fmt;
@@ -179,15 +179,28 @@ pub(super) fn named(operation: &LockOperation<'_>) -> String {
     format!("{operation} ({})", process_and_node(operation.recorded))
 }
 
-/// Creates a violation from the operations that prove it. If one answer is the wrong one, it comes last.
+/// Names an operation by its client and its function: `c1's release`. The drawing shows the rest.
+pub(super) fn briefly(operation: &LockOperation<'_>) -> String {
+    format!("{}'s {}", operation.recorded.process, operation.recorded.f)
+}
+
+/// Creates a violation from the operations that prove it. The `message` is its headline too.
 pub(super) fn violation(
     rule: Rule,
     message: String,
     proof: &[Option<&LockOperation<'_>>],
     sentences: Vec<String>,
+    evidence: FailureEvidence,
 ) -> PromiseViolation {
-    let operations = proof.iter().flatten().map(|operation| operation.recorded.index).collect();
-    PromiseViolation { rule, message, operations, sentences }
+    let proof = Vec::from_iter(proof.iter().flatten().map(|operation| operation.recorded));
+    let found = PromiseViolation::new(rule, &proof, String::new(), evidence);
+    PromiseViolation { sentences, message: message.clone(), ..found }
+        .with_headline(capitalized(&message))
+}
+
+fn capitalized(text: &str) -> String {
+    let mut letters = text.chars();
+    letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect()
 }
 
 /// Performs an operation on a store. The guarded value has a key of its own, so that it outlasts the lock.

@@ -14,12 +14,12 @@
 //! a violation, but it makes the verdict unknown if no lock ever expired. A refused acquire proves
 //! nothing.
 
-use super::operation::{LockFunction, LockOperation, lock_name, named, violation};
-use crate::Rule;
+use super::operation::{LockFunction, LockOperation, briefly, lock_name, named, violation};
 use crate::promise::{
     ImpossibleAnswers, PromiseViolation, WorkloadVerdict, failed, pluralized, precedes,
 };
-use history::{Outcome, value_text};
+use crate::{FailureEvidence, Rule};
+use history::{Operation, Outcome, value_text};
 use std::collections::BTreeMap;
 
 /// The percentage of its TTL that a lease must last, measured on the clients' clock. The remainder
@@ -203,7 +203,9 @@ impl<'a> Lifetimes<'a> {
             LockFunction::Release { .. } => Rule::ReleasedTwice,
             _ => Rule::IssuedTwice,
         };
-        Some(PromiseViolation::new(rule, &[twin.recorded, operation.recorded], sentence))
+        let objects = vec![lock_name(operation.lock())];
+        let evidence = FailureEvidence::of_conflict(twin.recorded, [operation.recorded], objects);
+        Some(PromiseViolation::new(rule, &[twin.recorded, operation.recorded], sentence, evidence))
     }
 }
 
@@ -221,7 +223,7 @@ pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
     for (id, lease) in &lifetimes.leases {
         let name = format!("lease {id}");
         // A lease is both the lifetime to check and the lease that keeps it alive.
-        violations.extend(check_lifetime(&name, lease, lease));
+        violations.extend(check_lifetime(&name, lease, lease, operations));
     }
     let mut handovers = 0;
     let mut expired = 0;
@@ -231,7 +233,7 @@ pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
         handovers += acquired.saturating_sub(1);
         for (token, tenure, lease) in lock.resolve(&lifetimes.leases) {
             let name = format!("token {token} of {}", lock_name(key));
-            violations.extend(check_lifetime(&name, &tenure, &lease));
+            violations.extend(check_lifetime(&name, &tenure, &lease, operations));
             expired += usize::from(expiry(&tenure, &lease).is_some());
             if is_overdue(&tenure, &lease) {
                 overdue.get_or_insert(name);
@@ -260,20 +262,23 @@ fn check_lifetime(
     name: &str,
     lifetime: &Lifetime<'_>,
     lease: &Lifetime<'_>,
+    operations: &[LockOperation<'_>],
 ) -> Option<PromiseViolation> {
-    revived(name, lifetime, lease).or_else(|| ended_early(name, lifetime, lease))
+    revived(name, lifetime, lease, operations).or_else(|| ended_early(name, lifetime, lease))
 }
 
 /// Checks rule 2: nothing is in force after it was over. To check a lease, pass it as both arguments.
-fn revived(name: &str, lifetime: &Lifetime<'_>, lease: &Lifetime<'_>) -> Option<PromiseViolation> {
+fn revived(
+    name: &str,
+    lifetime: &Lifetime<'_>,
+    lease: &Lifetime<'_>,
+    operations: &[LockOperation<'_>],
+) -> Option<PromiseViolation> {
     let over = lifetime.first_over?;
-    let in_force = lifetime.last_in_force?;
-    if !precedes(over.recorded, in_force.recorded) {
-        return None;
-    }
+    let in_force = first_in_force_after(over, lifetime.last_in_force?, operations)?;
     let sentences = vec![
-        format!("After {}, {name} was invalid: {}.", named(over), why_over(over)),
-        format!("But {} began later, and the system treated it as valid.", named(in_force)),
+        format!("After {}, {name} was invalid: {}.", briefly(over), why_over(over)),
+        format!("But {} began later, and its answer treats {name} as valid.", briefly(in_force)),
     ];
     // The grant is needed only if the end of the lease is the evidence.
     let needs_grant = lease.first_over.is_some_and(|end| std::ptr::eq(end, over));
@@ -281,7 +286,35 @@ fn revived(name: &str, lifetime: &Lifetime<'_>, lease: &Lifetime<'_>) -> Option<
     let proof = [grant, lifetime.creation, Some(over), Some(in_force)];
     let rule = if std::ptr::eq(lifetime, lease) { Rule::LeaseRevived } else { Rule::TokenRevived };
     let message = format!("{name} was accepted after it had become invalid");
-    Some(violation(rule, message, &proof, sentences))
+    let evidence = FailureEvidence::of_change(
+        Some(over.recorded),
+        None,
+        in_force.recorded,
+        vec![name.to_owned()],
+    );
+    let found = violation(rule, message, &proof, sentences, evidence);
+    Some(found.with_culprit(in_force.recorded, format!("{name} was no longer valid")))
+}
+
+/// Returns the first answer that began after `over`, and found the same tenure or lease in force as the answer `last`.
+fn first_in_force_after<'o, 'a>(
+    over: &LockOperation<'_>,
+    last: &LockOperation<'_>,
+    operations: &'o [LockOperation<'a>],
+) -> Option<&'o LockOperation<'a>> {
+    if !precedes(over.recorded, last.recorded) {
+        return None;
+    }
+    let is_alike = |other: &LockOperation<'_>| match last.token_in_force() {
+        Some(token) => other.lock() == last.lock() && other.token_in_force() == Some(token),
+        None => other.function == last.function && other.answer == last.answer,
+    };
+    let [from, to] = [over.recorded.index, last.recorded.index]
+        .map(|index| operations.partition_point(|other| other.recorded.index <= index));
+    let later = operations[from.min(to - 1)..to]
+        .iter()
+        .filter(|other| precedes(over.recorded, other.recorded));
+    later.filter(|other| is_alike(other)).min_by_key(|other| other.recorded.end)
 }
 
 /// Returns the first operation that shows a tenure or lease to have expired: it was over, and no
@@ -306,21 +339,31 @@ fn ended_early(
     let Outcome::Ok { time, .. } = over.recorded.outcome else { return None };
     let nanos_since_renewal = time.0.checked_sub(renewal.recorded.invoked.0);
     let guaranteed_ms = ttl_ms.saturating_mul(CERTAIN_PERCENT) / 100;
-    let when = match nanos_since_renewal.map(|nanos| nanos / NANOS_PER_MS) {
+    let (when, objection) = match nanos_since_renewal.map(|nanos| nanos / NANOS_PER_MS) {
         Some(ms) if ms >= guaranteed_ms => return None,
-        Some(ms) => format!("only {ms} ms later"),
-        None => "even earlier".to_owned(),
+        Some(ms) => {
+            (format!("only {ms} ms later"), format!("the lease had {} ms left", ttl_ms - ms))
+        }
+        None => ("even earlier".to_owned(), "the lease was renewed after this".to_owned()),
     };
+
     let sentences = vec![
         format!(
-            "{} made the lease last for {ttl_ms} ms, and no client gave {name} up.",
-            named(renewal)
+            "{} made the lease last for {ttl_ms} ms, and no client gave up {name}.",
+            briefly(renewal)
         ),
-        format!("But {when}, {} showed that {}.", named(over), why_over(over)),
+        format!("But {when}, {} found that {}.", briefly(over), why_over(over)),
     ];
     let proof = [lease.creation, Some(renewal), lifetime.creation, Some(over)];
     let message = format!("{name} ended before its time");
-    Some(violation(Rule::LeaseEndedEarly, message, &proof, sentences))
+    // A renewal that came after the end is not the change that was lost.
+    let is_earlier = |right: &&Operation| right.index < over.recorded.index;
+    let [renewed, created, used] = [Some(renewal), lifetime.creation, lifetime.last_in_force]
+        .map(|right| right.map(|right| right.recorded).filter(is_earlier));
+    let change = renewed.into_iter().chain(created).max_by_key(|change| change.index);
+    let evidence = FailureEvidence::of_change(change, used, over.recorded, vec![name.to_owned()]);
+    let found = violation(Rule::LeaseEndedEarly, message, &proof, sentences, evidence);
+    Some(found.with_culprit(over.recorded, objection))
 }
 
 /// Says how an operation shows that a tenure or lease is over.

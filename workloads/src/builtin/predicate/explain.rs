@@ -5,7 +5,7 @@ use super::step::{self, Row, Statement};
 use super::table::Table;
 use super::versions::{Absence, Access, INSERTED};
 use crate::promise::{direct_violation, explain_failure};
-use crate::{AnomalySummary, Dependency, Rule, TransactionProof};
+use crate::{AnomalySummary, Dependency, FailureEvidence, Rule, TransactionProof};
 use checker::Violation;
 use checker::transactions::{self, AnomalyKind, Proof, Reason};
 
@@ -80,7 +80,13 @@ impl<'a> Explainer<'a> {
         };
         let operations = self.shown.iter().map(|txn| self.table.operation(*txn).index).collect();
         let violation = direct_violation(rule.code(), operations, sentences.clone());
+        let shown = self.shown.iter().map(|txn| self.table.operation(*txn));
         let summary = AnomalySummary {
+            evidence: FailureEvidence::of_conflict(
+                self.table.operation(self.shown[0]),
+                shown,
+                Vec::new(),
+            ),
             name: Some(self.cases[0].anomaly.name()),
             headline,
             culprit: None,

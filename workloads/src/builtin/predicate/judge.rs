@@ -9,10 +9,11 @@ use crate::builtin::transactions::marks::Marks;
 use crate::builtin::transactions::promise::{Criterion, LevelsToCheck, Promise, STRONGEST_FIRST};
 use crate::promise::{PromiseViolation, WorkloadVerdict, wrong_answer};
 use crate::{
-    DecodeError, IsolationResult, JudgeOptions, LevelVerdict, Rule, TransactionVerdict, decode,
+    DecodeError, Examination, IsolationResult, JudgeOptions, LevelVerdict, Rule,
+    TransactionVerdict, decode,
 };
 use checker::transactions::Level;
-use checker::{CheckResult, Halt, UnknownKey, Verdict};
+use checker::{Halt, UnknownKey, Verdict};
 use history::History;
 
 /// Checks for impossible answers, then for lost changes, then for isolation anomalies. A loss is only a warning
@@ -28,15 +29,15 @@ pub(super) fn judge(
     let decoded = table::decode(history)?;
     let Decoded { table, impossible, .. } = &decoded;
     if let Some((operation, why)) = impossible {
-        let found = PromiseViolation::new(
+        let found = PromiseViolation::of_answer(
             Rule::ImpossibleAnswer,
-            &[operation],
+            operation,
             wrong_answer(operation, "txn", why),
         );
         return Ok(verdict(promise, WorkloadVerdict::Invalid(vec![found])));
     }
     let (lost, doubt) = lost::changes(table);
-    if let Some(first) = lost.first()
+    if let Some(first) = lost.iter().min_by_key(|loss| loss.evidence.seen_wrong())
         && promise.is_durable()
     {
         let found = verdict(promise, WorkloadVerdict::Invalid(vec![first.clone()]));
@@ -118,10 +119,12 @@ fn add_levels(
     }
 }
 
-fn verdict(promise: &Promise, judgement: impl Into<CheckResult>) -> TransactionVerdict {
-    let judgement = judgement.into();
+fn verdict(promise: &Promise, found: impl Into<Examination>) -> TransactionVerdict {
+    let Examination { result: judgement, summaries } = found.into();
     let promise = promise.name.clone();
-    IsolationResult { judgement, proofs: Vec::new(), promise, levels: Vec::new() }.into()
+    let isolation = IsolationResult { judgement, proofs: Vec::new(), promise, levels: Vec::new() };
+    let summaries = summaries.into_iter().map(|(_, summary)| summary).collect();
+    TransactionVerdict { summaries, ..isolation.into() }
 }
 
 /// Returns the verdict on one promise. Unless it holds, also returns the reason for the table of levels.

@@ -4,10 +4,10 @@
 use super::generate::is_recovery_row;
 use super::step::Statement;
 use super::table::Table;
-use crate::Rule;
 use crate::builtin::transactions::marks::{self, Marks};
 use crate::decode::answer;
 use crate::promise::{PromiseViolation, precedes, process_and_node};
+use crate::{FailureEvidence, Rule};
 use history::{History, Nanos, Operation};
 
 /// Marks the reads from `from` on as final, if all `nodes` nodes answered them, and some node showed a row of the recovery.
@@ -26,7 +26,7 @@ pub(super) fn mark_final_reads(history: &mut History, from: Nanos, nodes: u16) {
 pub(super) fn changes(table: &Table<'_>) -> (Vec<PromiseViolation>, Option<String>) {
     let mut lost = Vec::new();
     let mut doubt = None;
-    for (&(row, writers), reads) in table.rows.iter().zip(last_reads(table)) {
+    for (key, (&(row, writers), reads)) in table.rows.iter().zip(last_reads(table)).enumerate() {
         let Some(inserter) = writers.inserter.map(|txn| table.operation(txn)) else { continue };
         let (writer, verb, finds) = match writers.deleter {
             Some(deleter) => (table.operation(deleter), "deleted", "found"),
@@ -41,16 +41,51 @@ pub(super) fn changes(table: &Table<'_>) -> (Vec<PromiseViolation>, Option<Strin
         }
         let fact = format!("{} {verb} row {row} and committed", process_and_node(writer));
         if reads.iter().any(|(read, _)| Marks::of(read).is_final) {
-            let proof: Vec<_> =
-                reads.iter().map(|(read, _)| *read).chain([inserter, writer]).collect();
+            let (last, _) = reads[0];
+            let (shown_by, first_miss) = turning_point(table, key, writer, misses_change);
+            let first_miss = first_miss.unwrap_or(last);
+            let proof = Vec::from_iter(
+                reads.iter().map(|(read, _)| *read).chain([inserter, writer, first_miss]),
+            );
             let sentence = format!("{fact}, but the final reads {finds} that row.");
-            lost.push(PromiseViolation::new(Rule::LostCommit, &proof, sentence));
+            let evidence = FailureEvidence::of_change(
+                Some(writer),
+                shown_by,
+                first_miss,
+                vec![format!("row {row}")],
+            );
+            let found = PromiseViolation::new(Rule::LostCommit, &proof, sentence, evidence);
+            lost.push(found.with_culprit(last, format!("row {row} was {verb}")));
         } else {
             doubt =
                 Some(format!("a commit seems lost: {fact}, but the last read {finds} that row"));
         }
     }
     (lost, doubt)
+}
+
+/// Returns the last read that showed the change of `writer` to the row at `key`, and the first read after it that missed it.
+fn turning_point<'a>(
+    table: &'a Table<'_>,
+    key: usize,
+    writer: &Operation,
+    misses_change: impl Fn(&(&Operation, &Statement)) -> bool,
+) -> (Option<&'a Operation>, Option<&'a Operation>) {
+    let mut first_miss = None;
+    let later =
+        table.transactions.iter().rev().take_while(|txn| txn.operation.index > writer.index);
+    for read in later
+        .filter(|txn| marks::is_answered_read(txn.operation) && precedes(writer, txn.operation))
+    {
+        let Some(step) = read.steps.iter().rfind(|step| table.keys(step).contains(&key)) else {
+            continue;
+        };
+        if !misses_change(&(read.operation, step)) {
+            return (Some(read.operation), first_miss);
+        }
+        first_miss = Some(read.operation);
+    }
+    (None, first_miss)
 }
 
 /// Returns for each row the last read that covers it, and all final reads that do, latest first.

@@ -12,7 +12,8 @@ use crate::PlantedViolation::{InventedValue, LostItem, RepeatedAnswer, SwappedIt
 use crate::per_key::judge_keys;
 use crate::promise::{ImpossibleAnswers, WorkloadVerdict};
 use crate::{
-    DecodeError, Generator, Invocation, JudgeOptions, Properties, Settings, StoreProgram, Workload,
+    DecodeError, Examination, Generator, Invocation, JudgeOptions, Properties, Settings,
+    StoreProgram, Workload,
 };
 use checker::{CheckResult, Verdict};
 use history::{History, NodeId, Operation};
@@ -58,13 +59,14 @@ impl Broker {
         &self,
         history: &History,
         options: &JudgeOptions<'_>,
-    ) -> Result<(CheckResult, MessageCounts), DecodeError> {
+    ) -> Result<(Examination, MessageCounts), DecodeError> {
         let mut counts = MessageCounts::default();
-        let mut result = judge_keys(history, options, |initial, operations| {
+        let mut examination = judge_keys(history, options, |initial, operations| {
             let mut impossible = ImpossibleAnswers::default();
             let queue = QueueHistory::decode(initial, operations, &mut impossible)?;
             Ok(impossible.and(self.judge_queue(&queue, &mut counts)))
         })?;
+        let result = &mut examination.result;
         if result.ruling == Verdict::Valid {
             (result.ruling, result.message) = match counts.delivered {
                 0 => (Verdict::Unknown, "nothing came out, so nothing was shown".to_owned()),
@@ -72,7 +74,7 @@ impl Broker {
             };
         }
         result.message += &format!(": {}", counts.summary());
-        Ok((result, counts))
+        Ok((examination, counts))
     }
 
     /// Judges one queue by the guarantee, and adds its messages to `counts`.
@@ -83,7 +85,7 @@ impl Broker {
         };
         // `counts` covers all queues so far, so this queue is undecided if it raises the number.
         let undecided_before = undecided_messages(counts);
-        let [lost, repeated, unexpected] = counts.add(queue);
+        let [lost, repeated, unexpected] = counts.add(queue, self.queues == Queues::Ordered);
         // A counterexample omits most enqueues, so unexpected messages come last.
         let mut found = if may_lose { None } else { lost };
         if found.is_none() && self.guarantee != Guarantee::AtLeast {
@@ -107,10 +109,10 @@ impl Broker {
 pub(super) fn violations_beside_duplicates(
     history: &History,
     options: &JudgeOptions<'_>,
-) -> Option<CheckResult> {
+) -> Option<Examination> {
     let weakest = Broker { queues: Queues::Unordered, guarantee: Guarantee::AtLeast };
-    let (result, counts) = weakest.examine(history, options).ok()?;
-    (counts.repeated > 0 && result.ruling == Verdict::Invalid).then_some(result)
+    let (found, counts) = weakest.examine(history, options).ok()?;
+    (counts.repeated > 0 && found.result.ruling == Verdict::Invalid).then_some(found)
 }
 
 impl Workload for Broker {
@@ -179,12 +181,22 @@ impl Workload for Broker {
         history: &History,
         options: &JudgeOptions<'_>,
     ) -> Result<CheckResult, DecodeError> {
+        Ok(self.judge_with_evidence(history, options)?.result)
+    }
+
+    fn judge_with_evidence(
+        &self,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Result<Examination, DecodeError> {
         Ok(self.examine(history, options)?.0)
     }
 
     fn facts(&self, history: &History, options: &JudgeOptions<'_>) -> Vec<(&'static str, Value)> {
-        let complete =
-            self.examine(history, options).ok().filter(|(result, _)| result.unknown.is_empty());
+        let complete = self
+            .examine(history, options)
+            .ok()
+            .filter(|(found, _)| found.result.unknown.is_empty());
         let counts = complete.into_iter().flat_map(|(_, counts)| counts.facts());
         let counts = counts.map(|(name, count)| (name, count.into()));
         counts.chain([("promise", self.model().into())]).collect()

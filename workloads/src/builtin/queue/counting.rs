@@ -3,11 +3,12 @@
 //! Order and losses are judged separately, so one dequeue of unknown outcome can excuse both an
 //! overtaken and a missing message.
 
+use super::loss;
 use super::messages::{Message, QueueHistory, acknowledges};
 use crate::promise::{
     PromiseViolation, explain_failure, failed, pluralized, precedes, process_and_node, truncated,
 };
-use crate::{Datum, Rule};
+use crate::{Datum, FailureEvidence, Rule};
 use history::Operation;
 use std::collections::HashSet;
 
@@ -31,7 +32,11 @@ pub(super) struct MessageCounts {
 
 impl MessageCounts {
     /// Counts the messages of a queue. Returns a proof for a lost, a repeated and an unexpected one.
-    pub(super) fn add(&mut self, queue: &QueueHistory<'_>) -> [Option<PromiseViolation>; 3] {
+    pub(super) fn add(
+        &mut self,
+        queue: &QueueHistory<'_>,
+        is_ordered: bool,
+    ) -> [Option<PromiseViolation>; 3] {
         for message in &queue.messages {
             let deliveries = message.deliveries.len();
             self.delivered += usize::from(deliveries > 0);
@@ -40,15 +45,17 @@ impl MessageCounts {
             self.redelivered += usize::from(earlier.any(|delivery| !acknowledges(delivery.by)));
             self.ambiguous += usize::from(message.copies() > 1);
         }
-        [self.add_lost(queue), self.add_repeated(queue), self.add_unexpected(queue)]
+        [self.add_lost(queue, is_ordered), self.add_repeated(queue), self.add_unexpected(queue)]
     }
 
     /// Counts the messages that the queue had and no consumer acknowledged, and proves one loss. A dequeue of unknown
     /// outcome may have taken one message, and such a drain all of them.
-    fn add_lost(&mut self, queue: &QueueHistory<'_>) -> Option<PromiseViolation> {
-        let certain = queue.messages.iter().filter(|message| message.is_certain());
-        let missing =
-            Vec::from_iter(certain.filter(|message| message.acknowledgements().next().is_none()));
+    fn add_lost(&mut self, queue: &QueueHistory<'_>, is_ordered: bool) -> Option<PromiseViolation> {
+        let is_missing = |position: &usize| {
+            let message = &queue.messages[*position];
+            message.is_certain() && message.acknowledgements().next().is_none()
+        };
+        let missing = Vec::from_iter((0..queue.messages.len()).filter(is_missing));
         let unanswered = |f: &str| queue.unanswered.iter().filter(|by| by.f == f).count();
         let Some(drain) = queue.final_drain() else {
             self.undrained += missing.len();
@@ -61,30 +68,34 @@ impl MessageCounts {
             return None;
         }
         self.lost += missing.len() - excused;
-        let first_unexcused = missing.get(excused)?;
-        let mut found = loss(first_unexcused, drain);
-        if excused > 0 {
-            let missing = missing.len();
-            let dequeues = pluralized(excused, "dequeue");
-            found.sentences.push(format!(
-                "This queue lacks {missing} messages, and only {dequeues} of unknown outcome can have taken one."
-            ));
-        }
-        Some(found)
+        loss::earliest(queue, &missing, drain, is_ordered)
     }
 
     /// Counts the messages that came again after their acknowledgement, and proves the first.
     fn add_repeated(&mut self, queue: &QueueHistory<'_>) -> Option<PromiseViolation> {
-        let mut repeated =
-            queue.messages.iter().filter_map(|message| Some((message, repetition(message)?)));
-        let (message, deliveries) = repeated.next()?;
-        self.repeated += 1 + repeated.count();
+        let repeated = Vec::from_iter(
+            queue.messages.iter().filter_map(|message| Some((message, repetition(message)?))),
+        );
+        self.repeated += repeated.len();
+        let (message, deliveries) = repeated
+            .into_iter()
+            .min_by_key(|(_, deliveries)| deliveries.iter().map(|by| by.end).max())?;
+
         let [first, last] = [0, deliveries.len() - 1].map(|at| process_and_node(deliveries[at]));
         let name = message.name();
         let sentence =
             format!("{first} acknowledged message {name}, but {last} received it again.");
         let proof = [&message.enqueues[..], &deliveries].concat();
-        Some(PromiseViolation::new(Rule::MessageRepeated, &proof, sentence))
+        let (acknowledged, again) = (deliveries[0], deliveries[deliveries.len() - 1]);
+        let evidence =
+            FailureEvidence::of_change(Some(acknowledged), None, again, message.objects());
+        let found = PromiseViolation::new(Rule::MessageRepeated, &proof, sentence, evidence)
+            .with_headline(format!("{} delivered message {name} too often", queue.title()));
+        // Of two deliveries that overlap, either may be the second.
+        Some(match precedes(acknowledged, again) {
+            true => found.with_culprit(again, format!("{name} had been acknowledged")),
+            false => found,
+        })
     }
 
     /// Counts the messages that were delivered without an enqueue that can explain them, and proves the first.
@@ -114,7 +125,11 @@ impl MessageCounts {
         let consumer = process_and_node(receiver);
         let item = truncated(item.to_string());
         let sentence = format!("{consumer} received message {item}, {why}.");
-        let mut found = PromiseViolation::new(Rule::MessageUnexpected, &proof, sentence);
+        let evidence =
+            FailureEvidence::of_change(enqueue, None, receiver, vec![format!("message {item}")]);
+        let mut found = PromiseViolation::new(Rule::MessageUnexpected, &proof, sentence, evidence)
+            .with_headline(format!("{} delivered message {item}, {why}", queue.title()))
+            .with_culprit(receiver, format!("{item} was not in the queue"));
         found.sentences.extend(enqueue.and_then(explain_failure));
         Some(found)
     }
@@ -148,22 +163,6 @@ impl MessageCounts {
         }
         text
     }
-}
-
-/// Builds the violation for a message that is still missing after the final `drain`.
-fn loss(message: &Message<'_>, drain: &Operation) -> PromiseViolation {
-    let abandon = message.deliveries.last().map(|delivery| delivery.by);
-    let before = abandon.map_or_else(
-        || format!("{}, but it never came out", message.origin()),
-        |by| {
-            let consumer = process_and_node(by);
-            let name = message.name();
-            format!("{consumer} did not acknowledge message {name}, but it never came again")
-        },
-    );
-    let sentence = format!("{before}, not even in the final drain of {}.", process_and_node(drain));
-    let proof = [&message.enqueues[..], abandon.as_slice(), &[drain]].concat();
-    PromiseViolation::new(Rule::MessageLost, &proof, sentence)
 }
 
 /// Returns an acknowledgement for each copy of a message, and one more delivery that cannot have come before them.

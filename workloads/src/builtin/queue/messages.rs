@@ -57,9 +57,18 @@ impl<'a> Message<'a> {
         self.enqueues.iter().copied().find(|enqueue| answer(enqueue).is_some())
     }
 
+    /// Returns the enqueue that was acknowledged, or else the first one.
+    pub(super) fn enqueue(&self) -> Option<&'a Operation> {
+        self.confirmed().or(self.enqueues.first().copied())
+    }
+
+    pub(super) fn objects(&self) -> Vec<String> {
+        vec![format!("message {}", self.name())]
+    }
+
     /// Says how the message got into the queue: `c1 on n2 enqueued message 7`.
     pub(super) fn origin(&self) -> String {
-        match self.confirmed().or(self.enqueues.first().copied()) {
+        match self.enqueue() {
             Some(by) => format!("{} enqueued message {}", process_and_node(by), self.name()),
             None => format!("The queue held message {} at first", self.name()),
         }
@@ -112,6 +121,14 @@ impl<'a> QueueHistory<'a> {
             }
         }
         Ok(Self { operations, ..queue })
+    }
+
+    /// Names the queue at the start of a sentence.
+    pub(super) fn title(&self) -> String {
+        match self.operations.first().and_then(|operation| operation.key.as_deref()) {
+            Some(key) => format!("Queue {}", truncated(key.to_owned())),
+            None => "The queue".to_owned(),
+        }
     }
 
     fn message(&mut self, item: Datum) -> &mut Message<'a> {

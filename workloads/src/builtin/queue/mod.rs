@@ -4,11 +4,12 @@
 //!
 //! By default, a queue is judged by a sequential specification. If a history states a delivery guarantee, `broker`
 //! judges it instead: `messages` groups the operations, `counting` finds lost, repeated and unexpected messages, and
-//! `order` overtaken ones. `generate` produces its operations.
+//! `order` overtaken ones. `loss` finds when a message went missing. `generate` produces its operations.
 
 mod broker;
 mod counting;
 mod generate;
+mod loss;
 mod messages;
 mod order;
 #[cfg(test)]
@@ -22,7 +23,8 @@ use crate::generator::mix::{Argument, MixGenerator};
 use crate::promise::shortened;
 use crate::properties::{AnswerSource, DISTINCT_VALUES, Object, Properties};
 use crate::{
-    ClientError, DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload, decode,
+    ClientError, DecodeError, Examination, Generator, Invocation, JudgeOptions, Settings, Workload,
+    decode,
 };
 use checker::specs::{queue::Queue, unordered_queue::UnorderedQueue};
 use checker::{CheckResult, Verdict};
@@ -103,10 +105,18 @@ impl Workload for Queues {
         history: &History,
         options: &JudgeOptions<'_>,
     ) -> Result<CheckResult, DecodeError> {
+        Ok(self.judge_with_evidence(history, options)?.result)
+    }
+
+    fn judge_with_evidence(
+        &self,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Result<Examination, DecodeError> {
         if let Some(broker) =
             history.header.consistency.as_deref().and_then(|model| self.for_model(model))
         {
-            return broker.judge(history, options);
+            return broker.judge_with_evidence(history, options);
         }
         let items = decode::initial(history, decode::initial_items)?;
         match self {
@@ -120,11 +130,12 @@ impl Workload for Queues {
                 {
                     return Ok(certain);
                 }
-                Ok(judged)
+                Ok(judged.into())
             }
             Self::Unordered => {
                 let decoder = UnorderedQueueDecoder::of(&history.operations);
                 decode::judge(&decoder, &UnorderedQueue::new(items), history, options)
+                    .map(Examination::from)
             }
         }
     }

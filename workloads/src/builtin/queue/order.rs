@@ -5,12 +5,12 @@
 //! overtaken messages are matched to such requests, earliest deadline first.
 
 use super::messages::{Delivery, QueueHistory};
-use crate::Rule;
 use crate::promise::{PromiseViolation, pluralized, process_and_node};
+use crate::{FailureEvidence, Rule};
 use history::Operation;
 
 /// A delivery, and the position of its message.
-type Arrival<'a> = (&'a Operation, usize);
+pub(super) type Arrival<'a> = (&'a Operation, usize);
 
 /// Returns a violation of the order. If `may_lose` is true, messages that never came out are not overtaken.
 pub(super) fn overtaking(queue: &QueueHistory<'_>, may_lose: bool) -> Option<PromiseViolation> {
@@ -50,7 +50,7 @@ pub(super) fn overtaking(queue: &QueueHistory<'_>, may_lose: bool) -> Option<Pro
 }
 
 /// Returns for each position the delivery that ended first, among the messages from that position on.
-fn earliest_arrivals<'a>(queue: &QueueHistory<'a>) -> Vec<Option<Arrival<'a>>> {
+pub(super) fn earliest_arrivals<'a>(queue: &QueueHistory<'a>) -> Vec<Option<Arrival<'a>>> {
     let mut earliest = vec![None; queue.messages.len() + 1];
     for (position, message) in queue.messages.iter().enumerate().rev() {
         let own = message.deliveries.iter().map(|delivery| (delivery.by, position));
@@ -60,7 +60,7 @@ fn earliest_arrivals<'a>(queue: &QueueHistory<'a>) -> Vec<Option<Arrival<'a>>> {
 }
 
 /// Returns the position from which on all messages were certainly enqueued after this one.
-fn first_newer(queue: &QueueHistory<'_>, position: usize) -> usize {
+pub(super) fn first_newer(queue: &QueueHistory<'_>, position: usize) -> usize {
     let Some(enqueue) = queue.messages[position].enqueues.first() else { return position + 1 };
     queue.messages.partition_point(|other| {
         other.initial_copies > 0 || enqueue.end.is_none_or(|end| other.enqueues[0].start <= end)
@@ -83,7 +83,14 @@ fn violation(
     let newer = newer.name();
     let sentence =
         format!("{origin}, but {consumer} received the newer message {newer} before it.");
-    let mut found = PromiseViolation::new(Rule::MessageOvertaken, &proof, sentence);
+    let evidence = FailureEvidence::of_change(older.enqueue(), None, by, older.objects());
+    let older = older.name();
+    let mut found = PromiseViolation::new(Rule::MessageOvertaken, &proof, sentence, evidence)
+        .with_headline(format!(
+            "{} delivered message {newer} before the older message {older}",
+            queue.title()
+        ))
+        .with_culprit(by, format!("{older} had to come out first"));
     found.sentences.extend((excused > 0).then(|| {
         let overtaken = excused + 1;
         let requests = pluralized(excused, "request");

@@ -148,7 +148,9 @@ impl Divergence {
             vec![(violation, proof)],
         );
         let headline = format!("Two {fact}");
-        verdict.summaries.push(AnomalySummary {
+        let evidence = findings.explainer().evidence(&self.transactions, culprit, None, &focus);
+        verdict.summaries.extend(evidence.map(|evidence| AnomalySummary {
+            evidence,
             name: None,
             headline,
             culprit,
@@ -157,6 +159,6 @@ impl Divergence {
             keys: Vec::new(),
             objection,
             sentences,
-        });
+        }));
     }
 }

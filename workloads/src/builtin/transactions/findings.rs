@@ -170,7 +170,10 @@ impl<'a> Findings<'a> {
             ..CheckResult::default()
         };
         let isolation = IsolationResult { judgement, proofs, promise: promise.name, levels };
-        TransactionVerdict { summaries, ..isolation.into() }
+        TransactionVerdict {
+            summaries: summaries.into_iter().flatten().collect(),
+            ..isolation.into()
+        }
     }
 
     /// Returns the verdict on the promise with its message. If only a stronger level fails, the verdict is unknown.

@@ -21,7 +21,7 @@ use crate::promise::{
     FinalReadNodes, ImpossibleAnswers, PromiseViolation, WorkloadVerdict, explain_failure, failed,
     pluralized, process_and_node, truncated,
 };
-use crate::{DecodeError, Rule};
+use crate::{DecodeError, FailureEvidence, Rule};
 use history::{Operation, value_text};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -45,6 +45,11 @@ impl Sighting<'_> {
         let (key, value) = &self.write;
         let write = truncated(format!("{key} = {value}"));
         format!("{} {verb} {write} at revision {}", process_and_node(self.by), self.revision)
+    }
+
+    fn objects(&self) -> Vec<String> {
+        let (key, _) = self.write;
+        vec![format!("revision {}", self.revision), format!("key {}", truncated(key.to_owned()))]
     }
 }
 
@@ -95,7 +100,7 @@ impl<'a> Delivery<'a> {
             }
             (None, None) => return Ok(()),
         };
-        Err(PromiseViolation::new(Rule::ChangeRepeated, &[self.watch], sentence))
+        Err(PromiseViolation::of_answer(Rule::ChangeRepeated, self.watch, sentence))
     }
 
     /// Checks rule 3: the answer has every change of `log` in its range.
@@ -114,7 +119,18 @@ impl<'a> Delivery<'a> {
             "{}, but {watcher} was sent revisions {from} to {through} without it.",
             missed.text()
         );
-        Err(PromiseViolation::new(Rule::ChangeSkipped, &[missed.by, self.watch], sentence))
+        let evidence =
+            FailureEvidence::of_change(Some(missed.by), None, self.watch, missed.objects());
+        let found = PromiseViolation::new(
+            Rule::ChangeSkipped,
+            &[missed.by, self.watch],
+            sentence,
+            evidence,
+        );
+        let revision = missed.revision;
+        Err(found
+            .with_headline(format!("A watch skipped the change at revision {revision}"))
+            .with_culprit(self.watch, format!("revision {revision} is missing")))
     }
 }
 
@@ -215,7 +231,10 @@ impl<'a> WatchHistory<'a> {
     fn agreed_log(&self) -> Result<BTreeMap<u64, &Sighting<'a>>, PromiseViolation> {
         let mut log = BTreeMap::new();
         let mut by_write = HashMap::new();
-        for sighting in self.sightings() {
+        // In the order of the answers, the first dispute that is found is the earliest.
+        let mut sightings = Vec::from_iter(self.sightings());
+        sightings.sort_by_key(|sighting| sighting.by.end);
+        for sighting in sightings {
             let known = [
                 *log.entry(sighting.revision).or_insert(sighting),
                 *by_write.entry(&sighting.write).or_insert(sighting),
@@ -229,6 +248,7 @@ impl<'a> WatchHistory<'a> {
                     Rule::RevisionDisputed,
                     &[other.by, sighting.by],
                     sentence,
+                    FailureEvidence::of_change(Some(other.by), None, sighting.by, other.objects()),
                 ));
             }
         }
@@ -260,6 +280,7 @@ impl<'a> WatchHistory<'a> {
                     Rule::RevisionWentBack,
                     &[known.by, write, change.by],
                     sentence,
+                    FailureEvidence::of_change(Some(known.by), None, change.by, change.objects()),
                 ));
             }
         }
@@ -277,7 +298,14 @@ impl<'a> WatchHistory<'a> {
                     .and_then(explain_failure)
                     .unwrap_or_else(|| "No client wrote that.".to_owned());
                 let sentence = format!("{}. {why}", change.text());
-                return Err(PromiseViolation::new(Rule::ChangeInvented, &proof, sentence));
+                let evidence =
+                    FailureEvidence::of_change(write, None, delivery.watch, change.objects());
+                let headline = format!(
+                    "A watch sent a change at revision {} that did not happen",
+                    change.revision
+                );
+                let found = PromiseViolation::new(Rule::ChangeInvented, &proof, sentence, evidence);
+                return Err(found.with_headline(headline));
             }
         }
         Ok(())

@@ -15,8 +15,8 @@ use crate::generator::random::WorkerStreams;
 use crate::promise::{answer_and_end, pluralized, shortened};
 use crate::properties::{AnswerSource, Culprit, Properties};
 use crate::{
-    Caller, ClientError, Completion, DecodeError, Emphasis, Generator, Invocation, JudgeOptions,
-    Settings, Workload,
+    Caller, ClientError, Completion, DecodeError, Emphasis, Examination, Generator, Invocation,
+    JudgeOptions, Settings, Workload,
 };
 use checker::CheckResult;
 use history::{History, NodeId, Operation};
@@ -83,8 +83,20 @@ impl Workload for Watches {
         Some(|store, invocation| Box::pin(perform(store, invocation)))
     }
 
-    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
-        deliveries::judge(&history.operations).map(CheckResult::from)
+    fn judge(
+        &self,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Result<CheckResult, DecodeError> {
+        Ok(self.judge_with_evidence(history, options)?.result)
+    }
+
+    fn judge_with_evidence(
+        &self,
+        history: &History,
+        _: &JudgeOptions<'_>,
+    ) -> Result<Examination, DecodeError> {
+        deliveries::judge(&history.operations).map(Examination::from)
     }
 
     fn describe(&self, operation: &Operation) -> String {

@@ -3,7 +3,7 @@
 use crate::verdicts::Reason;
 use crate::verdicts::evidence::facts::{Facts, completed, ok_operations};
 use crate::verdicts::failures::DistinctFailure;
-use history::{Nanos, Outcome};
+use history::{Nanos, Operation, Outcome};
 use records::recovery::{Access, CalmPeriod, Delay, Duty, Service, time_between};
 use records::{Observation, Observed};
 use std::collections::BTreeSet;
@@ -28,6 +28,15 @@ pub(super) fn failure(
 ) -> DistinctFailure {
     let mut failure = DistinctFailure::of_reason(reason);
     failure.time = delays.iter().map(|delay| delay.wait.from).min();
+    let stuck = delays.iter().find_map(|delay| match &delay.duty {
+        Duty::Key(keys, _) => stuck_since(&facts.history.operations, keys, delay.wait.from),
+        _ => None,
+    });
+    if let Some((last_success, first_failure)) = stuck {
+        failure.seen_right = Some(last_success);
+        failure.time = Some(first_failure);
+    }
+
     let outages = delays.iter().filter_map(|delay| outage(facts, period, delay, reads));
     let (detail, title) = match outages.min() {
         None | Some(Outage::Writes) => return failure,
@@ -39,6 +48,39 @@ pub(super) fn failure(
     };
     failure.signature.detail = detail.to_owned();
     DistinctFailure { title, ..failure }
+}
+
+/// Returns when the last success on a stuck key began, and when the first attempt after it had failed. That is often in
+/// a fault, long before the calm period in which requests for `keys` failed from `from` on.
+///
+/// Of several keys, those that failed most often since their last success count as stuck.
+fn stuck_since(operations: &[Operation], keys: &[String], from: Nanos) -> Option<(Nanos, Nanos)> {
+    let streak = |key: &String| {
+        let on_key = Vec::from_iter(operations.iter().filter(|operation| uses_key(operation, key)));
+        let is_success = |operation: &&Operation| matches!(operation.outcome, Outcome::Ok { .. });
+        let last_success = on_key
+            .iter()
+            .rposition(|operation| is_success(operation) && operation.invoked < from)?;
+        let failures = Vec::from_iter(
+            on_key[last_success + 1..].iter().take_while(|operation| !is_success(operation)),
+        );
+        Some((failures.len(), on_key[last_success].invoked, completed(failures.first()?)?))
+    };
+    let streaks = Vec::from_iter(keys.iter().filter_map(streak));
+    let most = streaks.iter().map(|(failures, ..)| *failures).max()?;
+
+    let longest = streaks.into_iter().filter(|(failures, ..)| *failures == most);
+    longest.map(|(_, right, wrong)| (right, wrong)).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
+}
+
+/// Returns whether an operation names a key, by itself or in the steps of a transaction.
+fn uses_key(operation: &Operation, key: &str) -> bool {
+    match operation.input.as_array().filter(|_| operation.f == "txn") {
+        Some(steps) => {
+            steps.iter().any(|step| step[1] == key || history::value_text(&step[1]) == key)
+        }
+        None => operation.key.as_deref().unwrap_or_default() == key,
+    }
 }
 
 /// Classifies a delay by what succeeded meanwhile. The other delays cannot tell, because a run may end when the first of

@@ -10,7 +10,7 @@ mod wrong_answers;
 
 use super::coverage::overlapping;
 use crate::verdicts::evidence::facts::{Facts, completed};
-use crate::verdicts::explanation::{self, AnswerKind, Recording, explain};
+use crate::verdicts::explanation::{self, AnswerKind, EXPLAINED, Recording, explain};
 use crate::verdicts::{
     Blocked, Check, CheckName, Earlier, EventPositions, OperationRow, OutcomeKind, Reason, Step,
     UnknownKey, Verdict, Violation, fact,
@@ -21,7 +21,8 @@ use history::{History, Operation, Order, Outcome};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use workloads::{
-    Alternatives, DecodeError, IsolationResult, JudgeOptions, Rule, TransactionVerdict, Workload,
+    Alternatives, DecodeError, Examination, IsolationResult, JudgeOptions, Rule,
+    TransactionVerdict, Workload,
 };
 
 /// Checks a history against the specification of its workload. A malformed answer from the system is a violation too,
@@ -50,11 +51,13 @@ pub(crate) fn workload(
     let mut has_lost_write = false;
     let (check, orders) = match judged? {
         Judged::Undecided(found) => (undecided(workload, found), Vec::new()),
-        Judged::Decided(judgement, advice) => {
+        Judged::Decided(mut examination, advice) => {
+            let judgement = std::mem::take(&mut examination.result);
             let rules =
                 failures::broken_rules(&judgement.violations, workload, facts.history, options);
             let (mut check, orders) = render(workload, facts, judgement, stop_reason);
-            has_lost_write = classify(&mut check, &rules, advice, workload, facts, options);
+            has_lost_write =
+                classify(&mut check, &rules, advice, &examination, workload, facts, options);
             (check, orders)
         }
         Judged::Isolation(verdict) => transactions(workload, facts, verdict, stop_reason),
@@ -74,6 +77,7 @@ fn classify(
     check: &mut Check,
     rules: &[Option<Rule>],
     mut advice: Vec<usize>,
+    examination: &Examination,
     workload: &dyn Workload,
     facts: &Facts<'_>,
     options: &JudgeOptions<'_>,
@@ -110,8 +114,13 @@ fn classify(
     failures::record(check, occurrences, &mut advice);
     let recording = Recording { answers: &answers, ..recording };
     proofs::improve(&mut check.violations, &mut advice, workload, facts, options, &recording);
-    explain(check, &Recording { advice: &advice, ..recording });
-    explanation::date_by_first_misses(check, &answers);
+    let summaries = Vec::from_iter(check.violations.iter().take(EXPLAINED).map(|violation| {
+        let operations = Vec::from_iter(violation.operations.iter().map(|row| row.operation));
+        examination.summary(&operations, &violation.sentences)
+    }));
+    let recording = Recording { advice: &advice, summaries: &summaries, ..recording };
+    explain(check, &recording);
+    explanation::date_by_first_misses(check, &recording);
     // A history file has no cluster to ask, so its misses are no sign of a loss.
     let may_be_lost = |kind| kind == AnswerKind::MissedWrite && facts.nodes > 0;
     answers.iter().any(|answer| answer.is_loss() || may_be_lost(answer.kind))
@@ -168,12 +177,13 @@ fn judge(
             workloads::alternatives(workload, history, &judged.isolation.judgement, options);
         return Ok(found.map_or(Judged::Isolation(judged), Judged::Undecided));
     }
-    let mut judgement = workloads::judge(workload, history, options)?;
-    if let Some(found) = workloads::alternatives(workload, history, &judgement, options) {
+    let mut examination = workloads::judge_with_evidence(workload, history, options)?;
+    let judgement = &mut examination.result;
+    if let Some(found) = workloads::alternatives(workload, history, judgement, options) {
         return Ok(Judged::Undecided(found));
     }
-    let advice = workloads::explain_mistakes(workload, history, &mut judgement, options);
-    Ok(Judged::Decided(judgement, advice))
+    let advice = workloads::explain_mistakes(workload, history, judgement, options);
+    Ok(Judged::Decided(examination, advice))
 }
 
 /// Converts the result of the isolation checker to a [`Check`].
@@ -202,7 +212,9 @@ fn transactions(
     let (check, orders) = render(workload, facts, judgement, stopped);
     let mut check = durability::add(levels::add(check, &verdict.isolation), &verdict, facts);
     failures::record(&mut check, occurrences, &mut summaries);
-    explain(&mut check, &Recording { summaries: &summaries, ..recording(workload, facts) });
+    let recording = Recording { summaries: &summaries, ..recording(workload, facts) };
+    explain(&mut check, &recording);
+    explanation::date_by_first_misses(&mut check, &recording);
     if verdict.lost_writes == 0 && !verdict.is_durability_in_doubt {
         levels::advise(&mut check, facts);
     }
@@ -222,7 +234,7 @@ fn recording<'a>(workload: &'a dyn Workload, facts: &Facts<'a>) -> Recording<'a>
 /// The result of judging a history.
 enum Judged {
     /// The history was judged by the specification of the workload. The numbers are [`Recording::advice`].
-    Decided(CheckResult, Vec<usize>),
+    Decided(Examination, Vec<usize>),
     /// The history is invalid only under an assumption, such as the initial value of a key.
     Undecided(Alternatives),
     /// The history was judged by isolation levels.
@@ -233,7 +245,7 @@ impl Judged {
     /// Returns the verdict, or `None` if it depends on an assumption.
     fn verdict(&self) -> Option<checker::Verdict> {
         match self {
-            Self::Decided(judgement, _) => Some(judgement.ruling),
+            Self::Decided(examination, _) => Some(examination.result.ruling),
             Self::Isolation(judged) => Some(judged.isolation.judgement.ruling),
             Self::Undecided(_) => None,
         }

@@ -127,7 +127,7 @@ pub(super) fn prove_answer(
         else {
             return None;
         };
-        let violation = judgement.violations.into_iter().next()?;
+        let violation = judgement.result.violations.into_iter().next()?;
         let has_answer = violation.operations.contains(&answer.operation.index);
         has_answer
             .then(|| (prove(workload, facts, violation), advice.first().copied().unwrap_or(0)))

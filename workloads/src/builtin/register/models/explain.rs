@@ -4,7 +4,7 @@ use super::collect::{Collected, found, stored};
 use crate::promise::{
     direct_violation, explain_failure, failed, process_and_node, shortened, truncated,
 };
-use crate::{AnomalySummary, Rule, TransactionProof};
+use crate::{AnomalySummary, FailureEvidence, Rule, TransactionProof};
 use checker::Violation;
 use checker::registers::{Anomaly, AnomalyKind, Link, Step};
 use history::Operation;
@@ -69,7 +69,15 @@ pub(super) fn violation(
         }
         _ => None,
     };
+    let objects = Vec::from_iter(violation.key.iter().map(|key| format!("key {key}")));
+    let evidence = match read {
+        Some(read) => {
+            FailureEvidence::of_change(other.or(operations.first().copied()), None, read, objects)
+        }
+        None => FailureEvidence::of_conflict(operations[0], operations.iter().copied(), objects),
+    };
     let summary = AnomalySummary {
+        evidence,
         name: None,
         headline,
         culprit,

@@ -15,7 +15,7 @@ use super::decode::{self, key_words};
 use super::names::Names;
 use super::promise::{Criterion, Promise};
 use crate::promise::{answer_and_end, direct_violation, failed};
-use crate::{AnomalySummary, Dependency, Rule, TransactionProof};
+use crate::{AnomalySummary, Dependency, FailureEvidence, Rule, TransactionProof};
 use checker::Violation;
 use checker::transactions::{
     self, Anomaly, AnomalyKind, Cases, DataType, Level, Proof, Reason, Step, TxnId,
@@ -46,7 +46,7 @@ impl Explainer<'_> {
         &self,
         anomaly: &Anomaly,
         promise: &Promise,
-    ) -> (Violation, TransactionProof, AnomalySummary) {
+    ) -> (Violation, TransactionProof, Option<AnomalySummary>) {
         let mut anomaly = anomaly.clone();
         // Start a cycle at its earliest transaction.
         if let Proof::Cycle(steps) = &mut anomaly.proof
@@ -68,16 +68,19 @@ impl Explainer<'_> {
         let Summary { headline, objection, contradicted, focus, reasons } = summary;
         let keys: BTreeSet<String> = focus.wrong.iter().map(|read| read.key.clone()).collect();
         let (operations, marked_reader) = self.descriptions(&anomaly.transactions, &focus);
-        let summary = AnomalySummary {
+        let culprit = if objection.is_empty() { None } else { marked_reader };
+        let evidence = self.evidence(&anomaly.transactions, culprit, contradicted, &focus);
+        let summary = evidence.map(|evidence| AnomalySummary {
+            evidence,
             name: Some(anomaly.name()),
             headline,
-            culprit: if objection.is_empty() { None } else { marked_reader },
+            culprit,
             contradicted: contradicted.and_then(self.operation).map(|operation| operation.index),
             objection,
             reasons,
             keys: Vec::from_iter(keys),
             sentences: sentences.clone(),
-        };
+        });
         let proof = TransactionProof { operations, cycle: self.cycle(&anomaly.proof) };
         let operations = anomaly.transactions.iter().filter_map(|txn| (self.operation)(*txn));
         let rule = match (&anomaly.proof, anomaly.kind) {
@@ -87,6 +90,32 @@ impl Explainer<'_> {
         };
         let operations = operations.map(|operation| operation.index).collect();
         (direct_violation(rule.code(), operations, sentences), proof, summary)
+    }
+
+    /// Returns the evidence of a proof. Without a `culprit`, the contradiction is complete with the last transaction.
+    ///
+    /// The window starts with the transaction that is `contradicted`, or else with the first of the proof.
+    pub(super) fn evidence(
+        &self,
+        transactions: &[TxnId],
+        culprit: Option<u64>,
+        contradicted: Option<TxnId>,
+        focus: &Focus,
+    ) -> Option<FailureEvidence> {
+        let operations =
+            Vec::from_iter(transactions.iter().filter_map(|txn| (self.operation)(*txn)));
+        let first = *operations.first()?;
+        let keys = BTreeSet::from_iter(focus.keys.iter().map(|key| key_words(key)));
+        let objects = Vec::from_iter(keys);
+
+        let Some(wrong) = operations.iter().find(|operation| Some(operation.index) == culprit)
+        else {
+            return Some(FailureEvidence::of_conflict(first, operations, objects));
+        };
+        Some(match contradicted.and_then(self.operation) {
+            Some(change) => FailureEvidence::of_change(Some(change), None, wrong, objects),
+            None => FailureEvidence::new(Some(first), wrong, objects),
+        })
     }
 
     /// Returns the steps of the proof, followed by their meaning, hints at recording mistakes and the name of the

@@ -1,6 +1,6 @@
 //! Finds the acknowledged appends that the last read of their list lacks.
 
-use super::{Evidence, Loss, Losses, Search};
+use super::{Evidence, Loss, LossReads, Losses, Search};
 use checker::transactions::{KeyId, StoredAccess, TxnId, ValueId};
 use std::collections::{BTreeMap, HashMap};
 
@@ -149,7 +149,11 @@ impl Suspect<'_> {
             {
                 let is_shown_at_end = shown_by.is_some_and(|reader| reader >= first_final);
                 if !is_shown_at_end {
-                    losses.add_proven(loss(Evidence::FinalReads), || finals.clone());
+                    let from = search.first_after(writer, shown_by);
+                    let first_miss = readers[readers.partition_point(|reader| *reader < from)];
+                    let last_sighting = shown_by.filter(|reader| *reader > writer);
+                    let reads = LossReads { last_sighting, first_miss, first_final };
+                    losses.add_proven(loss(Evidence::FinalReads), reads, || finals.clone());
                 }
             } else if let Some((newest_writer, newest_value)) = newest_shown_append
                 && search.precedes(writer, newest_writer)

@@ -61,8 +61,26 @@ enum Evidence {
 pub(super) struct Losses {
     /// In the order of the writers.
     all: Vec<Loss>,
-    /// The first write that final reads lack, and the transactions that prove its loss.
-    proof: Option<(Loss, Vec<TxnId>)>,
+    /// Of the writes that final reads lack, the one that was missed first.
+    proof: Option<LossProof>,
+}
+
+/// The reads that tell when a write was lost.
+#[derive(Clone, Copy, Debug)]
+struct LossReads {
+    /// The last read that showed the write, if it began after the writer.
+    last_sighting: Option<TxnId>,
+    /// The first read after that and after the acknowledgement, which lacks the write.
+    first_miss: TxnId,
+    first_final: TxnId,
+}
+
+#[derive(Debug)]
+struct LossProof {
+    loss: Loss,
+    reads: LossReads,
+    /// The transactions that prove the loss, in ascending order.
+    transactions: Vec<TxnId>,
 }
 
 /// A history in which to look for missing writes.
@@ -100,6 +118,12 @@ impl Search<'_> {
         self.transactions.first_after(earlier).is_some_and(|first| first <= later)
     }
 
+    /// Returns the first transaction that began after `writer` was acknowledged, and after `shown_by` began.
+    fn first_after(&self, writer: TxnId, shown_by: Option<TxnId>) -> TxnId {
+        let acknowledged = self.transactions.first_after(writer).unwrap_or(writer);
+        acknowledged.max(shown_by.map_or(0, |reader| reader + 1))
+    }
+
     fn is_final(&self, txn: TxnId) -> bool {
         self.finals.binary_search(&txn).is_ok()
     }
@@ -126,15 +150,18 @@ impl Search<'_> {
 impl Losses {
     /// Adds a write that the final reads lack. `witnesses` returns the other transactions of its proof.
     ///
-    /// Only the earliest writer's proof is kept, so `witnesses` runs only for a new earliest
-    /// writer.
-    fn add_proven(&mut self, loss: Loss, witnesses: impl FnOnce() -> Vec<TxnId>) {
-        if self.proof.as_ref().is_none_or(|(first, _)| loss.writer < first.writer) {
+    /// Only the proof of the earliest miss is kept, so `witnesses` runs only for a new earliest one.
+    fn add_proven(&mut self, loss: Loss, reads: LossReads, witnesses: impl FnOnce() -> Vec<TxnId>) {
+        let is_earlier = |known: &LossProof| {
+            (reads.first_miss, loss.writer) < (known.reads.first_miss, known.loss.writer)
+        };
+        if self.proof.as_ref().is_none_or(is_earlier) {
             let mut transactions = witnesses();
-            transactions.push(loss.writer);
+            transactions.extend([loss.writer, reads.first_miss]);
+            transactions.extend(reads.last_sighting);
             transactions.sort_unstable();
             transactions.dedup();
-            self.proof = Some((loss.clone(), transactions));
+            self.proof = Some(LossProof { loss: loss.clone(), reads, transactions });
         }
         self.all.push(loss);
     }

@@ -7,7 +7,7 @@
 //! enough for a warning.
 
 use super::causes::Causes;
-use super::{Evidence, Loss, Losses, Search};
+use super::{Evidence, Loss, LossReads, Losses, Search};
 use crate::builtin::transactions::promise::Criterion;
 use checker::transactions::{KeyId, Level, StoredAccess, TxnId, ValueId};
 use std::collections::HashMap;
@@ -179,6 +179,8 @@ impl<'a> Register<'a> {
         let finals: Vec<usize> =
             read_places.clone().filter(|place| self.search.is_final(self.txn(*place))).collect();
         let is_lost = self.newer_than_all(&finals, causes);
+        let last_readers =
+            if is_lost.contains(&true) { self.last_readers() } else { HashMap::new() };
         let last_read_of_other_version =
             read_places.rev().find(|place| self.reads[*place] != self.reads[last_read]);
         for place in places.filter(|place| surviving.binary_search(place).is_err()) {
@@ -187,7 +189,8 @@ impl<'a> Register<'a> {
             };
             let loss = |evidence| Loss { writer, key: self.key, value, evidence };
             if is_lost[place] && self.search.precedes(writer, self.txn(finals[0])) {
-                losses.add_proven(loss(Evidence::FinalReads), || {
+                let reads = self.loss_reads(place, finals[0], &last_readers);
+                losses.add_proven(loss(Evidence::FinalReads), reads, || {
                     self.witnesses(place, &finals, causes)
                 });
                 continue;
@@ -209,6 +212,31 @@ impl<'a> Register<'a> {
             } else if is_outlived {
                 losses.all.push(loss(Evidence::Outlived));
             }
+        }
+    }
+
+    /// Returns the last transaction that read each version.
+    fn last_readers(&self) -> HashMap<usize, TxnId> {
+        let reader = |place: usize| Some((self.reads[place]??, self.txn(place)));
+        (0..self.visits.len()).filter_map(reader).collect()
+    }
+
+    /// Returns the reads that tell when the write at `place` was lost.
+    fn loss_reads(
+        &self,
+        place: usize,
+        first_final: usize,
+        last_readers: &HashMap<usize, TxnId>,
+    ) -> LossReads {
+        let writer = self.txn(place);
+        let last_sighting = last_readers.get(&place).copied().filter(|reader| *reader > writer);
+        let from = self.search.first_after(writer, last_sighting);
+        let mut later = self.visits.partition_point(|visit| visit.txn < from)..first_final;
+        let first_miss = later.find(|reader| self.misses(*reader, place)).unwrap_or(first_final);
+        LossReads {
+            last_sighting,
+            first_miss: self.txn(first_miss),
+            first_final: self.txn(first_final),
         }
     }
 

@@ -1,11 +1,11 @@
 //! Adds missing writes to a verdict: as a violation if they are lost, and otherwise as a warning.
 
-use super::{Evidence, Loss, Losses};
+use super::{Evidence, Loss, LossProof, LossReads, Losses};
 use crate::builtin::transactions::explain::{Focus, Which, WrongRead};
 use crate::builtin::transactions::findings::Findings;
 use crate::promise::direct_violation;
-use crate::{AnomalySummary, Rule, TransactionProof, TransactionVerdict};
-use checker::transactions::{DataType, TxnId};
+use crate::{AnomalySummary, FailureEvidence, Rule, TransactionProof, TransactionVerdict};
+use checker::transactions::DataType;
 use checker::{Verdict, Violation};
 
 /// The name of the anomaly.
@@ -21,12 +21,12 @@ impl LossReport<'_> {
     /// Adds a violation if a loss is proven, and otherwise a warning if a write seems lost.
     pub(in crate::builtin::transactions) fn add_to(&self, verdict: &mut TransactionVerdict) {
         let all = &self.losses.all;
-        if let Some((loss, transactions)) = &self.losses.proof {
+        if let Some(found @ LossProof { loss, .. }) = &self.losses.proof {
             let count = all.iter().filter(|loss| loss.evidence == Evidence::FinalReads).count();
             let message = self.summary(loss, count, ["is", "are"]);
-            let (violation, proof, summary) = self.explain(loss, transactions);
+            let (violation, proof, summary) = self.explain(found);
             verdict.isolation.violate_every_level(&message, LOST, vec![(violation, proof)]);
-            verdict.summaries.push(summary);
+            verdict.summaries.extend(summary);
             verdict.lost_writes = count;
             return;
         }
@@ -44,16 +44,12 @@ impl LossReport<'_> {
             overtaken.is_some() && self.findings.data_type == DataType::List;
     }
 
-    /// Converts a proven loss to a violation. `transactions` are its proof, and the read of the last one is
-    /// marked as wrong.
-    fn explain(
-        &self,
-        loss: &Loss,
-        transactions: &[TxnId],
-    ) -> (Violation, TransactionProof, AnomalySummary) {
+    /// Converts a proven loss to a violation. The last of the final reads is marked as wrong.
+    fn explain(&self, found: &LossProof) -> (Violation, TransactionProof, Option<AnomalySummary>) {
+        let LossProof { loss, reads, transactions } = found;
         let operations = transactions.iter().filter_map(|txn| (self.findings.operation)(*txn));
         let indexes = operations.map(|operation| operation.index).collect();
-        let sentences = self.sentences(loss, transactions);
+        let sentences = self.sentences(found);
         let key = self.findings.names.key_text(loss.key).to_owned();
         let value = self.findings.names.value_text(loss.value);
         let txn = transactions.last().copied();
@@ -63,7 +59,14 @@ impl LossReport<'_> {
             wrong: vec![WrongRead { txn, key, which: Which::Last(Vec::new()) }],
         };
         let (operations, culprit) = self.findings.explainer().descriptions(transactions, &focus);
-        let summary = AnomalySummary {
+        let operation = self.findings.operation;
+        let summary = operation(reads.first_miss).map(|first_miss| AnomalySummary {
+            evidence: FailureEvidence::of_change(
+                operation(loss.writer),
+                reads.last_sighting.and_then(operation),
+                first_miss,
+                vec![self.write(loss)],
+            ),
             name: None,
             headline: format!("The acknowledged {} is lost", self.write(loss)),
             culprit,
@@ -72,7 +75,7 @@ impl LossReport<'_> {
             keys: focus.keys,
             objection: format!("{value} is missing"),
             sentences: sentences.clone(),
-        };
+        });
         let proof = TransactionProof { operations, cycle: Vec::new() };
         (direct_violation(Rule::LostCommit.code(), indexes, sentences), proof, summary)
     }
@@ -119,10 +122,13 @@ impl LossReport<'_> {
         }
     }
 
-    fn sentences(&self, loss: &Loss, transactions: &[TxnId]) -> Vec<String> {
+    fn sentences(&self, LossProof { loss, reads, transactions }: &LossProof) -> Vec<String> {
         // The proof numbers its transactions from T1.
-        let writer = transactions.partition_point(|txn| *txn < loss.writer) + 1;
-        let key = self.findings.names.key_text(loss.key);
+        let name = |txn| format!("T{}", transactions.partition_point(|other| *other < txn) + 1);
+        let LossReads { last_sighting, first_miss, first_final } = *reads;
+        let seen = last_sighting
+            .map_or(String::new(), |reader| format!(", and {} still read it", name(reader)));
+        let [writer, first_miss, first_final] = [loss.writer, first_miss, first_final].map(name);
         let instead = match self.findings.data_type {
             DataType::List => "",
             DataType::Register => {
@@ -131,11 +137,10 @@ impl LossReport<'_> {
         };
         vec![
             format!("The acknowledged {} is lost.", self.write(loss)),
-            format!("T{writer} had committed before the final reads of key {key} began."),
-            format!("No final read shows it{instead}."),
+            format!("{writer} committed it{seen}. {first_miss} is the first later read that lacks it."),
+            format!("No final read ({first_final} and later) shows it{instead}."),
             "Final reads follow the last fault and go through every node, so a stale read does not explain this."
                 .to_owned(),
-            format!("This is a {LOST}, which every level forbids."),
         ]
     }
 }
