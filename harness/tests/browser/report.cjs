@@ -79,7 +79,7 @@ function charts(tab) {
 }
 
 test("the first screen shows the violation, in light, in dark and on a phone", () => visit(report(INVALID), async (tab) => {
-  for (const selector of ["h1", ".promise", ".drawing svg", ".reasons"]) await assertOnScreen(tab, selector);
+  for (const selector of ["h1", ".drawing svg", ".reasons"]) await assertOnScreen(tab, selector);
   assert.match(await tab.textContent(".drawing") ?? "", /write 9002.*deposed leader.*read → 9001.*✗.*n1 cut off/);
   await assertReadable(tab);
   await tab.emulateMedia({ colorScheme: "dark" });

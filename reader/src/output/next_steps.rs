@@ -15,7 +15,7 @@ pub(super) fn commands(checks: &[Check], run: &str) -> Vec<(&'static str, String
         return vec![("Replay", format!("harness run --replay {run}")), retest];
     }
     // Only a failure with a known time has a line about its faults.
-    let has_time = Origin::lines(checks).iter().any(|(name, _)| *name == "Fault");
+    let has_time = !Origin::fault_lines(checks).is_empty();
     let around = if has_time { " --around violation" } else { "" };
     vec![
         ("Logs", format!("harness logs {run}{around}")),

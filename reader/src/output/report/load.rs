@@ -126,9 +126,9 @@ impl Inputs {
         }
     }
 
-    /// Returns the labelled lines under the headline: where the gravest failure showed, and the list of all failures.
+    /// Returns the labelled lines under the headline: the faults of the gravest failure, and the list of all failures.
     pub(super) fn failure_lines(&self, checks: &[Check]) -> Vec<(&'static str, String)> {
-        let mut lines = Origin::lines(checks);
+        let mut lines = Origin::fault_lines(checks);
         let causes = self.folder.as_ref().map(records::causes::read).unwrap_or_default();
         // `shrink` names the failures of an earlier release as `read_failures` does.
         let failures = match &self.folder {

@@ -5,7 +5,7 @@ use super::page::{Page, ViolationPanel};
 use crate::output::exhibits;
 use crate::output::terminal::style::Style;
 use crate::output::terminal::timeline;
-use crate::verdicts::explanation::ShownChecks;
+use crate::verdicts::explanation::{Origin, ShownChecks};
 use records::values::text::printable;
 
 pub(crate) fn markdown(inputs: &Inputs, page: &Page) -> String {
@@ -35,7 +35,7 @@ fn first_screen(inputs: &Inputs, page: &Page) -> Vec<String> {
     if let Some(promise) = &page.promise {
         blocks.push(format!("**Broken promise:** {}", escape(promise)));
     }
-    let origin = inputs.failure_lines(&page.checks);
+    let origin = [inputs.failure_lines(&page.checks), Origin::detail_lines(&page.checks)].concat();
     blocks.extend(origin.iter().map(|(name, text)| format!("**{name}:** {}", escape(text))));
     for exhibit in exhibits::stored(&page.checks) {
         blocks.push(format!("**{}**", escape(&exhibit.title)));

@@ -1,8 +1,10 @@
-//! The story of a failure, told once: what went wrong, the drawing, why it is wrong, and where and after which fault.
+//! The story of a failure, told once: what went wrong, the drawing, why it is wrong, the fault and the id.
+//!
+//! What repeats the drawing, or only counts, is left to `--verbose`.
 
 use super::status::{count, thousands};
 use super::style::Style;
-use super::{log, timeline};
+use super::timeline;
 use crate::output::drawing::{Drawing, Unit};
 use crate::output::{exchanges, exhibits, failure_lines};
 use crate::verdicts::explanation::{self, Origin};
@@ -15,27 +17,32 @@ use std::collections::BTreeSet;
 const SHOWN_EXCHANGES: usize = 2;
 
 /// Renders the gravest failure with its proof, and a row for each other failure. Without a failure, there
-/// are at most exchanges. `is_in_view` says that the reader sees the drawing together with the last lines.
-pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style) -> Vec<String> {
-    let Some(check) = document.gravest_check() else { return exchange_lines(document, style) };
-    let first = explanation::first(document);
-    let headline =
-        first.as_ref().map_or(check.headline(), |(_, explanation)| &explanation.headline);
-    let paragraph = |text: &str| style.hanging("  ", text);
-    let mut lines = vec![String::new(), row(check, headline, style), String::new()];
+/// are at most exchanges.
+pub(super) fn lines(document: &VerdictDocument, is_verbose: bool, style: &Style) -> Vec<String> {
+    let mut lines = exchange_lines(document, is_verbose, style);
+    let Some(check) = document.gravest_check() else { return lines };
+    let explanation = explanation::first(document).map(|(_, explanation)| explanation);
+
+    let headline = explanation.as_ref().map_or(check.headline(), |text| &text.headline);
+    lines.extend([String::new(), row(check, headline, style)]);
     lines.extend(exhibit_lines(document, style));
-    let mut promise = explanation::promise(check, None);
-    if let Some((_, explanation)) = &first {
-        lines.extend(proof_lines(check, explanation, document, style));
-        promise.clone_from(&explanation.promise);
+    if let Some(explanation) = &explanation {
+        lines.extend(proof_lines(check, explanation, document, is_verbose, style));
     }
-    lines.extend(exchange_lines(document, style));
-    if check.verdict == Verdict::Invalid {
-        lines.push(paragraph(&format!("Broken promise: {promise}")));
+
+    let mut labelled = Origin::fault_lines(&document.checks);
+    if is_verbose {
+        if check.verdict == Verdict::Invalid {
+            let promise = explanation.map(|explanation| explanation.promise);
+            let promise = promise.unwrap_or_else(|| explanation::promise(check, None));
+            labelled.push(("Broken promise", promise));
+        }
+        labelled.extend(Origin::detail_lines(&document.checks));
     }
-    for (name, text) in Origin::lines_beside(&document.checks, is_in_view) {
-        lines.push(paragraph(&format!("{name}: {}", printable(&text))));
+    for (name, text) in labelled {
+        lines.push(style.hanging("  ", &format!("{name}: {}", printable(&text))));
     }
+
     lines.extend(list(document, style));
     lines.push(String::new());
     lines.dedup_by(|a, b| a.is_empty() && b.is_empty());
@@ -66,37 +73,48 @@ fn list(document: &VerdictDocument, style: &Style) -> Vec<String> {
     lines
 }
 
-/// Renders the first violation of a check: its drawing, why it is wrong, and how many more the check has found.
+/// Renders the first violation of a check: its drawing, and why it is wrong.
 fn proof_lines(
     check: &Check,
     explanation: &Explanation,
     document: &VerdictDocument,
+    is_verbose: bool,
     style: &Style,
 ) -> Vec<String> {
     let paragraph = |text: &str| style.hanging("  ", text);
     let mut lines = Vec::new();
     let violation = &check.violations[0];
     let drawing = Drawing::new(check, 0, explanation);
-    if !violation.operations.is_empty() {
+    let is_drawn = !violation.operations.is_empty();
+    if is_drawn {
         lines.push(paragraph(&style.dim(&caption(check, &drawing, document))));
         lines.extend(timeline::draw(&drawing, explanation, style));
-        lines.push(String::new());
     }
+    lines.push(String::new());
+
     // A reason that only repeats the objection in the drawing is usually left out.
-    let shows_all_reasons = log::is_verbose() || drawing.omitted > 0;
+    let shows_all_reasons = is_verbose || drawing.omitted > 0;
     let is_shown = |sentence: &&String| {
         shows_all_reasons || !explanation::repeats_objection(sentence, violation, explanation)
     };
-    let sentences = explanation.reasons.iter().filter(is_shown).chain(&explanation.circumstances);
-    lines.extend(sentences.map(|sentence| paragraph(sentence)));
-    lines.extend(others(check).map(|others| paragraph(&style.dim(&others))));
+    lines.extend(explanation.reasons.iter().filter(is_shown).map(|sentence| paragraph(sentence)));
+
+    // The drawing of a run has the roles of the nodes. Without a run, the circumstances name the faults.
+    let are_circumstances_drawn = is_drawn && check.has(explanation::ORIGIN);
+    if is_verbose || !are_circumstances_drawn {
+        lines.extend(explanation.circumstances.iter().map(|sentence| paragraph(sentence)));
+    }
+    if is_verbose {
+        lines.extend(others(check).map(|others| paragraph(&style.dim(&others))));
+    }
     lines
 }
 
-/// Renders each exhibit under its title, followed by a blank line.
+/// Renders each exhibit under its title, between blank lines.
 fn exhibit_lines(document: &VerdictDocument, style: &Style) -> Vec<String> {
     let mut lines = Vec::new();
     for exhibit in exhibits::stored(&document.checks) {
+        lines.push(String::new());
         lines.push(style.hanging("  ", &style.dim(&printable(&exhibit.title))));
         for line in exhibit.text() {
             // The rest of a long line is indented further, so that it does not look like the next line.
@@ -110,12 +128,12 @@ fn exhibit_lines(document: &VerdictDocument, style: &Style) -> Vec<String> {
 
 /// Renders what the clients sent and received. Without `--verbose`, only the first exchanges are shown, and the first
 /// ones with a repeat.
-fn exchange_lines(document: &VerdictDocument, style: &Style) -> Vec<String> {
+fn exchange_lines(document: &VerdictDocument, is_verbose: bool, style: &Style) -> Vec<String> {
     let mut shown = exchanges::stored(&document.checks);
     if shown.is_empty() {
         return Vec::new();
     }
-    if !log::is_verbose() {
+    if !is_verbose {
         let rest = shown.split_off(SHOWN_EXCHANGES.min(shown.len()));
         shown
             .extend(rest.into_iter().filter(exchanges::Exchange::has_repeat).take(SHOWN_EXCHANGES));

@@ -1,7 +1,8 @@
 //! The summary at the end of a command: the checks, the story of a failure, the verdict and the next command.
 //!
-//! A reader of a log sees its end. So checks that passed and warnings come first, and the last `SCREEN_LINES` lines say
-//! what broke, where, and after which fault. `--verbose` adds a row for every check, the table of models and all commands.
+//! A reader of a log sees its end. So the checks and the warnings come first, and the last `SCREEN_LINES` lines say what
+//! broke, why that is wrong, and after which fault. Beside a violation, nothing is said about passed checks or about the
+//! strength of the test. `--verbose` adds a row for every check, the table of models and all commands.
 
 use super::counterexample::{self, aligned_row};
 use super::status::{count, thousands};
@@ -70,7 +71,7 @@ pub(super) fn render_with(
     is_verbose: bool,
 ) -> String {
     let story = |is_in_view: bool| {
-        let mut lines = counterexample::lines(document, is_in_view, style);
+        let mut lines = counterexample::lines(document, is_verbose, style);
         lines.extend(conclusion(document, context, style, !is_in_view));
         lines.extend(next(document, context, style, is_verbose));
         lines
@@ -82,7 +83,8 @@ pub(super) fn render_with(
 /// Returns everything above the verdict.
 #[doc(hidden)]
 pub fn findings(document: &VerdictDocument, style: &Style) -> Vec<String> {
-    [checks(document, style, log::is_verbose()), counterexample::lines(document, true, style)]
+    let is_verbose = log::is_verbose();
+    [checks(document, style, is_verbose), counterexample::lines(document, is_verbose, style)]
         .concat()
 }
 
@@ -92,11 +94,22 @@ pub fn findings(document: &VerdictDocument, style: &Style) -> Vec<String> {
 /// checks if `is_verbose`. Skipped checks and warnings follow.
 fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<String> {
     let mut shown = ShownChecks::new(&document.checks);
+    // How well the system was tested says nothing about a violation that was found.
+    let is_brief = document.verdict == Verdict::Invalid && !is_verbose;
+    if is_brief {
+        shown.rows.retain(|check| check.verdict == Verdict::Invalid || !is_about_the_test(check));
+        shown.drop_warnings_of_time();
+    }
     let has_row = |check: &&Check| is_verbose || needs_row(check, &shown, document);
     let (with_row, without_row): (Vec<&Check>, Vec<&Check>) = shown.rows.iter().partition(has_row);
-    let mut lines = vec!["────────────".to_owned()];
-    lines.extend(passed_lines(&without_row, document, style));
-    lines.extend(injected_faults(document).map(|text| style.labelled("Faults", &printable(&text))));
+
+    let mut lines = Vec::new();
+    if !is_brief {
+        lines.push("────────────".to_owned());
+        lines.extend(passed_lines(&without_row, style));
+        let faults = injected_faults(document);
+        lines.extend(faults.map(|text| style.labelled("Faults", &printable(&text))));
+    }
     let longest_title = with_row.iter().map(|check| check.title().len()).max().unwrap_or(0);
     for check in with_row {
         let mut text = check.message.clone();
@@ -105,13 +118,12 @@ fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<St
         }
         lines.push(aligned_row(check, &text, longest_title, style));
     }
+
     if document.verdict != Verdict::Invalid {
         lines.extend(shown.rows.iter().flat_map(|check| left_out(check, style, is_verbose)));
     }
-    lines.extend(shown.skipped.iter().map(|line| style.hanging("  ", &style.dim(line))));
-    // Advice on how to test more is only noise beside a violation.
-    if document.verdict == Verdict::Invalid && !is_verbose {
-        shown.drop_warnings_of_time();
+    if !is_brief {
+        lines.extend(shown.skipped.iter().map(|line| style.hanging("  ", &style.dim(line))));
     }
     lines.extend(warnings(&shown, style));
     if is_verbose {
@@ -125,8 +137,8 @@ fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<St
 fn needs_row(check: &Check, shown: &ShownChecks, document: &VerdictDocument) -> bool {
     let is_invalid = document.verdict == Verdict::Invalid;
     match check.verdict {
-        Verdict::Valid if is_about_the_test(check) => false,
-        Verdict::Valid => shown.rows.len() == 1 || (!is_invalid && has_news(check)),
+        Verdict::Valid if is_invalid || is_about_the_test(check) => false,
+        Verdict::Valid => shown.rows.len() == 1 || has_news(check),
         // The story of the failure shows these.
         Verdict::Invalid => false,
         Verdict::Unknown | Verdict::Error => check.failures().is_empty(),
@@ -134,11 +146,8 @@ fn needs_row(check: &Check, shown: &ShownChecks, document: &VerdictDocument) -> 
 }
 
 /// Returns a line that names the passed checks among `checks`, followed by what was tested.
-fn passed_lines(checks: &[&Check], document: &VerdictDocument, style: &Style) -> Vec<String> {
-    let passed = checks.iter().copied().filter(|check| {
-        let is_irrelevant = document.verdict == Verdict::Invalid && is_about_the_test(check);
-        check.verdict == Verdict::Valid && !is_irrelevant
-    });
+fn passed_lines(checks: &[&Check], style: &Style) -> Vec<String> {
+    let passed = checks.iter().copied().filter(|check| check.verdict == Verdict::Valid);
     let mut lines = Vec::new();
     let names = Vec::from_iter(passed.clone().map(Check::title)).join(", ");
     if !names.is_empty() {
@@ -233,7 +242,7 @@ pub fn joined(mut lines: Vec<String>, style: &Style) -> String {
 /// Renders the counterexample and the report path of a failed run, for a series with `--verbose`.
 #[doc(hidden)]
 pub fn first_failure(document: &VerdictDocument, context: &Context, style: &Style) -> String {
-    let mut lines = counterexample::lines(document, true, style);
+    let mut lines = counterexample::lines(document, log::is_verbose(), style);
     lines.extend(context.report.iter().map(|path| style.labelled("Report", &style.path(path))));
     joined(lines, style)
 }

@@ -100,7 +100,7 @@ fn add_known_bug(check: &mut Check, bug: &str) {
     if let Some(explanation) =
         check.violations.first_mut().and_then(|violation| violation.explanation.as_mut())
     {
-        explanation.circumstances.push(format!("This is probably a known bug: {bug}."));
+        explanation.reasons.push(format!("This is probably a known bug: {bug}."));
     }
 }
 

@@ -51,20 +51,27 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    /// Returns the labelled lines for the failure that the headline names.
+    /// Returns all labelled lines for the failure that the headline names.
     pub(crate) fn lines(checks: &[Check]) -> Vec<(&'static str, String)> {
-        Self::lines_beside(checks, false)
+        [Self::fault_lines(checks), Self::detail_lines(checks)].concat()
     }
 
-    /// Returns the labelled lines under the headline. Beside a drawing, the nodes are left out unless the request may
-    /// have been forwarded.
-    pub(crate) fn lines_beside(checks: &[Check], has_drawing: bool) -> Vec<(&'static str, String)> {
-        let origin = gravest_position(checks).map(|at| Self::of(&checks[at])).unwrap_or_default();
-        let node = if has_drawing && !origin.is_forwarded { String::new() } else { origin.node };
-        let mut lines = vec![("Node", node), ("Kind", origin.kind), ("Shard", origin.shard)];
-        lines.extend(origin.prelude.lines());
-        lines.push(("Exit", origin.exit));
-        lines.into_iter().filter(|(_, text)| !text.is_empty()).collect()
+    /// Returns the labelled lines that name what may have caused the failure, the likeliest first.
+    pub(crate) fn fault_lines(checks: &[Check]) -> Vec<(&'static str, String)> {
+        let origin = Self::of_gravest(checks);
+        let faults = origin.prelude.fault.lines().map(|line| ("Fault", line.to_owned()));
+        without_empty(faults.chain([("Exit", origin.exit)]))
+    }
+
+    /// Returns the labelled lines that a reader of the proof can do without.
+    pub(crate) fn detail_lines(checks: &[Check]) -> Vec<(&'static str, String)> {
+        let origin = Self::of_gravest(checks);
+        let places = [("Node", origin.node), ("Kind", origin.kind), ("Shard", origin.shard)];
+        without_empty(places.into_iter().chain(origin.prelude.detail_lines()))
+    }
+
+    fn of_gravest(checks: &[Check]) -> Self {
+        gravest_position(checks).map(|at| Self::of(&checks[at])).unwrap_or_default()
     }
 
     /// Returns whether the drawing of the first violation shows the fault that took effect at `start`.
@@ -225,6 +232,12 @@ impl Origin {
         });
         self.kind = listed(texts);
     }
+}
+
+fn without_empty(
+    lines: impl Iterator<Item = (&'static str, String)>,
+) -> Vec<(&'static str, String)> {
+    lines.filter(|(_, text)| !text.is_empty()).collect()
 }
 
 /// Returns whether the cause may lie long before the failure: a replica keeps its damage, and a stuck system stays so.

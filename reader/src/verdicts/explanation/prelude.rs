@@ -69,15 +69,14 @@ impl Prelude {
         }
     }
 
-    pub(super) fn lines(self) -> Vec<(&'static str, String)> {
-        let mut lines = vec![("Window", self.window)];
-        lines.extend(self.fault.lines().map(|line| ("Fault", line.to_owned())));
-        lines.extend([
+    /// Returns all labelled lines except those of the named faults.
+    pub(super) fn detail_lines(self) -> [(&'static str, String); 4] {
+        [
+            ("Window", self.window),
             ("Other faults", self.others),
             ("Restarts", self.restarts),
             ("Lost data", self.lost),
-        ]);
-        lines
+        ]
     }
 }
 

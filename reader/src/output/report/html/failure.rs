@@ -8,7 +8,7 @@ use crate::output::report::load::Inputs;
 use crate::output::report::markup::{badge, paragraphs, position, prose, table};
 use crate::output::report::page::{Page, ProofOperation, ViolationPanel};
 use crate::output::terminal::status::{count, thousands};
-use crate::verdicts::explanation::{LevelTable, ShownChecks};
+use crate::verdicts::explanation::{LevelTable, Origin, ShownChecks};
 use crate::verdicts::{Check, Explanation};
 use maud::{Markup, html};
 use records::values::text::{label, printable};
@@ -32,20 +32,29 @@ pub(super) fn first_screen(page: &Page, inputs: &Inputs) -> Markup {
             // Backticks in the headline of a violation may belong to a key or a value.
             h1 { @if page.violations.is_empty() { (prose(&page.headline)) } @else { (printable(&page.headline)) } }
             @if has_drawing { (content) }
-            @if let Some(promise) = &page.promise {
-                p class="promise" { b { "Broken promise:" } " " (prose(promise)) }
-            }
-            @for (name, text) in inputs.failure_lines(&page.checks) {
-                p class="origin" { b { (name) ":" } " " (prose(&text)) }
-            }
+            (labelled(&inputs.failure_lines(&page.checks)))
             @if !exhibits.is_empty() { div class="exhibits" { @for shown in &exhibits { (exhibit(shown)) } } }
             @if !has_drawing { (content) }
+            (details(page))
             @if !commands.is_empty() {
                 dl class="commands" { @for (name, command) in commands { dt { (name) } dd { code { (command) } } } }
             }
             (actions(page, has_drawing))
             (paragraphs("note", page.notes.iter().map(|note| format!("Note: {note}"))))
         }
+    }
+}
+
+fn labelled(lines: &[(&str, String)]) -> Markup {
+    html! { @for (name, text) in lines { p class="origin" { b { (name) ":" } " " (prose(text)) } } }
+}
+
+/// Renders what the terminal shows only with `--verbose`. It is collapsed, because most of it repeats the drawing.
+fn details(page: &Page) -> Markup {
+    let promise = page.promise.iter().map(|promise| ("Broken promise", promise.clone()));
+    let lines = Vec::from_iter(promise.chain(Origin::detail_lines(&page.checks)));
+    html! {
+        @if !lines.is_empty() { details { summary { "More about this failure" } (labelled(&lines)) } }
     }
 }
 
