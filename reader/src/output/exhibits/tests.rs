@@ -43,7 +43,10 @@ fn a_crash_quotes_its_error_once_with_short_paths() {
 #[test]
 fn the_report_of_a_sanitizer_breaks_a_promise_of_its_own() {
     let screen = screen(crashes, &[(3, exit("unexplained", "WARNING: DATA RACE"))], &[]);
-    assert!(screen.contains("a defect in n2: WARNING: DATA RACE\n") && screen.contains("no data race"), "{screen}");
+    assert!(
+        screen.contains("a defect in n2: WARNING: DATA RACE\n") && screen.contains("no data race"),
+        "{screen}"
+    );
 }
 
 #[test]
@@ -58,10 +61,7 @@ fn a_crash_shows_its_error_and_the_code_that_called_the_logger() {
     let mut crash = exit("unexplained", "");
     crash["log"] = json!(Vec::from_iter(log.lines()));
     let screen = screen(crashes, &[(3, crash)], &[]);
-    assert!(
-        screen.contains("n2 ended by itself (exit code 1): panic: gap\n"),
-        "{screen}"
-    );
+    assert!(screen.contains("n2 ended by itself (exit code 1): panic: gap\n"), "{screen}");
     assert!(screen.contains("main.cut()") && !screen.contains("zap"), "{screen}");
 }
 

@@ -30,13 +30,16 @@ pub(super) fn lines(document: &VerdictDocument, is_verbose: bool, style: &Style)
         lines.extend(proof_lines(check, explanation, document, is_verbose, style));
     }
 
-    let mut labelled = Origin::fault_lines(&document.checks);
+    // Among several rules of a check, the broken one is the reason.
+    let shows_promise = is_verbose || check.has(fact::BROKEN_RULE);
+    let mut labelled = Vec::new();
+    if shows_promise && check.verdict == Verdict::Invalid {
+        let promise = explanation.map(|explanation| explanation.promise);
+        let promise = promise.unwrap_or_else(|| explanation::promise(check, None));
+        labelled.push(("Broken promise", promise));
+    }
+    labelled.extend(Origin::fault_lines(&document.checks));
     if is_verbose {
-        if check.verdict == Verdict::Invalid {
-            let promise = explanation.map(|explanation| explanation.promise);
-            let promise = promise.unwrap_or_else(|| explanation::promise(check, None));
-            labelled.push(("Broken promise", promise));
-        }
         labelled.extend(Origin::detail_lines(&document.checks));
     }
     for (name, text) in labelled {

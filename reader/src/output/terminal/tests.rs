@@ -335,7 +335,9 @@ fn other_violations_are_counted_by_key() {
         let mut check = Check::new("linearizable", Verdict::Invalid, "key k17");
         let of = |key: &&str| Violation { key: Some((*key).to_owned()), ..violation() };
         check.violations.extend(keys.iter().map(of));
-        summary::render(&document(Verdict::Invalid, check), &context(), &Style::default())
+        let is_verbose = true;
+        let document = document(Verdict::Invalid, check);
+        summary::render_with(&document, &context(), &Style::default(), is_verbose)
     };
     assert!(!told(&["a"]).contains("violations") && !told(&["a"]).contains("keys failed"));
     assert!(told(&["a", "a"]).contains("This is the first of 2 violations."));
@@ -407,19 +409,23 @@ fn a_series_keeps_no_progress_and_repeats_no_line() {
 }
 
 #[test]
-fn only_a_violation_hides_the_advice_to_run_longer() {
+fn only_a_violation_hides_the_warnings_about_the_strength_of_the_test() {
     for (verdict, is_verbose, is_shown) in [
         (Verdict::Valid, false, true),
         (Verdict::Invalid, false, false),
         (Verdict::Invalid, true, true),
     ] {
         let mut coverage = Check::new("coverage", Verdict::Valid, "");
-        coverage.warn_of_time("no time to test starve".to_owned());
-        coverage.warnings.push("n1 was slow".to_owned());
-        let checks = vec![Check::new("crashes", verdict, "n1 exited"), coverage];
+        coverage.warnings.push("durability was not tested".to_owned());
+        let mut clients = Check::new("clients", Verdict::Valid, "");
+        clients.warn_of_time("no time to restart a client".to_owned());
+        clients.warnings.push("a client was slow".to_owned());
+        let checks = vec![Check::new("crashes", verdict, "n1 exited"), clients, coverage];
         let document = VerdictDocument::of("run", checks);
+
         let text = summary::render_with(&document, &context(), &Style::default(), is_verbose);
-        assert_eq!(text.contains("no time to test"), is_shown, "{text}");
-        assert!(text.contains("n1 was slow"), "{text}");
+        assert_eq!(text.contains("durability was not tested"), is_shown, "{text}");
+        assert_eq!(text.contains("no time to restart"), is_shown, "{text}");
+        assert!(text.contains("a client was slow"), "this may cast doubt on a violation: {text}");
     }
 }

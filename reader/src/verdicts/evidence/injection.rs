@@ -146,6 +146,12 @@ impl Injection {
         if sides.len() > 1 { sides } else { Vec::new() }
     }
 
+    /// Returns whether the fault splits the nodes into groups that cannot reach each other.
+    pub(crate) fn has_sides(&self) -> bool {
+        let cut = Vec::from_iter(self.cut.iter().map(|Link { from, to }| (*from, *to)));
+        sides(&cut).len() > 1
+    }
+
     /// Returns the nodes that suffered most: the smallest side of a partition, or else the nodes that were hit.
     pub(crate) fn targets(&self) -> Vec<NodeId> {
         self.sides().into_iter().next().unwrap_or_else(|| self.nodes.clone())

@@ -4,8 +4,9 @@
 
 use super::Window;
 use super::effects::{effects, listed};
+use super::suspects::damages_files;
 use crate::verdicts::evidence::facts::{Facts, Injection};
-use faults::{Fault, OwnClass, Receipt, registry};
+use faults::Receipt;
 use history::{Nanos, NodeId};
 use records::Observed;
 use records::values::text::{and_more, duration, label};
@@ -24,7 +25,7 @@ pub(super) struct Prelude {
     /// The times of the window, if the named faults were chosen among others, or the proof comes later.
     #[serde(skip_serializing_if = "String::is_empty")]
     window: String,
-    /// A line for each named fault, in the order of their starts.
+    /// A line for each named fault, the likeliest first.
     pub(super) fault: String,
     /// When these faults took effect.
     pub(super) starts: Option<Vec<Nanos>>,
@@ -41,31 +42,24 @@ impl Prelude {
         let all = effects(facts.injections, facts.observations);
         let suspects = window.suspects(&all, facts.observations);
         let earlier = window.earlier_faults(&all);
-        let (named, others): (Vec<_>, Vec<_>) =
-            earlier.iter().partition(|fault| suspects.contains(fault));
+        let others = Vec::from_iter(earlier.iter().filter(|fault| !suspects.contains(fault)));
+
+        let lines = suspects.iter().map(|fault| describe(fault, window, receipts, to, facts));
+        let mut fault = Vec::from_iter(lines).join("\n");
+        if suspects.is_empty() {
+            fault = describe_absence(window, &earlier, receipts, to, facts);
+        }
+
         let is_proof_later = window.seen_wrong < to;
-        let has_load_begun =
-            receipts.iter().any(|receipt| load_start(receipt) <= window.seen_wrong);
-        let fault = if !named.is_empty() {
-            Vec::from_iter(named.iter().map(|fault| describe(fault, receipts, to, facts)))
-                .join("\n")
-        } else if !has_load_begun
-            && facts.injections.iter().all(|fault| fault.began > window.seen_wrong)
-        {
-            let when = if is_proof_later { " when the failure first showed" } else { "" };
-            format!("None had been injected{when}. So the failure needs no fault.")
-        } else {
-            "None was seen to have an effect by then.".to_owned()
-        };
         let shows_window = is_proof_later || !others.is_empty();
         let hides_restart = others.iter().any(|fault| fault.ends_processes());
         Self {
             window: if shows_window { describe_window(window, to) } else { String::new() },
             fault,
-            starts: Some(named.iter().map(|fault| fault.start).collect()),
+            starts: Some(suspects.iter().map(|fault| fault.start).collect()),
             others: count_classes(&others),
             restarts: if hides_restart { restarts(to, facts) } else { String::new() },
-            lost: earlier_losses(&others, receipts, to),
+            lost: earlier_losses(&others, window, receipts, to),
         }
     }
 
@@ -78,6 +72,27 @@ impl Prelude {
             ("Lost data", self.lost),
         ]
     }
+}
+
+/// Says that none of the `earlier` faults can be the cause.
+fn describe_absence(
+    window: &Window,
+    earlier: &[Injection],
+    receipts: &[Receipt],
+    to: Nanos,
+    facts: &Facts<'_>,
+) -> String {
+    if let Some(end) = earlier.iter().filter_map(|fault| fault.end).max() {
+        let ago = duration(window.seen_wrong.0.saturating_sub(end.0));
+        return format!("None was seen in effect. The last one had ended {ago} earlier.");
+    }
+
+    let has_load_begun = receipts.iter().any(|receipt| load_start(receipt) <= window.seen_wrong);
+    if has_load_begun || facts.injections.iter().any(|fault| fault.began <= window.seen_wrong) {
+        return "None was seen to have an effect by then.".to_owned();
+    }
+    let when = if window.seen_wrong < to { " when the failure first showed" } else { "" };
+    format!("None had been injected{when}. So the failure needs no fault.")
 }
 
 /// Returns when a fault began to wait for its moment. Its load begins then.
@@ -102,13 +117,19 @@ fn describe_window(window: &Window, to: Nanos) -> String {
 }
 
 /// Says what a fault did, and how long before the failure at `to`.
-fn describe(fault: &Injection, receipts: &[Receipt], to: Nanos, facts: &Facts<'_>) -> String {
+fn describe(
+    fault: &Injection,
+    window: &Window,
+    receipts: &[Receipt],
+    to: Nanos,
+    facts: &Facts<'_>,
+) -> String {
     let receipt = receipt_of(fault, receipts);
     let subject =
         receipt.and_then(|receipt| fault.strike_sentence(receipt, to, facts.observations));
     let mut text = fault.sentence(subject, to);
     let mut losers: BTreeMap<String, Vec<NodeId>> = BTreeMap::new();
-    for (node, loss) in unsynced_data(fault, receipts) {
+    for (node, loss) in unsynced_data(fault, window, receipts) {
         losers.entry(loss).or_default().push(node);
     }
     for (loss, nodes) in losers {
@@ -143,13 +164,16 @@ fn restarts(to: Nanos, facts: &Facts<'_>) -> String {
 }
 
 /// Says how often each node lost data in these faults, and what it lost last.
-fn earlier_losses(faults: &[&Injection], receipts: &[Receipt], to: Nanos) -> String {
+fn earlier_losses(
+    faults: &[&Injection],
+    window: &Window,
+    receipts: &[Receipt],
+    to: Nanos,
+) -> String {
     let mut nodes: BTreeMap<NodeId, (usize, String)> = BTreeMap::new();
     for fault in faults {
-        let mut losses = unsynced_data(fault, receipts);
-        let damages = fault.fault == OwnClass::WIPE
-            || registry::by_name(&fault.fault).is_some_and(Fault::damages_files);
-        if damages && fault.ineffective.is_none() {
+        let mut losses = unsynced_data(fault, window, receipts);
+        if damages_files(fault) && fault.ineffective.is_none() {
             losses.extend(fault.nodes.iter().map(|node| (*node, fault.noun())));
         }
         for (node, loss) in losses {
@@ -164,9 +188,14 @@ fn earlier_losses(faults: &[&Injection], receipts: &[Receipt], to: Nanos) -> Str
     )
 }
 
-/// Names the files in which each node lost data, if the fault is a power loss.
-fn unsynced_data(fault: &Injection, receipts: &[Receipt]) -> Vec<(NodeId, String)> {
+/// Names the files in which each node lost data, if the fault is a power loss and that data can explain the failure.
+fn unsynced_data(
+    fault: &Injection,
+    window: &Window,
+    receipts: &[Receipt],
+) -> Vec<(NodeId, String)> {
     let nodes = receipt_of(fault, receipts).into_iter().flat_map(faults::PowerLoss::lost_files);
+    let nodes = nodes.filter(|(node, _)| window.may_depend_on_data(*node, fault));
     let name = |files: &[String]| {
         let named = listed(files.iter().take(NAMED_FILES).map(|file| label(file, 60)));
         match files.len().saturating_sub(NAMED_FILES) {

@@ -250,7 +250,7 @@ fn a_follower_is_named_with_its_leader() {
     );
     assert!(super::headline(&document(16)).ends_with("had been acknowledged"));
     assert_eq!(
-        Origin::lines(&document(16).checks)[0].1,
+        Origin::detail_lines(&document(16).checks)[0].1,
         "The wrong answer came from n2, a follower that may have passed the request to its leader n3. It contradicts an answer from n1."
     );
 }
