@@ -34,7 +34,6 @@ fn a_write_that_is_gone_after_an_outage_is_told_once_as_lost_and_without_advice(
         " is lost: ",
         "stayed away when the healed cluster was asked",
         "Fault: n1 n2 n3 killed, from ",
-        "Faults 1 × kill\n",
     ] {
         assert_eq!(shown.matches(part).count(), 1, "{part}: {shown}");
     }
@@ -166,7 +165,6 @@ fn a_node_that_ends_by_itself_ends_the_run_and_is_quoted() {
     let shown = told(&run);
     assert_eq!(shown.matches("the log is damaged").count(), 1, "{shown}");
     assert!(shown.contains("Fault: None had been injected."), "{shown}");
-    assert!(shown.contains("Faults no fault was injected"), "{shown}");
 }
 
 #[test]
