@@ -7,13 +7,23 @@ use crate::output::terminal::{style::Style, summary};
 use crate::verdicts::checks::crashes::crashes;
 use crate::verdicts::checks::replicas::replicas;
 use crate::verdicts::evidence::facts::Facts;
+use crate::verdicts::explanation;
 use crate::verdicts::{Check, Verdict, VerdictDocument};
 use history::{Header, History, Nanos, Order};
 use records::{Observation, RunFolder};
 use serde_json::{Value, from_value, json};
 
-/// Returns the failure as the terminal shows it. `log` is that of n2.
+/// Returns the failure as the terminal shows it.
 fn screen(judge: fn(&Facts<'_>) -> Check, seen: &[(u64, Value)], log: &[(u64, &str)]) -> String {
+    summary::first_failure(&judged(judge, seen, log), &Default::default(), &Style::default())
+}
+
+/// Returns the verdict of one check, with its exhibits. `log` is that of n2.
+fn judged(
+    judge: fn(&Facts<'_>) -> Check,
+    seen: &[(u64, Value)],
+    log: &[(u64, &str)],
+) -> VerdictDocument {
     let results = tempfile::tempdir().unwrap();
     let folder = &RunFolder::at(&results.path().join("run"));
     write_log(folder, "n2", log.iter().map(|(time, line)| (time * 1_000, line.to_string())));
@@ -26,7 +36,7 @@ fn screen(judge: fn(&Facts<'_>) -> Check, seen: &[(u64, Value)], log: &[(u64, &s
     let check = judge(&Facts { observations, ..Facts::of(history) });
     let mut document = VerdictDocument::of("run", vec![check]);
     attach(&mut document, &Sources { folder, plan: None, history, receipts: &[], observations });
-    summary::first_failure(&document, &Default::default(), &Style::default())
+    document
 }
 
 fn exit(cause: &str, line: &str) -> Value {
@@ -42,11 +52,12 @@ fn a_crash_quotes_its_error_once_with_short_paths() {
 
 #[test]
 fn the_report_of_a_sanitizer_breaks_a_promise_of_its_own() {
-    let screen = screen(crashes, &[(3, exit("unexplained", "WARNING: DATA RACE"))], &[]);
-    assert!(
-        screen.contains("a defect in n2: WARNING: DATA RACE\n") && screen.contains("no data race"),
-        "{screen}"
-    );
+    let seen = [(3, exit("unexplained", "WARNING: DATA RACE"))];
+    let screen = screen(crashes, &seen, &[]);
+    assert!(screen.contains("a defect in n2: WARNING: DATA RACE\n"), "{screen}");
+
+    let promise = explanation::promise(&judged(crashes, &seen, &[]).checks[0], None);
+    assert!(promise.contains("no data race"), "{promise}");
 }
 
 #[test]

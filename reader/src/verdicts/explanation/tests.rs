@@ -376,15 +376,16 @@ fn origin(injections: &[Injection], receipts: &[faults::Receipt]) -> Origin {
 }
 
 #[test]
-fn the_faults_before_a_failure_are_named_in_their_order() {
+fn the_faults_that_can_be_the_cause_are_named_or_else_their_absence() {
     let idle =
         Injection { fault: "slow".to_owned(), ineffective: Some(String::new()), ..kill(2, 18, 19) };
     let never_back = Injection { end: None, ineffective: Some(String::new()), ..kill(1, 16, 0) };
     for (faults, text) in [
         (
             vec![kill(2, 1, 2), partition(12), idle, kill(2, 26, 27)],
-            "n2 killed, from 24.0 ms to 23.0 ms before the failure.\nn5 cut off from n1 n2 n4, starting 13.0 ms before the failure.",
+            "n5 cut off from n1 n2 n4, starting 13.0 ms before the failure.",
         ),
+        (vec![kill(3, 1, 2)], "None was seen in effect. The last one had ended 23.0 ms earlier."),
         (vec![never_back], "n1 killed, starting 9.0 ms before the failure."),
         (vec![kill(2, 26, 27)], "None had been injected. So the failure needs no fault."),
     ] {
@@ -397,12 +398,14 @@ fn of_many_faults_three_are_named_and_the_rest_summed_up() {
     let mut receipts = Vec::from_iter((2..24).map(|ms| receipt("kill", "n3", ms, ms)));
     receipts[0] = receipt("power-loss", "n1", 2, 2);
     receipts[0].evidence = json!({"files": {"n1": ["wal"]}});
+    receipts[1] = receipt("wipe", "n3", 3, 3);
     let injections = crate::verdicts::evidence::injection::injections(&receipts, &[]);
     let origin = json!(origin(&injections, &receipts));
     assert_eq!(origin["fault"].as_str().unwrap().lines().count(), 3);
-    assert_eq!(origin["others"], "kill ×18, power-loss ×1.");
+    assert_eq!(origin["others"], "kill ×17, power-loss ×1, wipe ×1.");
     assert_eq!(origin["restarts"], "n1 ×1, last 22.0 ms before.");
-    assert_eq!(origin["lost"], "n1 ×1, last 23.0 ms before (unsynced data in wal).");
+    let lost = "n3 ×1, last 22.0 ms before (the fault wipe).";
+    assert_eq!(origin["lost"], lost, "n1 lost its unsynced data before the write was made");
 }
 
 #[test]
@@ -506,10 +509,10 @@ fn a_divergence_names_the_first_faults_since_it_can_have_begun() {
     check.set_reason(Some(crate::verdicts::Reason::DifferentStates));
     let injections = &[100, 200, 300, 400, 500, 520, 540].map(|start| kill(2, start, start + 10));
     for (case, seen, expected) in [
-        ("no bound", vec![], [500, 520, 540]),
+        ("no bound", vec![], [540, 520, 500]),
         ("an agreement", vec![agreement.clone()], [200, 300, 400]),
         ("later writes", vec![agreement, holds(2, "1"), holds(1, "2")], [300, 400, 500]),
-        ("an unwritten value", vec![holds(2, "7"), holds(1, "2")], [500, 520, 540]),
+        ("an unwritten value", vec![holds(2, "7"), holds(1, "2")], [540, 520, 500]),
     ] {
         let time = Nanos(150_000_000);
         let observations = &Vec::from_iter(seen.into_iter().map(|what| Observation { time, what }));
