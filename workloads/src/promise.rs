@@ -98,6 +98,15 @@ pub(crate) enum WorkloadVerdict {
     Unknown(String),
 }
 
+impl WorkloadVerdict {
+    pub(crate) fn violations(&self) -> &[PromiseViolation] {
+        match self {
+            Self::Invalid(found) => found,
+            Self::Valid(_) | Self::Unknown(_) => &[],
+        }
+    }
+}
+
 impl From<WorkloadVerdict> for Examination {
     fn from(found: WorkloadVerdict) -> Self {
         let (ruling, message, findings) = match found {
@@ -341,6 +350,20 @@ pub(crate) fn part<'a>(
     part.has_equal_times = history.has_equal_times;
     part.operations = operations.cloned().collect();
     part
+}
+
+/// Returns whether events are missing among those of a history, as in a counterexample. An answer may then show a value
+/// whose change was left out, which must not count as a further violation.
+pub(crate) fn is_excerpt(history: &History) -> bool {
+    let completions = history.operations.iter().filter_map(|operation| match operation.outcome {
+        Outcome::Ok { index, .. } | Outcome::Fail { index, .. } => Some(index),
+        Outcome::Info { index, .. } => index,
+    });
+    let invocations = history.operations.iter().map(|operation| operation.index);
+    let indexes =
+        invocations.chain(completions).chain(history.nemesis.iter().map(|event| event.index));
+    // Some recorders count from 1.
+    indexes.clone().max() > Some(indexes.count() as u64)
 }
 
 /// Returns the operation whose invocation has this index.

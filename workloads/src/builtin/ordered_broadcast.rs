@@ -11,8 +11,8 @@ use crate::generator::change_and_read;
 use crate::generator::mix::{Argument, MixGenerator};
 use crate::per_key::judge_keys;
 use crate::promise::{
-    FINAL, PromiseViolation, WorkloadVerdict, answer_field, failed, pluralized, precedes,
-    process_and_node, shortened,
+    FINAL, PromiseViolation, WorkloadVerdict, answer_field, failed, is_excerpt, pluralized,
+    precedes, process_and_node, shortened,
 };
 use crate::{
     ClientError, Datum, DecodeError, Examination, FailureEvidence, Generator, Invocation,
@@ -21,7 +21,7 @@ use crate::{
 use checker::{CheckResult, Verdict};
 use history::{History, NodeId, Operation};
 use serde_json::Value;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 /// The workload `ordered-broadcast`.
@@ -90,15 +90,20 @@ impl Workload for OrderedBroadcast {
         history: &History,
         options: &JudgeOptions<'_>,
     ) -> Result<Examination, DecodeError> {
+        let is_excerpt = is_excerpt(history);
         let mut delivered = 0;
         let mut examination = judge_keys(history, options, |initial, operations| {
             let set_verdict = GrowingSet::Broadcast.examine(initial, operations.iter().copied())?;
             let reads: Vec<Listing<'_>> =
                 operations.iter().filter_map(|read| Some((*read, messages(read)?))).collect();
             delivered += longest_length(&reads);
-            Ok(match order_violation(&reads, initial, &operations) {
-                Some(violation) => WorkloadVerdict::Invalid(vec![violation]),
-                None => verdict_of_ordered_topic(set_verdict, &reads, &operations),
+            let mut found = violations(&set_verdict, &reads, initial, &operations, is_excerpt);
+            if is_excerpt {
+                found.truncate(1);
+            }
+            Ok(match found.is_empty() {
+                true => verdict_of_ordered_topic(set_verdict, &reads, &operations),
+                false => WorkloadVerdict::Invalid(found),
             })
         })?;
         let result = &mut examination.result;
@@ -141,18 +146,65 @@ fn longest_length(reads: &[Listing<'_>]) -> usize {
     reads.iter().map(|(_, messages)| messages.len()).max().unwrap_or(0)
 }
 
-/// Finds a repetition, a disagreement or an omission among the reads of one topic.
-fn order_violation(
+/// Finds a repetition, a disagreement or an omission among the reads of one topic, and adds its violations as a set.
+fn violations(
+    set_verdict: &WorkloadVerdict,
     reads: &[Listing<'_>],
     initial: &Value,
     operations: &[&Operation],
-) -> Option<PromiseViolation> {
-    let longest = *reads.iter().max_by_key(|(_, messages)| messages.len())?;
-    let before_final = reads.iter().copied().filter(|(read, _)| read.input != FINAL);
-    let longest_before_final = before_final.max_by_key(|(_, messages)| messages.len());
-    repetition(longest.1, reads, initial, operations)
-        .or_else(|| first_disagreement(reads))
-        .or_else(|| reads.iter().find_map(|read| omission(*read, longest_before_final?, reads)))
+    is_excerpt: bool,
+) -> Vec<PromiseViolation> {
+    let mut of_set = set_verdict.violations().to_vec();
+    let is_loss = |found: &PromiseViolation| {
+        matches!(found.rule, Rule::ElementLost | Rule::InitialElementLost)
+    };
+    let longest = reads.iter().max_by_key(|(_, messages)| messages.len());
+    let mut found = Vec::from_iter(
+        longest.and_then(|(_, longest)| repetition(longest, reads, initial, operations)),
+    );
+
+    if let Some(disagreement) = first_disagreement(reads) {
+        let has_loss = of_set.iter().any(is_loss);
+        let is_alone = is_excerpt || (found.is_empty() && of_set.is_empty());
+        if is_alone || disagree_on_the_rest(reads, initial, operations, has_loss) {
+            found.push(disagreement);
+        }
+    } else if found.is_empty() {
+        let before_final = reads.iter().copied().filter(|(read, _)| read.input != FINAL);
+        let longest = before_final.max_by_key(|(_, messages)| messages.len());
+        if let Some(omission) = reads.iter().find_map(|read| omission(*read, longest?, reads)) {
+            found.push(omission);
+            of_set.retain(|other| !is_loss(other));
+        }
+    }
+    found.append(&mut of_set);
+    found
+}
+
+/// Returns whether the reads still disagree without the messages that were repeated, made up or lost. Each of those
+/// moves the messages after it.
+fn disagree_on_the_rest(
+    reads: &[Listing<'_>],
+    initial: &Value,
+    operations: &[&Operation],
+    has_loss: bool,
+) -> bool {
+    let broadcasts =
+        operations.iter().filter(|operation| operation.f == "broadcast" && !failed(operation));
+    let mut sound = HashSet::<&Value>::from_iter(initial.as_array().into_iter().flatten());
+    sound.extend(broadcasts.map(|broadcast| &broadcast.input));
+    for (_, messages) in reads.iter().filter(|(read, _)| has_loss && read.input == FINAL) {
+        sound = messages.iter().filter(|message| sound.contains(message)).collect();
+    }
+
+    let rest = Vec::from_iter(reads.iter().map(|(_, messages)| {
+        let mut seen = HashSet::new();
+        Vec::from_iter(
+            messages.iter().filter(|message| sound.contains(message) && seen.insert(*message)),
+        )
+    }));
+    let longest = rest.iter().max_by_key(|messages| messages.len());
+    longest.is_some_and(|longest| rest.iter().any(|messages| !longest.starts_with(messages)))
 }
 
 /// Corrects the verdict on a topic as a set by what its final reads show. The reads must agree on the order.

@@ -2,6 +2,7 @@
 
 mod docs;
 mod external;
+mod folding;
 mod oracle;
 mod own_workload;
 mod predicate;

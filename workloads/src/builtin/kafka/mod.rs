@@ -3,9 +3,11 @@
 //! Clients `send` unique messages to logs and `poll` them from an offset. They record their
 //! progress with `commit_offsets`, and resume from the result of `list_committed_offsets`.
 //! `generate` produces the operations, `decode` reads them from a history, and `rules` judges them. `steps`
-//! reads the notation of Jepsen, and `transactions` has the rules for its lists of steps.
+//! reads the notation of Jepsen, and `transactions` has the rules for its lists of steps. `folding` takes away
+//! what a broken rule explains.
 
 mod decode;
+mod folding;
 mod generate;
 mod rules;
 mod steps;
@@ -13,7 +15,7 @@ mod transactions;
 
 use crate::PlantedViolation::{DoubledElement, LostElement, SwappedElements};
 use crate::client::store::{self, Store, StoreProgram, StoreStep};
-use crate::promise::{answer_and_end, shortened};
+use crate::promise::{answer_and_end, is_excerpt, shortened};
 use crate::properties::{AnswerSource, Properties};
 use crate::{
     ClientError, DecodeError, Examination, Generator, Invocation, JudgeOptions, Settings, Workload,
@@ -99,7 +101,7 @@ impl Workload for Kafka {
         };
         let level = history.header.consistency.as_deref().and_then(Level::from_name);
         let isolated = level.is_none_or(|level| level.implies(Level::ReadCommitted));
-        Ok(rules::judge(logs, isolated).into())
+        Ok(rules::judge(logs, isolated, is_excerpt(history)).into())
     }
 
     fn describe(&self, operation: &Operation) -> String {

@@ -7,10 +7,8 @@
 //! 4. A consumer that resumes from the committed offset skips only committed messages.
 //! 5. Every message comes from a send that may have happened. At `read-uncommitted`, its transaction may abort.
 //!
-//! Only the first broken rule is reported, for the log that went wrong first.
-//! Otherwise a counterexample, which omits most sends,
-//! would also be reported for rule 5. A message that no poll returns may be lost or merely late, so
-//! it makes the verdict unknown.
+//! Each broken rule is reported for the log that went wrong first, unless another broken rule explains it. A message
+//! that no poll returns may be lost or merely late, so it makes the verdict unknown.
 
 use super::decode::{LogHistory, LogOperations, Placement, Poll};
 use super::steps::has_steps;
@@ -20,42 +18,82 @@ use crate::promise::{
     process_and_node, truncated,
 };
 use crate::{FailureEvidence, Rule};
-use history::Operation;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-type Checked<T = ()> = Result<T, PromiseViolation>;
-/// The message at each offset.
-type Contents<'a> = BTreeMap<i64, &'a Placement<'a>>;
+type Checked = Result<(), PromiseViolation>;
+type Check<'c> = &'c dyn Fn(&LogOperations<'_>) -> Checked;
+/// Takes away what a broken rule explains.
+type Allow = fn(&mut LogOperations<'_>);
 
 /// Judges a history by the rules of this module. The rules of transactions apply only if consumers are `isolated`.
-pub(super) fn judge(mut history: LogHistory<'_>, isolated: bool) -> WorkloadVerdict {
+///
+/// An excerpt omits most sends. So rule 5 comes last there, and only the first broken rule counts.
+pub(super) fn judge(
+    mut history: LogHistory<'_>,
+    isolated: bool,
+    is_excerpt: bool,
+) -> WorkloadVerdict {
     history.has_transactions &= isolated;
-    let mut cycle = None;
+    let mut found = Vec::new();
     let mut commits = BTreeMap::new();
     if history.has_transactions {
-        cycle = find_cycle(&history);
-        commits = infer_commits(&mut history);
+        found.extend(find_cycle(&history).or_else(|| first_among(&history.logs, &check_aborted)));
+        if found.is_empty() {
+            commits = infer_commits(&mut history);
+        }
     }
-    let LogHistory { logs, has_transactions, impossible } = history;
-    let check_each_log = |check: &dyn Fn(&LogOperations<'_>) -> Checked| {
-        let of_logs = logs.iter().filter_map(|(name, log)| Some((name, check(log).err()?)));
-        let (name, mut found) = of_logs.min_by_key(|(_, found)| found.evidence.seen_wrong())?;
-        let log = format!("log {}", truncated(name.clone()));
-        found.message += &format!(" in {log}");
-        found.headline = found.headline.map(|headline| format!("In {log}, {headline}"));
-        found.evidence.objects.push(log);
-        Some(found)
-    };
-    let found = cycle
-        .or_else(|| if has_transactions { check_each_log(&check_aborted) } else { None })
-        .or_else(|| {
-            check_each_log(&|log| check_offsets(log).map_err(|found| with_commits(found, &commits)))
-        })
-        .or_else(|| check_each_log(&|log| check_sources(log, isolated)));
-    impossible.and(match found {
-        Some(found) => WorkloadVerdict::Invalid(vec![found]),
-        None => verdict_without_violation(&logs, has_transactions),
+    // Polls that are seen to return uncommitted messages are allowed to from here on.
+    let isolated = isolated && found.is_empty();
+
+    let LogHistory { mut logs, has_transactions, impossible } = history;
+    let sources: Check<'_> = &|log| check_sources(log, isolated);
+    if !is_excerpt && let Some(unsent) = first_among(&logs, sources) {
+        found.push(unsent);
+        for log in logs.values_mut() {
+            let unsent = log.polled().filter(|placement| !has_source(log, placement, isolated));
+            log.remove(&unsent.map(|placement| placement.offset).collect());
+        }
+    }
+
+    let steps: [(Check<'_>, Allow); 6] = [
+        (&check_polls, |log| log.allow_disorder()),
+        (&|log| check_unique(log, Rule::OffsetReused), |log| log.allow_truncation()),
+        (&|log| check_unique(log, Rule::MessageDuplicated), |log| log.allow_duplicates()),
+        (&check_sends, |_| ()),
+        (&check_complete, |_| ()),
+        (&check_committed, |_| ()),
+    ];
+    for (check, allow) in steps {
+        if let Some(broken) =
+            first_among(&logs, &|log| check(log).map_err(|broken| with_commits(broken, &commits)))
+        {
+            found.push(broken);
+            logs.values_mut().for_each(allow);
+        }
+    }
+
+    if is_excerpt {
+        found.extend(first_among(&logs, sources));
+        found.truncate(1);
+    }
+    impossible.and(match found.is_empty() {
+        true => verdict_without_violation(&logs, has_transactions),
+        false => WorkloadVerdict::Invalid(found),
     })
+}
+
+/// Checks each log, and returns the violation that came first.
+fn first_among(
+    logs: &BTreeMap<String, LogOperations<'_>>,
+    check: Check<'_>,
+) -> Option<PromiseViolation> {
+    let of_logs = logs.iter().filter_map(|(name, log)| Some((name, check(log).err()?)));
+    let (name, mut found) = of_logs.min_by_key(|(_, found)| found.evidence.seen_wrong())?;
+    let log = format!("log {}", truncated(name.clone()));
+    found.message += &format!(" in {log}");
+    found.headline = found.headline.map(|headline| format!("In {log}, {headline}"));
+    found.evidence.objects.push(log);
+    Some(found)
 }
 
 /// Returns valid, or unknown if the polls show too little.
@@ -71,7 +109,7 @@ fn verdict_without_violation(
             "no poll returned {}, which may be lost or only late",
             pluralized(unseen, "acknowledged message")
         ))
-    } else if logs.values().any(|log| log.ends_empty && polled(log).next().is_some()) {
+    } else if logs.values().any(|log| log.ends_empty && log.polled().next().is_some()) {
         WorkloadVerdict::Unknown("a log that had messages was empty in the end".to_owned())
     } else {
         let mut message = format!("{} polled in order, none skipped", pluralized(seen, "message"));
@@ -89,7 +127,7 @@ fn count_seen_and_unseen<'a, 'h: 'a>(
     let mut seen = 0;
     let mut unseen = 0;
     for log in logs.filter(|log| !log.polls.is_empty()) {
-        let offsets: HashSet<i64> = polled(log).map(|placement| placement.offset).collect();
+        let offsets: HashSet<i64> = log.polled().map(|placement| placement.offset).collect();
         seen += offsets.len();
         unseen += log
             .acknowledged
@@ -98,7 +136,7 @@ fn count_seen_and_unseen<'a, 'h: 'a>(
             .count();
         if !log.without_offset.is_empty() {
             let messages: HashSet<&String> =
-                polled(log).map(|placement| &placement.message).collect();
+                log.polled().map(|placement| &placement.message).collect();
             unseen +=
                 log.without_offset.iter().filter(|message| !messages.contains(message)).count();
         }
@@ -106,20 +144,24 @@ fn count_seen_and_unseen<'a, 'h: 'a>(
     (seen, unseen)
 }
 
-fn polled<'a>(log: &'a LogOperations<'a>) -> impl Iterator<Item = &'a Placement<'a>> {
-    log.polls.iter().flat_map(|poll| &poll.messages)
+/// Returns what the sends and polls say about the offsets, in the order of their answers.
+fn placements<'l, 'a>(log: &'l LogOperations<'a>) -> Vec<&'l Placement<'a>> {
+    let mut placements = Vec::from_iter(log.acknowledged.iter().chain(log.polled()));
+    placements.sort_by_key(|placement| placement.by.end);
+    placements
 }
 
-/// Checks rules 1 to 4.
-fn check_offsets(log: &LogOperations<'_>) -> Checked {
-    check_order(log)?;
-    let contents = agreed_contents(log)?;
-    check_complete(log, &contents)?;
-    check_committed(log, &contents)
+/// Returns the first placement of each offset.
+fn contents<'l, 'a>(log: &'l LogOperations<'a>) -> BTreeMap<i64, &'l Placement<'a>> {
+    let mut contents = BTreeMap::new();
+    for placement in placements(log) {
+        contents.entry(placement.offset).or_insert(placement);
+    }
+    contents
 }
 
-/// Checks rule 1: offsets increase.
-fn check_order(log: &LogOperations<'_>) -> Checked {
+/// Checks rule 1 for polls: offsets increase.
+fn check_polls(log: &LogOperations<'_>) -> Checked {
     for Poll { from, after, messages } in &log.polls {
         let mut least = *from;
         for placement in messages {
@@ -135,6 +177,11 @@ fn check_order(log: &LogOperations<'_>) -> Checked {
             least = placement.offset.saturating_add(1);
         }
     }
+    Ok(())
+}
+
+/// Checks rule 1 for the sends of each client.
+fn check_sends(log: &LogOperations<'_>) -> Checked {
     let mut latest = HashMap::new();
     for placement in &log.acknowledged {
         if let Some(earlier) = latest.insert(placement.by.process, placement)
@@ -157,24 +204,21 @@ fn check_order(log: &LogOperations<'_>) -> Checked {
     Ok(())
 }
 
-/// Checks rule 2: offsets and messages match one to one. Returns the message at each offset.
-fn agreed_contents<'a>(log: &'a LogOperations<'a>) -> Checked<Contents<'a>> {
-    let mut contents = Contents::new();
+/// Checks one half of rule 2: that an offset has one message, or that a message has one offset.
+fn check_unique(log: &LogOperations<'_>, rule: Rule) -> Checked {
+    let mut by_offset = HashMap::new();
     let mut by_message = HashMap::new();
-    // In the order of the answers, the first conflict that is found is the earliest.
-    let mut placements = Vec::from_iter(log.acknowledged.iter().chain(polled(log)));
-    placements.sort_by_key(|placement| placement.by.end);
+    let placements = placements(log);
     for &placement in &placements {
-        for (other, rule) in [
-            (*contents.entry(placement.offset).or_insert(placement), Rule::OffsetReused),
-            (*by_message.entry(&placement.message).or_insert(placement), Rule::MessageDuplicated),
-        ] {
-            if (other.offset, &other.message) != (placement.offset, &placement.message) {
-                return Err(conflict(rule, other, placement, &placements));
-            }
+        let other = match rule {
+            Rule::OffsetReused => *by_offset.entry(placement.offset).or_insert(placement),
+            _ => *by_message.entry(&placement.message).or_insert(placement),
+        };
+        if (other.offset, &other.message) != (placement.offset, &placement.message) {
+            return Err(conflict(rule, other, placement, &placements));
         }
     }
-    Ok(contents)
+    Ok(())
 }
 
 /// Reports that the placement `later` contradicts `first`, which others of `all` may have confirmed in between.
@@ -215,7 +259,8 @@ fn conflict(
 }
 
 /// Checks rule 3: a poll skips no known message.
-fn check_complete(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked {
+fn check_complete(log: &LogOperations<'_>) -> Checked {
+    let contents = contents(log);
     for Poll { from, after, messages } in &log.polls {
         // The poll must match the known messages from its start on, one by one.
         let mut pairs = contents.range(from..).zip(messages);
@@ -237,7 +282,8 @@ fn check_complete(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked {
 }
 
 /// Checks rule 4: resuming from a listed offset skips only committed messages.
-fn check_committed(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked {
+fn check_committed(log: &LogOperations<'_>) -> Checked {
+    let contents = contents(log);
     for (offset, list) in &log.listed {
         let Some((_, skipped)) = contents.range(..offset).next_back() else { continue };
         let may_be_committed =
@@ -265,23 +311,28 @@ fn check_committed(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked 
     Ok(())
 }
 
-/// Checks rule 5: every polled message was sent.
+/// Returns whether a send explains a polled message. It must have begun in time.
 ///
 /// A failed send must stay hidden. Only consumers that are not `isolated` may see the sends of an aborted
 /// transaction.
+fn has_source(log: &LogOperations<'_>, polled: &Placement<'_>, isolated: bool) -> bool {
+    log.sends.get(&polled.message).is_some_and(|send| {
+        let must_stay_hidden = failed(send) && (isolated || !has_steps(send));
+        !must_stay_hidden && !precedes(polled.by, send)
+    })
+}
+
+/// Checks rule 5: every polled message was sent.
 fn check_sources(log: &LogOperations<'_>, isolated: bool) -> Checked {
-    let must_stay_hidden = |send: &Operation| failed(send) && (isolated || !has_steps(send));
     for Poll { messages, .. } in &log.polls {
         let mut proof = Vec::new();
         for placement in messages {
             let send = log.sends.get(&placement.message).copied();
             proof.extend(send);
-            let advice = match send {
-                Some(send) if must_stay_hidden(send) => explain_failure(send),
-                // The send began in time, so it explains the message.
-                Some(send) if !precedes(placement.by, send) => continue,
-                _ => None,
-            };
+            if has_source(log, placement, isolated) {
+                continue;
+            }
+            let advice = send.and_then(explain_failure);
             let why = advice.as_deref().unwrap_or("No client had sent that.");
             proof.push(placement.by);
             let found = PromiseViolation::new(

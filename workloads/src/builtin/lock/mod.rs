@@ -7,12 +7,14 @@
 //! | `evidence` | which answers must a run provoke? |
 //! | `tenures` | did each lock have one holder at a time, for as long as its lease promised? |
 //! | `fencing` | did every token come from an acquire, and did it keep old holders from writing? |
+//! | `folding` | which violations does another one explain? |
 //!
 //! The guarded values are judged as registers. Foreign histories have only `acquire` and `release`,
 //! without leases. Such a lock never expires, so it is judged as a linearizable object.
 
 mod evidence;
 mod fencing;
+mod folding;
 mod generate;
 mod operation;
 mod tenures;
@@ -22,7 +24,7 @@ use crate::builtin::register::Registers;
 use crate::client::store::StoreProgram;
 use crate::decode::lock::LockDecoder;
 use crate::generator::opening::Opening;
-use crate::promise::{WorkloadVerdict, part};
+use crate::promise::{WorkloadVerdict, is_excerpt, part};
 use crate::properties::{AnswerSource, Properties};
 use crate::{
     DecodeError, Examination, Generator, Invocation, JudgeOptions, Settings, Workload, decode,
@@ -127,29 +129,57 @@ pub(crate) fn has_expected_form(operation: &Operation) -> Option<bool> {
     }
 }
 
-/// Judges the tenures, then the guarded values as registers, then the fencing tokens.
+/// Judges the tenures, the guarded values as registers, and the fencing tokens. Reports the violations that no other
+/// explains.
 fn judge_with_leases(
     history: &History,
     options: &JudgeOptions<'_>,
 ) -> Result<Examination, DecodeError> {
     let decoded = history.operations.iter().map(LockOperation::decode);
-    let operations = decoded.collect::<Result<Vec<_>, _>>()?;
-    let locks = Examination::from(tenures::judge(&operations));
-    if locks.result.ruling == Verdict::Invalid {
-        return Ok(locks);
+    let mut operations = decoded.collect::<Result<Vec<_>, _>>()?;
+    let tenures = tenures::judge(&operations);
+    let mut all = tenures.violations().to_vec();
+    // An excerpt omits acquires and writes, so only its first violation counts.
+    let is_excerpt = is_excerpt(history);
+    if is_excerpt && !all.is_empty() {
+        all.truncate(1);
+        return Ok(WorkloadVerdict::Invalid(all).into());
     }
-    let accesses: Vec<Operation> =
-        operations.iter().filter_map(LockOperation::on_register).collect();
-    let values = Registers::Unique.judge(&part(history, accesses.iter()), options)?;
-    // Check for unissued tokens last. Counterexamples of the other rules omit acquires, so their tokens would look
-    // unissued.
-    if values.ruling != Verdict::Invalid
-        && let Some(found) =
-            fencing::late_write(&operations).or_else(|| fencing::unissued_token(&operations))
-    {
-        return Ok(WorkloadVerdict::Invalid(vec![found]).into());
+    let unissued = fencing::unissued_token(&operations);
+    all.extend(unissued.clone().filter(|_| !is_excerpt));
+
+    let mut found = Vec::new();
+    if let Some((stale, rest)) = folding::without_stale_answers(&all, &operations) {
+        found.push(stale);
+        operations = rest;
+        all = tenures::judge(&operations).violations().to_vec();
+        all.extend(unissued.clone());
     }
-    Ok(if accesses.is_empty() || values.ruling == Verdict::Valid { locks } else { values.into() })
+
+    let accesses = Vec::from_iter(operations.iter().filter_map(LockOperation::on_register));
+    let mut values = Registers::Unique.judge(&part(history, accesses.iter()), options)?;
+    // A lost value looks like a late write too.
+    if values.ruling != Verdict::Invalid {
+        all.extend(fencing::late_write(&operations));
+        all.extend(unissued.filter(|_| all.is_empty()));
+    }
+    for unexplained in folding::unexplained(&all, &operations) {
+        if found.iter().all(|other| other.rule != unexplained.rule) {
+            found.push(unexplained);
+        }
+    }
+    if found.is_empty() {
+        let has_no_objection = accesses.is_empty() || values.ruling == Verdict::Valid;
+        return Ok(if has_no_objection { tenures.into() } else { values.into() });
+    }
+
+    found.sort_by_key(|violation| violation.operations.iter().max().copied());
+    let mut examination = Examination::from(WorkloadVerdict::Invalid(found));
+    values.violations.retain(|value| {
+        !all.iter().any(|cause| folding::explains(cause, &value.operations, &operations))
+    });
+    examination.result.violations.append(&mut values.violations);
+    Ok(examination)
 }
 
 #[cfg(test)]

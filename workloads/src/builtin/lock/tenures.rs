@@ -209,7 +209,7 @@ impl<'a> Lifetimes<'a> {
     }
 }
 
-/// Judges the operations by the rules of this module, and reports the earliest provable violation.
+/// Judges the operations by the rules of this module, and reports all violations, the earliest first.
 pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
     let mut impossible = ImpossibleAnswers::default();
     let mut lifetimes = Lifetimes::default();
@@ -241,10 +241,10 @@ pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
         }
     }
     let last_operation = |found: &PromiseViolation| found.operations.iter().max().copied();
-    let first = violations.into_iter().min_by_key(last_operation);
-    impossible.and(match (first, overdue) {
-        (Some(first), _) => WorkloadVerdict::Invalid(vec![first]),
-        (None, Some(name)) if expired == 0 => WorkloadVerdict::Unknown(format!(
+    violations.sort_by_key(last_operation);
+    impossible.and(match overdue {
+        _ if !violations.is_empty() => WorkloadVerdict::Invalid(violations),
+        Some(name) if expired == 0 => WorkloadVerdict::Unknown(format!(
             "no lease ever expired, and {name} outlived its time to live {OVERDUE_TTLS} times"
         )),
         _ if handovers == 0 => {

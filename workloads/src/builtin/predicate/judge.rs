@@ -9,7 +9,7 @@ use crate::builtin::transactions::marks::Marks;
 use crate::builtin::transactions::promise::{Criterion, LevelsToCheck, Promise, STRONGEST_FIRST};
 use crate::promise::{PromiseViolation, WorkloadVerdict, wrong_answer};
 use crate::{
-    DecodeError, Examination, IsolationResult, JudgeOptions, LevelVerdict, Rule,
+    DecodeError, Examination, IsolationResult, JudgeOptions, LevelVerdict, Rule, TransactionProof,
     TransactionVerdict, decode,
 };
 use checker::transactions::Level;
@@ -40,7 +40,8 @@ pub(super) fn judge(
     if let Some(first) = lost.iter().min_by_key(|loss| loss.evidence.seen_wrong())
         && promise.is_durable()
     {
-        let found = verdict(promise, WorkloadVerdict::Invalid(vec![first.clone()]));
+        let mut found = verdict(promise, WorkloadVerdict::Invalid(vec![first.clone()]));
+        add_unexplained(&mut found, &decoded, &to_check, options);
         return Ok(TransactionVerdict { lost_writes: lost.len(), ..found });
     }
     let mut found = judge_levels(&decoded, &to_check, lists_levels, options);
@@ -51,6 +52,30 @@ pub(super) fn judge(
             .extend(lost.into_iter().take(1).flat_map(|loss| loss.sentences).chain(doubt));
     }
     Ok(found)
+}
+
+/// Adds to the verdict on a loss the anomaly that remains without the rows whose changes may be lost.
+fn add_unexplained(
+    found: &mut TransactionVerdict,
+    whole: &Decoded<'_>,
+    to_check: &LevelsToCheck,
+    options: &JudgeOptions<'_>,
+) {
+    let lost = lost::rows_in_doubt(&whole.table);
+    let table = whole.table.with_rows(|row| !lost.contains(&row));
+    let rest = Decoded { table, repeated: whole.repeated.clone(), impossible: None };
+    let again = judge_levels(&rest, to_check, /* lists_levels */ false, options);
+    if again.isolation.judgement.ruling != Verdict::Invalid {
+        return;
+    }
+
+    let IsolationResult { judgement, proofs, .. } = &mut found.isolation;
+    judgement.message += &format!("; {}", again.isolation.judgement.message);
+    // The loss has no proof of its own kind.
+    proofs.resize(judgement.violations.len(), TransactionProof::default());
+    proofs.extend(again.isolation.proofs);
+    judgement.violations.extend(again.isolation.judgement.violations);
+    found.summaries.extend(again.summaries);
 }
 
 /// Judges the promise. With `lists_levels` and no stated promise, adds a verdict for every level. If there are

@@ -2,13 +2,14 @@
 //! order the change after these reads.
 
 use super::generate::is_recovery_row;
-use super::step::Statement;
+use super::step::{Row, Statement};
 use super::table::Table;
 use crate::builtin::transactions::marks::{self, Marks};
 use crate::decode::answer;
-use crate::promise::{PromiseViolation, precedes, process_and_node};
+use crate::promise::{PromiseViolation, failed, precedes, process_and_node};
 use crate::{FailureEvidence, Rule};
 use history::{History, Nanos, Operation};
+use std::collections::BTreeSet;
 
 /// Marks the reads from `from` on as final, if all `nodes` nodes answered them, and some node showed a row of the recovery.
 pub(super) fn mark_final_reads(history: &mut History, from: Nanos, nodes: u16) {
@@ -86,6 +87,22 @@ fn turning_point<'a>(
         first_miss = Some(read.operation);
     }
     (None, first_miss)
+}
+
+/// Returns the rows whose last change may be lost, even if it was never acknowledged: a last read lacks it.
+pub(super) fn rows_in_doubt(table: &Table<'_>) -> BTreeSet<Row> {
+    let mut rows = BTreeSet::new();
+    for (&(row, writers), reads) in table.rows.iter().zip(last_reads(table)) {
+        let Some(writer) = writers.deleter.or(writers.inserter) else { continue };
+        let writer = table.operation(writer);
+        let lacks_change = |(read, step): &(&Operation, &Statement)| {
+            !precedes(read, writer) && step.has(row) == writers.deleter.is_some()
+        };
+        if !failed(writer) && reads.iter().any(lacks_change) {
+            rows.insert(row);
+        }
+    }
+    rows
 }
 
 /// Returns for each row the last read that covers it, and all final reads that do, latest first.

@@ -7,12 +7,12 @@ use super::Queues;
 use super::counting::MessageCounts;
 use super::generate::BrokerGenerator;
 use super::messages::{FUNCTIONS, QueueHistory};
-use super::order::overtaking;
+use super::order::{Losses, overtaking};
 use crate::PlantedViolation::{InventedValue, LostItem, RepeatedAnswer, SwappedItems};
 use crate::per_key::judge_keys;
-use crate::promise::{ImpossibleAnswers, WorkloadVerdict};
+use crate::promise::{ImpossibleAnswers, WorkloadVerdict, is_excerpt};
 use crate::{
-    DecodeError, Examination, Generator, Invocation, JudgeOptions, Properties, Settings,
+    DecodeError, Examination, Generator, Invocation, JudgeOptions, Properties, Rule, Settings,
     StoreProgram, Workload,
 };
 use checker::{CheckResult, Verdict};
@@ -55,17 +55,36 @@ impl Broker {
     }
 
     /// Judges every queue, and counts the messages of those that fit in the budget.
+    ///
+    /// After a loss, the order is judged again as if losses were allowed.
     fn examine(
         &self,
         history: &History,
         options: &JudgeOptions<'_>,
     ) -> Result<(Examination, MessageCounts), DecodeError> {
-        let mut counts = MessageCounts::default();
-        let mut examination = judge_keys(history, options, |initial, operations| {
-            let mut impossible = ImpossibleAnswers::default();
-            let queue = QueueHistory::decode(initial, operations, &mut impossible)?;
-            Ok(impossible.and(self.judge_queue(&queue, &mut counts)))
-        })?;
+        let is_excerpt = is_excerpt(history);
+        let judge = |losses| {
+            let mut counts = MessageCounts::default();
+            let examination = judge_keys(history, options, |initial, operations| {
+                let mut impossible = ImpossibleAnswers::default();
+                let queue = QueueHistory::decode(initial, operations, &mut impossible)?;
+                Ok(impossible.and(self.judge_queue(&queue, losses, is_excerpt, &mut counts)))
+            });
+            examination.map(|examination| (examination, counts))
+        };
+
+        let may_lose = self.guarantee == Guarantee::AtMost;
+        let (mut examination, mut counts) =
+            judge(if may_lose { Losses::Promised } else { Losses::None })?;
+        let violations = &examination.result.violations;
+        let breaks = |rule| violations.iter().any(|found| Rule::of(found) == Some(rule));
+        if breaks(Rule::MessageLost) && breaks(Rule::MessageOvertaken) {
+            let (again, recounted) = judge(Losses::Seen)?;
+            if again.result.unknown.is_empty() {
+                (examination, counts) = (again, recounted);
+            }
+        }
+
         let result = &mut examination.result;
         if result.ruling == Verdict::Valid {
             (result.ruling, result.message) = match counts.delivered {
@@ -78,7 +97,13 @@ impl Broker {
     }
 
     /// Judges one queue by the guarantee, and adds its messages to `counts`.
-    fn judge_queue(&self, queue: &QueueHistory<'_>, counts: &mut MessageCounts) -> WorkloadVerdict {
+    fn judge_queue(
+        &self,
+        queue: &QueueHistory<'_>,
+        losses: Losses,
+        is_excerpt: bool,
+        counts: &mut MessageCounts,
+    ) -> WorkloadVerdict {
         let may_lose = self.guarantee == Guarantee::AtMost;
         let undecided_messages = |counted: &MessageCounts| {
             counted.ambiguous + if may_lose { 0 } else { counted.undrained }
@@ -86,16 +111,19 @@ impl Broker {
         // `counts` covers all queues so far, so this queue is undecided if it raises the number.
         let undecided_before = undecided_messages(counts);
         let [lost, repeated, unexpected] = counts.add(queue, self.queues == Queues::Ordered);
-        // A counterexample omits most enqueues, so unexpected messages come last.
-        let mut found = if may_lose { None } else { lost };
-        if found.is_none() && self.guarantee != Guarantee::AtLeast {
-            found = repeated;
+
+        let mut found = Vec::from_iter(lost.filter(|_| !may_lose));
+        found.extend(repeated.filter(|_| self.guarantee != Guarantee::AtLeast));
+        if self.queues == Queues::Ordered {
+            found.extend(overtaking(queue, losses));
         }
-        if found.is_none() && self.queues == Queues::Ordered {
-            found = overtaking(queue, may_lose);
+        found.extend(unexpected);
+        if is_excerpt {
+            found.truncate(1);
         }
-        match found.or(unexpected) {
-            Some(found) => WorkloadVerdict::Invalid(vec![found]),
+
+        match found.first() {
+            Some(_) => WorkloadVerdict::Invalid(found),
             None if undecided_messages(counts) > undecided_before => {
                 WorkloadVerdict::Unknown(format!("{} is not shown", self.model()))
             }

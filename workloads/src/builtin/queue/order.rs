@@ -4,7 +4,7 @@
 //! request of unknown outcome may have been that first delivery, of one message, at any time after it began. So the
 //! overtaken messages are matched to such requests, earliest deadline first.
 
-use super::messages::{Delivery, QueueHistory};
+use super::messages::{Delivery, Message, QueueHistory};
 use crate::promise::{PromiseViolation, pluralized, process_and_node};
 use crate::{FailureEvidence, Rule};
 use history::Operation;
@@ -12,18 +12,31 @@ use history::Operation;
 /// A delivery, and the position of its message.
 pub(super) type Arrival<'a> = (&'a Operation, usize);
 
-/// Returns a violation of the order. If `may_lose` is true, messages that never came out are not overtaken.
-pub(super) fn overtaking(queue: &QueueHistory<'_>, may_lose: bool) -> Option<PromiseViolation> {
+/// Which overtaken messages a loss explains.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Losses {
+    None,
+    /// The guarantee allows losses, so a message that never came out is not overtaken.
+    Promised,
+    /// The system is seen to lose messages. A node may then also lack a message that another node still delivers.
+    Seen,
+}
+
+/// Returns a violation of the order that the `losses` do not explain.
+pub(super) fn overtaking(queue: &QueueHistory<'_>, losses: Losses) -> Option<PromiseViolation> {
     let earliest = earliest_arrivals(queue);
     // For each overtaken message: by when it had to come out, its position, and the arrival that overtook
     // it.
     let mut overtaken = Vec::new();
     for (position, message) in queue.messages.iter().enumerate() {
-        if message.copies() > 1 || may_lose && message.deliveries.is_empty() {
+        if message.copies() > 1 || losses != Losses::None && message.deliveries.is_empty() {
             continue;
         }
         let newer = first_newer(queue, position);
-        let Some(arrival @ (overtaker, _)) = earliest[newer] else { continue };
+        let Some(arrival @ (overtaker, place)) = earliest[newer] else { continue };
+        if losses == Losses::Seen && are_in_separate_copies(message, &queue.messages[place]) {
+            continue;
+        }
         // A delivery is late if a newer message came out before it began, or earlier in the same drain.
         let is_late = |delivery: &Delivery<'_>| {
             overtaker.end < Some(delivery.by.start) || delivery.after >= Some(newer)
@@ -47,6 +60,21 @@ pub(super) fn overtaking(queue: &QueueHistory<'_>, may_lose: bool) -> Option<Pro
         }
     }
     None
+}
+
+/// Returns whether two messages went in and out through different nodes, and one of them never left its node. That
+/// is how a deposed primary goes on with its own copy of the queue.
+fn are_in_separate_copies(older: &Message<'_>, newer: &Message<'_>) -> bool {
+    let route = |message: &Message<'_>| {
+        Some((message.enqueues.first()?.node, message.deliveries.first()?.by.node))
+    };
+    let (Some((older_in, older_out)), Some((newer_in, newer_out))) = (route(older), route(newer))
+    else {
+        return false;
+    };
+    older_in != newer_in
+        && older_out != newer_out
+        && (older_in == older_out || newer_in == newer_out)
 }
 
 /// Returns for each position the delivery that ended first, among the messages from that position on.

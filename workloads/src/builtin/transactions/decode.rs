@@ -212,7 +212,7 @@ fn answers(
 }
 
 /// Returns whether a value is a list of lists, as the micro-operations of a transaction are.
-fn is_list_of_micros(value: &Value) -> bool {
+pub(super) fn is_list_of_micros(value: &Value) -> bool {
     value.as_array().is_some_and(|items| !items.is_empty() && items.iter().all(Value::is_array))
 }
 

@@ -36,12 +36,12 @@ pub(super) fn excerpt(
         }
     }
     removed.retain(|value| !written_in_part.contains(value));
-    part.operations.retain_mut(|operation| strip_reads(data_type, operation, &removed));
+    part.operations.retain_mut(|operation| strip(data_type, operation, &removed));
     Some(part)
 }
 
 /// A value with its key.
-type KeyValue = (String, Datum);
+pub(super) type KeyValue = (String, Datum);
 
 /// Returns the values that the operations wrote (if `written`) or read (otherwise).
 fn values(data_type: DataType, operations: &[Operation], written: bool) -> HashSet<KeyValue> {
@@ -61,9 +61,9 @@ fn values(data_type: DataType, operations: &[Operation], written: bool) -> HashS
     found
 }
 
-/// Strips the `removed` values from an operation's reads. Returns false if the operation was a
-/// single read and must be dropped.
-fn strip_reads(
+/// Strips the `removed` values from an operation's reads and writes. Returns false if the operation was a single
+/// access and must be dropped.
+pub(super) fn strip(
     data_type: DataType,
     operation: &mut Operation,
     removed: &HashSet<KeyValue>,
@@ -72,19 +72,28 @@ fn strip_reads(
         let key = full_key(operation.key.as_deref(), key).into_owned();
         Datum::from_json(value).is_some_and(|value| removed.contains(&(key, value)))
     };
-    let Outcome::Ok { value: answer, .. } = &mut operation.outcome else { return true };
-    if operation.f == "read" && !operation.input.is_array() {
-        return !is_removed(operation.key.as_deref().unwrap_or_default(), answer);
-    }
-    let (Value::Array(asked), Value::Array(answered)) = (&mut operation.input, answer) else {
-        return true;
+    let mut answer = match &mut operation.outcome {
+        Outcome::Ok { value, .. } => Some(value),
+        _ => None,
     };
-    let mut kept = Vec::with_capacity(answered.len());
-    for micro in answered.iter_mut() {
-        kept.push(strip_micro(data_type, micro, &is_removed));
+    if operation.f != "txn" && !decode::is_list_of_micros(&operation.input) {
+        let value = if operation.f == "read" { answer } else { Some(&mut operation.input) };
+        let key = operation.key.as_deref().unwrap_or_default();
+        return !value.is_some_and(|value| is_removed(key, value));
     }
-    // A dropped read leaves the request too, because the answer must repeat the request.
-    for micros in [asked, answered] {
+
+    let Value::Array(asked) = &mut operation.input else { return true };
+    let mut answered = answer.take().and_then(Value::as_array_mut);
+    let mut kept = Vec::with_capacity(asked.len());
+    for (place, micro) in asked.iter().enumerate() {
+        kept.push(match answered.as_mut().and_then(|answered| answered.get_mut(place)) {
+            _ if micro[0] != "r" => !is_removed(&key_text(&micro[1]), &micro[2]),
+            Some(read) => strip_micro(data_type, read, &is_removed),
+            None => true,
+        });
+    }
+    // A dropped step leaves the request too, because the answer must repeat the request.
+    for micros in answered.into_iter().chain([asked]) {
         let mut kept = kept.iter();
         micros.retain(|_| kept.next().copied().unwrap_or(true));
     }

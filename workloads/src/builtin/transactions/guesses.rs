@@ -6,10 +6,10 @@
 
 use super::Transactions;
 use super::collect::{Collected, collect};
-use super::cut;
 use super::initial::{self, Start};
 use super::judge::judge_collected;
 use super::order::{Reordered, reordered};
+use super::{cut, folding};
 use crate::TransactionVerdict;
 use crate::{DecodeError, JudgeOptions};
 use checker::Verdict;
@@ -66,9 +66,10 @@ fn judge_from_any_start(
     options: &JudgeOptions<'_>,
 ) -> Result<TransactionVerdict, DecodeError> {
     let data_type = workload.data_type();
-    let (as_written, may_start_otherwise) =
+    let (mut as_written, may_start_otherwise) =
         judge_collected(workload, history, &collected, options)?;
     drop(collected);
+    folding::fold_into_loss(&mut as_written, workload, history, options);
     if as_written.isolation.judgement.ruling != Verdict::Invalid {
         return Ok(as_written);
     }
@@ -79,6 +80,7 @@ fn judge_from_any_start(
     let Some(Start { history, assumption }) = start else { return Ok(as_written) };
     let (mut verdict, _) =
         judge_collected(workload, &history, &collect(data_type, &history)?, options)?;
+    folding::fold_into_loss(&mut verdict, workload, &history, options);
     match (verdict.isolation.judgement.ruling, data_type) {
         (Verdict::Invalid, _) => verdict.warnings.push(format!(
             "the file does not say what the keys held at first; the verdict assumes that {assumption}, as the reads \

@@ -14,6 +14,7 @@
 //! | `stream` | how is a file read that is too large for `history::History`? |
 //! | `judge`, `findings` | does the history satisfy the promised level, and which levels does it satisfy? |
 //! | `lost` | has the system forgotten an acknowledged write? |
+//! | `folding` | which anomalies remain if the lost writes are left out? |
 //! | `convergence` | do the final reads agree, if the system promises only that? |
 //! | `guesses`, `order`, `initial` | what if the file leaves the order of micro-operations or the initial values open? |
 //! | `cut` | what if the file is an excerpt that lacks some writers? |
@@ -33,6 +34,7 @@ mod decode;
 mod excerpt;
 mod explain;
 mod findings;
+mod folding;
 mod generate;
 mod guesses;
 mod initial;

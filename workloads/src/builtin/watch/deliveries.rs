@@ -13,8 +13,8 @@
 //! The answer then claims nothing about those. The verdict says how many acknowledged writes no watch delivered, and is
 //! unknown if that is most of them.
 //!
-//! Only the first broken rule is reported. Otherwise a counterexample, which omits most writes,
-//! would also be reported for rule 5.
+//! A broken rule is reported unless another explains it: the revisions that it concerns are taken away, and the other
+//! rules judge what is left.
 
 use crate::decode::{answer, unknown_function};
 use crate::promise::{
@@ -181,12 +181,72 @@ impl<'a> WatchHistory<'a> {
             .chain(self.deliveries.iter().flat_map(|delivery| &delivery.changes))
     }
 
-    fn check(&self) -> Result<(), PromiseViolation> {
-        self.deliveries.iter().try_for_each(Delivery::check_order)?;
-        let log = self.agreed_log()?;
-        self.deliveries.iter().try_for_each(|delivery| delivery.check_complete(&log))?;
-        self.check_real_time(&log)?;
-        self.deliveries.iter().try_for_each(|delivery| self.check_sources(delivery))
+    /// Returns the broken rules. An excerpt omits most writes, so rule 5 comes last there, and only the first counts.
+    fn violations(&mut self, is_excerpt: bool) -> Vec<PromiseViolation> {
+        let mut found = Vec::new();
+        let invented =
+            self.deliveries.iter().find_map(|delivery| self.check_sources(delivery).err());
+        if !is_excerpt && let Some(invented) = &invented {
+            found.push(invented.clone());
+            let has_no_write =
+                |change: &&Sighting<'_>| self.writes.get(&change.write).copied().is_none_or(failed);
+            self.remove(
+                &self.sightings().filter(has_no_write).map(|change| change.revision).collect(),
+            );
+        }
+
+        if let Err(dispute) = self.agreed_log() {
+            found.push(dispute);
+            self.remove(&self.truncated_revisions());
+        }
+
+        if let Err(repeated) = self.deliveries.iter().try_for_each(Delivery::check_order) {
+            found.push(repeated);
+            for Delivery { from, through, changes, .. } in &mut self.deliveries {
+                changes.retain(|change| (*from..=*through).contains(&change.revision));
+                changes.sort_by_key(|change| change.revision);
+                changes.dedup_by_key(|change| change.revision);
+            }
+        }
+
+        if let Ok(log) = self.agreed_log() {
+            found.extend(
+                self.deliveries.iter().find_map(|delivery| delivery.check_complete(&log).err()),
+            );
+            found.extend(self.check_real_time(&log).err());
+        }
+        if is_excerpt {
+            found.extend(invented);
+            found.truncate(1);
+        }
+        found
+    }
+
+    /// Returns the revisions that a log may have lost with its end: those in dispute, and those that no watch delivered.
+    fn truncated_revisions(&self) -> HashSet<u64> {
+        let mut writes: HashMap<u64, HashSet<&WriteId<'_>>> = HashMap::new();
+        let mut revisions: HashMap<&WriteId<'_>, HashSet<u64>> = HashMap::new();
+        for Sighting { revision, write, .. } in self.sightings() {
+            writes.entry(*revision).or_default().insert(write);
+            revisions.entry(write).or_default().insert(*revision);
+        }
+
+        let changes = self.deliveries.iter().flat_map(|delivery| &delivery.changes);
+        let delivered: HashSet<u64> = changes.map(|change| change.revision).collect();
+        let may_be_lost = |Sighting { revision, write, .. }: &&Sighting<'_>| {
+            writes[revision].len() > 1
+                || revisions[write].len() > 1
+                || !delivered.contains(revision)
+        };
+        self.sightings().filter(may_be_lost).map(|sighting| sighting.revision).collect()
+    }
+
+    /// Removes revisions from all answers. That keeps a legal history legal, because revisions may have gaps.
+    fn remove(&mut self, revisions: &HashSet<u64>) {
+        let delivered = self.deliveries.iter_mut().map(|delivery| &mut delivery.changes);
+        for sightings in delivered.chain([&mut self.acknowledged]) {
+            sightings.retain(|sighting| !revisions.contains(&sighting.revision));
+        }
     }
 
     /// Returns the verdict of a history that breaks no rule. It is unknown if nothing was delivered, if a node
@@ -313,7 +373,10 @@ impl<'a> WatchHistory<'a> {
 }
 
 /// Judges the operations by the rules of this module.
-pub(super) fn judge(operations: &[Operation]) -> Result<WorkloadVerdict, DecodeError> {
+pub(super) fn judge(
+    operations: &[Operation],
+    is_excerpt: bool,
+) -> Result<WorkloadVerdict, DecodeError> {
     let mut history = WatchHistory::default();
     for operation in operations {
         let added = match operation.f.as_str() {
@@ -323,9 +386,8 @@ pub(super) fn judge(operations: &[Operation]) -> Result<WorkloadVerdict, DecodeE
         };
         added.map_err(|problem| DecodeError::new(operation, problem))?;
     }
-    let verdict = match history.check() {
-        Ok(()) => history.verdict(),
-        Err(violation) => WorkloadVerdict::Invalid(vec![violation]),
-    };
+    let found = history.violations(is_excerpt);
+    let verdict =
+        if found.is_empty() { history.verdict() } else { WorkloadVerdict::Invalid(found) };
     Ok(history.impossible.and(verdict))
 }

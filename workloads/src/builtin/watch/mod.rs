@@ -12,7 +12,7 @@ mod deliveries;
 use crate::PlantedViolation::{DoubledElement, LostElement, SwappedElements};
 use crate::client::store::{self, COMPACTED, Store, StoreProgram, StoreStep};
 use crate::generator::random::WorkerStreams;
-use crate::promise::{answer_and_end, pluralized, shortened};
+use crate::promise::{answer_and_end, is_excerpt, pluralized, shortened};
 use crate::properties::{AnswerSource, Culprit, Properties};
 use crate::{
     Caller, ClientError, Completion, DecodeError, Emphasis, Examination, Generator, Invocation,
@@ -96,7 +96,7 @@ impl Workload for Watches {
         history: &History,
         _: &JudgeOptions<'_>,
     ) -> Result<Examination, DecodeError> {
-        deliveries::judge(&history.operations).map(Examination::from)
+        deliveries::judge(&history.operations, is_excerpt(history)).map(Examination::from)
     }
 
     fn describe(&self, operation: &Operation) -> String {

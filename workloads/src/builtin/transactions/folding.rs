@@ -1,0 +1,127 @@
+//! Tells the anomalies that a lost commit explains from those that it does not.
+//!
+//! A system that forgets writes also shows cycles and lost updates. So the history is judged again without the writes
+//! that may be lost. Removing a write together with its reads keeps a legal history legal, so what remains is an
+//! anomaly of the whole history too.
+
+use super::Transactions;
+use super::collect::collect;
+use super::decode::{self, Access, full_key};
+use super::excerpt::{KeyValue, strip};
+use super::judge::judge_collected;
+use super::marks::Marks;
+use crate::promise::{failed, find};
+use crate::{Datum, JudgeOptions, Rule, TransactionVerdict};
+use checker::Verdict;
+use checker::transactions::DataType;
+use history::{History, Operation};
+use std::collections::{HashMap, HashSet};
+
+/// If a key has no final read, a write must be missing from this many reads.
+const FEWEST_MISSES: usize = 2;
+
+/// Replaces the anomalies beside a lost commit by those that remain without the lost writes. They stay as they are if
+/// that is undecided.
+pub(super) fn fold_into_loss(
+    verdict: &mut TransactionVerdict,
+    workload: Transactions,
+    history: &History,
+    options: &JudgeOptions<'_>,
+) {
+    if verdict.lost_writes == 0 || verdict.isolation.judgement.violations.len() < 2 {
+        return;
+    }
+    let data_type = workload.data_type();
+    let lost = lost_writes(data_type, history);
+    let mut rest = history.clone();
+    rest.operations.retain_mut(|operation| strip(data_type, operation, &lost));
+
+    let Ok(collected) = collect(data_type, &rest) else { return };
+    let options = JudgeOptions { certify: false, ..options.clone() };
+    let Ok((again, _)) = judge_collected(workload, &rest, &collected, &options) else { return };
+    if again.isolation.judgement.ruling == Verdict::Unknown {
+        return;
+    }
+
+    // The loss is the first violation. The general search gives no proofs for the others.
+    let isolation = &mut verdict.isolation;
+    isolation.judgement.violations.truncate(1);
+    isolation.proofs.truncate(1);
+    let mut proofs = again.isolation.proofs.into_iter();
+    for violation in again.isolation.judgement.violations {
+        let proof = proofs.next();
+        if Rule::of(&violation) != Some(Rule::LostCommit) {
+            isolation.judgement.violations.push(violation);
+            isolation.proofs.extend(proof);
+        }
+    }
+    verdict.summaries.extend(again.summaries);
+
+    let mut shown = isolation.judgement.violations[1..].iter().flat_map(|found| &found.operations);
+    if shown.any(|index| find(&rest, *index) != find(history, *index)) {
+        let warning =
+            "the anomalies beside the lost commit are shown without the writes that may be lost";
+        verdict.warnings.push(warning.to_owned());
+    }
+}
+
+/// The accesses to one key.
+#[derive(Default)]
+struct KeyHistory<'a> {
+    /// The writer of each value, unless it has failed.
+    writers: HashMap<Datum, &'a Operation>,
+    /// The reads in the order of their starts, each with the values that it shows.
+    reads: Vec<(&'a Operation, Vec<Datum>)>,
+}
+
+/// Returns the writes that may be lost: reads missed them, and no read showed them afterwards.
+fn lost_writes(data_type: DataType, history: &History) -> HashSet<KeyValue> {
+    let mut keys: HashMap<String, KeyHistory<'_>> = HashMap::new();
+    for operation in history.operations.iter().filter(|operation| !failed(operation)) {
+        let Ok(transaction) = decode::transaction(data_type, operation) else { continue };
+        for (key, access) in transaction.accesses {
+            let key =
+                keys.entry(full_key(operation.key.as_deref(), &key).into_owned()).or_default();
+            match access {
+                Access::Write(value) => drop(key.writers.insert(value, operation)),
+                Access::Read(values) => key.reads.extend(values.map(|values| (operation, values))),
+            }
+        }
+    }
+
+    let mut lost = HashSet::new();
+    for (name, key) in &keys {
+        lost.extend(key.lost_values(data_type).map(|value| (name.clone(), value.clone())));
+    }
+    lost
+}
+
+impl KeyHistory<'_> {
+    fn lost_values(&self, data_type: DataType) -> impl Iterator<Item = &Datum> {
+        // For each value, when it was first known to be written, and when the last read began that shows it.
+        let mut sightings: HashMap<&Datum, (u64, u64)> = HashMap::new();
+        for (read, values) in &self.reads {
+            let end = read.end.unwrap_or(u64::MAX);
+            for value in values {
+                let (known, shown) = sightings.entry(value).or_insert((end, 0));
+                (*known, *shown) = (end.min(*known), read.start);
+            }
+        }
+        let has_final_read = self.reads.iter().any(|(read, _)| Marks::of(read).is_final);
+        let fewest_misses = if has_final_read { 1 } else { FEWEST_MISSES };
+
+        let lost = self.writers.iter().filter(move |(value, writer)| {
+            let (known, shown) = sightings.get(value).copied().unwrap_or((u64::MAX, 0));
+            let written = known.min(writer.end.unwrap_or(u64::MAX));
+            let first = self.reads.partition_point(|(read, _)| read.start <= written.max(shown));
+            // A register may have been overwritten instead, by a write that began later.
+            let is_overwritten = |values: &[Datum]| {
+                let source = values.first().and_then(|value| self.writers.get(value));
+                data_type == DataType::Register && source.is_some_and(|other| other.start > written)
+            };
+            let later = self.reads[first..].iter();
+            later.take_while(|(_, values)| !is_overwritten(values)).nth(fewest_misses - 1).is_some()
+        });
+        lost.map(|(value, _)| value)
+    }
+}
