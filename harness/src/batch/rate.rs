@@ -25,9 +25,9 @@ struct RateFile {
     by_id: BTreeMap<String, FailureRate>,
 }
 
-/// Says how many runs of a failure have only a missed write, which is counted under it. `None` if there is no such run.
+/// Says how many runs of a failure have only a symptom that is counted under it. `None` if there is no such run.
 pub(crate) fn undecided_note(runs: u64) -> Option<String> {
-    let text = format!("{runs} of these runs only missed a write, which may be another failure");
+    let text = format!("{runs} of these runs only showed a symptom, which may be another failure");
     (runs > 0).then_some(text)
 }
 

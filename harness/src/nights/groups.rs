@@ -1,7 +1,7 @@
 //! Collects the runs of several nights that had the same failure.
 //!
 //! Two failures are the same if they have one signature and one subject, unless only one of them came after the faults
-//! that the failure was measured to need. A missed write is counted under a neighbour, if its night has or lists one.
+//! that the failure was measured to need. A failure is counted under a neighbour that explains it, if its night has one.
 //! The occurrences that fit the conditions of an entry of `[[known]]` are a group of their own.
 
 use super::classes::TestedClasses;
@@ -324,7 +324,7 @@ pub(super) fn group<'a>(
     groups.into_values().collect()
 }
 
-/// Counts an occurrence under its first neighbour that the night at `index` has or lists. It stays as it is without such
+/// Counts an occurrence under its first neighbour that the night at `index` has, or under a listed loss. It stays as it is without such
 /// a neighbour, or if the plan lists its own failure. A listed stale read accepts no missed write, which may be a loss.
 fn under_neighbour<'a>(
     occurrence: Occurrence<'a>,
@@ -343,8 +343,11 @@ fn under_neighbour<'a>(
         let neighbour = group_of(&counted);
         let is_seen =
             groups.get(&neighbour.key()).is_some_and(|seen| !seen.nights[index].is_empty());
-        let is_counted =
-            if is_listed(&neighbour) { *counted_as == FailureKind::LOST_WRITE } else { is_seen };
+        let is_counted = match *counted_as {
+            FailureKind::LOST_WRITE => is_seen || is_listed(&neighbour),
+            FailureKind::StaleRead => is_seen && !is_listed(&neighbour),
+            _ => is_seen,
+        };
         if is_counted {
             return counted;
         }

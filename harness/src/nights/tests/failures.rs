@@ -97,7 +97,23 @@ fn a_missed_write_is_counted_under_a_neighbour_that_the_night_has_or_lists() {
         });
         assert_eq!(format!("{}: {}", summary.verdict, Vec::from_iter(rows).join("; ")), expected);
         assert_eq!(json!(summary)["causes"][0]["undecided_runs"], undecided, "{expected}");
-        assert_eq!(text(&night, &[]).contains("only missed a write"), undecided > 0);
+        assert_eq!(text(&night, &[]).contains("only showed a symptom"), undecided > 0);
+    }
+}
+
+#[test]
+fn a_symptom_is_counted_under_a_failure_that_explains_it_only_if_the_night_has_that() {
+    let [twice, untold] = ["applied-twice", "illegal-order"].map(|kind| run(&[kind], "partition"));
+    let mut symptom = untold.clone();
+    symptom.failures[0].failure.may_belong_to =
+        vec![twice.failures[0].failure.signature.kind.clone()];
+    for (runs, expected, why) in [
+        (vec![&symptom, &twice], Verdict::Valid, "the listed bug explains the symptom"),
+        (vec![&untold, &twice], Verdict::Invalid, "it does not explain this one"),
+        (vec![&symptom], Verdict::Invalid, "the listed bug may be gone"),
+    ] {
+        let night = planned("", &id("applied-twice"), runs.into_iter().cloned().collect());
+        assert_eq!(NightSummary::new(&night, &[]).verdict, expected, "{why}");
     }
 }
 

@@ -44,7 +44,7 @@ fn the_gravest_failure_comes_first_and_an_example_proves_its_failure() {
  2 of 4 runs lost-write-2aaf48 · an acknowledged write is lost
      Example lost-write in b
         Seen each time after kill; not in 2 runs without kill
-   Undecided 1 of these runs only missed a write, which may be another failure
+   Undecided 1 of these runs only showed a symptom, which may be another failure
       Shrink harness shrink results/b
 
  2 of 4 runs stale-read-d50ebf · a read returned a stale value

@@ -79,6 +79,9 @@ pub struct DistinctFailure {
     /// For a missed write, whether the healed cluster was asked for the resting keys, and had them all.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_all_resting_keys: bool,
+    /// The kinds of failure that would explain this one, had the run decided them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub may_belong_to: Vec<FailureKind>,
     /// The position of the proof among the violations of the check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub violation: Option<usize>,
@@ -117,6 +120,7 @@ impl DistinctFailure {
             seen_right: None,
             suspects: Vec::new(),
             has_all_resting_keys: false,
+            may_belong_to: Vec::new(),
             violation: None,
             faults_before: BTreeSet::new(),
             faults_in_window: BTreeSet::new(),

@@ -9,13 +9,13 @@ use std::collections::BTreeSet;
 impl DistinctFailure {
     /// Returns the kinds under which this failure counts if it has such a neighbour, the preferred one first. A missed
     /// write may be a loss. It passes for a stale read only if the cluster had all resting keys.
-    pub fn neighbours(&self) -> &'static [FailureKind] {
+    pub fn neighbours(&self) -> &[FailureKind] {
         match self.signature.kind {
             FailureKind::MissedWrite if self.has_all_resting_keys => {
                 &[FailureKind::LOST_WRITE, FailureKind::StaleRead]
             }
             FailureKind::MissedWrite => &[FailureKind::LOST_WRITE],
-            _ => &[],
+            _ => &self.may_belong_to,
         }
     }
 

@@ -74,7 +74,8 @@ impl SoughtFailure {
     /// one is known to be a different one.
     pub fn may_have_become(&self, other: &DistinctFailure) -> bool {
         let is_beside = self.beside.iter().any(|seen| seen.signature == other.signature);
-        let is_ambiguous = other.signature.kind.is_untold() && self.may_be_hidden_by(other);
+        let is_untold = other.signature.kind.is_untold() || !other.may_belong_to.is_empty();
+        let is_ambiguous = is_untold && self.may_be_hidden_by(other);
         self.is_new(other) || (is_ambiguous && !is_beside)
     }
 
@@ -108,10 +109,11 @@ impl SoughtFailure {
     fn may_be_hidden_by(&self, other: &DistinctFailure) -> bool {
         let sought = &self.failure;
         match (sought.gravity, other.gravity) {
+            _ if other.may_belong_to.contains(&sought.signature.kind) => true,
             (Gravity::Stall, Gravity::Stall | Gravity::Crash) => true,
             (Gravity::Crash, Gravity::Crash) => sought.has_error_of(other) || self.is_new(other),
             (Gravity::Crash, Gravity::Stall) => self.is_new(other),
-            // Beside a loss, the cycles that it may explain are not listed.
+            // Beside a loss, the cycles that it explains are not listed.
             (_, Gravity::DataLoss) if sought.signature.kind == FailureKind::Anomaly => true,
             // The cluster was asked, and had lost nothing.
             (Gravity::DataLoss, _) if other.has_all_resting_keys => false,

@@ -5,9 +5,10 @@ use super::*;
 use crate::verdicts::failures::{Signature, UNTESTED_KINDS};
 use crate::verdicts::{Check, RaftRule, Verdict, VerdictDocument};
 
-/// Parses a kind, and its error after a colon. It may end in `+` if the cluster had all resting keys, and in `!` if it came before all others.
+/// Parses a kind, and its error after a colon. It may end in `+` if the cluster had all resting keys, in `!` if it came before all others,
+/// and in `?` if a repeated change would explain it.
 fn failure(text: &str) -> DistinctFailure {
-    let kind = text.trim_end_matches(['+', '!']);
+    let kind = text.trim_end_matches(['+', '!', '?']);
     let (kind, error) = kind.split_once(':').unwrap_or((kind, ""));
     let (check, gravity) = match kind {
         "crash" => ("crashes", Gravity::Crash),
@@ -19,6 +20,7 @@ fn failure(text: &str) -> DistinctFailure {
         check: check.into(),
         faults_before: ["kill".into()].into(),
         has_all_resting_keys: text.ends_with('+'),
+        may_belong_to: Vec::from_iter(text.ends_with('?').then_some(FailureKind::AppliedTwice)),
         time: Some(history::Nanos(if text.ends_with('!') { 1 } else { 9 })),
         ..DistinctFailure::new(Signature::new(kind.to_owned().into(), error), gravity, kind)
     }
@@ -53,6 +55,9 @@ fn a_run_fails_passes_or_does_not_test() {
         ("anomaly", "lost-write", "", Untested),
         ("applied-twice", "lost-write", "", Passed),
         ("illegal-order", "stale-read", "", Untested),
+        ("applied-twice", "refused-change", "", Passed),
+        // The sum may hold a repeated add in place of the refused one.
+        ("applied-twice", "refused-change?", "", Untested),
         ("not-served", "crash", "", Untested),
         // The run has not seen a failover, like every run of 0.8.0.
         ("no-failover", "", "", Untested),

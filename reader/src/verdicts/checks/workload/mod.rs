@@ -1,11 +1,14 @@
 //! Checks a history against the specification of its workload. Only this check proves violations with a counterexample.
 
+mod allowed;
 mod api;
 mod durability;
 mod failures;
+mod folding;
 mod levels;
 mod models;
 mod proofs;
+mod sums;
 mod wrong_answers;
 
 use super::coverage::overlapping;
@@ -17,6 +20,7 @@ use crate::verdicts::{
 };
 use checker::{CheckResult, Halt};
 use failures::Occurrence;
+use folding::Folding;
 use history::{History, Operation, Order, Outcome};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -52,9 +56,8 @@ pub(crate) fn workload(
     let (check, orders) = match judged? {
         Judged::Undecided(found) => (undecided(workload, found), Vec::new()),
         Judged::Decided(mut examination, advice) => {
-            let judgement = std::mem::take(&mut examination.result);
-            let rules =
-                failures::broken_rules(&judgement.violations, workload, facts.history, options);
+            let mut judgement = std::mem::take(&mut examination.result);
+            let rules = failures::broken_rules(&mut judgement, workload, facts.history, options);
             let (mut check, orders) = render(workload, facts, judgement, stop_reason);
             has_lost_write =
                 classify(&mut check, &rules, advice, &examination, workload, facts, options);
@@ -84,7 +87,9 @@ fn classify(
 ) -> bool {
     let recording = recording(workload, facts);
     let object = workload.properties().object;
-    let answers = explanation::wrong_answers(&check.violations, object, facts.history, &recording);
+    let mut answers =
+        explanation::wrong_answers(&check.violations, object, facts.history, &recording);
+    folding::fold_answers(&mut answers);
     let violations = check.violations.iter().zip(rules);
     let mut occurrences = Vec::from_iter(
         violations.map(|(violation, rule)| Occurrence::of_violation(violation, *rule, &answers)),
@@ -94,23 +99,42 @@ fn classify(
         occurrences = differences.iter().map(Occurrence::of_difference).collect();
     }
     advice.resize(occurrences.len(), 0);
+
     let mut unproven = Vec::new();
     for examples in proofs::unproven_kinds(&answers, &occurrences) {
         let proof = examples
             .iter()
             .find_map(|answer| proofs::prove_answer(answer, workload, facts, options));
+        let example = Occurrence::of_answer(examples[0], workload);
         if let Some((violation, sentences)) = proof {
-            occurrences.push(Occurrence::of_violation(&violation, None, &answers));
-            check.violations.push(violation);
-            advice.push(sentences);
+            let found = Occurrence::of_violation(&violation, None, &answers);
+            if found.is_listed_as(&example.failure.signature.kind) {
+                occurrences.push(found);
+                check.violations.push(violation);
+                advice.push(sentences);
+            } else {
+                // The answer is wrong in two ways, and the checker proves the other one.
+                unproven.push(example);
+            }
         } else if facts.nodes > 0 && (facts.own_clients || examples[0].missed.is_some()) {
             // Any other answer may only seem wrong, because of how it was recorded.
-            unproven.push(Occurrence::of_answer(examples[0], workload));
+            unproven.push(example);
         }
     }
+
+    let folding = Folding { workload, facts, options, answers: &answers };
+    for (violation, found, sentences) in
+        folding.fold_violations(&check.violations, &mut occurrences, &unproven)
+    {
+        occurrences.push(found);
+        check.violations.push(violation);
+        advice.push(sentences);
+    }
+    folding.note_possible_causes(&check.violations, &mut occurrences);
     occurrences.append(&mut unproven);
+    folding::keep_misses_apart(&mut occurrences);
+
     failures::note_evidence(&mut occurrences, &answers, object);
-    failures::explain_by_stale_reads(&mut occurrences, &check.violations, &answers, facts.history);
     failures::record(check, occurrences, &mut advice);
     let recording = Recording { answers: &answers, ..recording };
     proofs::improve(&mut check.violations, &mut advice, workload, facts, options, &recording);

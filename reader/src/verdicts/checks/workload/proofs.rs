@@ -21,13 +21,12 @@ pub(super) fn unproven_kinds<'a, 'h>(
     answers: &'a [WrongAnswer<'h>],
     proven: &[Occurrence],
 ) -> Vec<Vec<&'a WrongAnswer<'h>>> {
-    let has_loss = answers.iter().any(WrongAnswer::is_loss);
-    let listed = proven.iter().filter(|occurrence| occurrence.is_listed(has_loss));
+    let listed = proven.iter().filter(|occurrence| !occurrence.is_explained);
     let known = BTreeSet::from_iter(listed.map(|occurrence| &occurrence.failure.signature));
     let mut kinds: BTreeMap<Signature, Vec<&WrongAnswer<'_>>> = BTreeMap::new();
     for answer in answers {
         let occurrence = Occurrence::of_kind(answer.kind);
-        if !occurrence.is_listed(has_loss) || known.contains(&occurrence.failure.signature) {
+        if answer.is_explained || known.contains(&occurrence.failure.signature) {
             continue;
         }
         let examples = kinds.entry(occurrence.failure.signature).or_default();

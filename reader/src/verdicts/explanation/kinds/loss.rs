@@ -103,7 +103,7 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
         let mut between = faults.iter().filter(|fault| until_miss.contains(&fault.start.0));
         let follows_crash = between.any(|fault| fault.ends_processes());
 
-        for &Miss { operation, last_seen, returned } in &change.misses {
+        for &Miss { operation, last_seen, returned, is_return_certain } in &change.misses {
             let stays_away = !absence.is_empty() && !change.shows_again_at_node(operation);
             let is_back = match returned {
                 // The value that showed again may be the older one.
@@ -114,31 +114,29 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
                 }
                 Returned::Nowhere => false,
             };
-            let outlives_miss =
-                returned != Returned::Nowhere && !forgetful.contains(&operation.node);
             let kind = match stays_away {
                 true if has_loss => AnswerKind::LostWrite,
                 true => AnswerKind::AppliedTwice,
-                false if is_back => AnswerKind::StaleRead { is_proven: true },
-                false if has_loss && outlives_miss => AnswerKind::MissBesideLoss,
+                false if is_back => AnswerKind::StaleRead,
                 false => AnswerKind::MissedWrite,
             };
 
+            let is_copy_kept = is_back || !forgetful.contains(&operation.node);
+            let outlives_miss = is_return_certain && is_copy_kept;
             let is_lost = kind == AnswerKind::LostWrite;
             // A change that succeeded on an older value is more than a read.
             let is_read = operation.f != "cas" || has_failed(operation);
             let is_right_at_end = is_read && last_answers.are_right_after(operation);
             answers.push(WrongAnswer {
-                operation,
-                kind,
                 missed: Some(last_seen),
                 shows_loss: is_lost && absence.iter().any(|read| read.index == operation.index),
+                may_be_lost: !outlives_miss,
                 has_all_resting_keys: has_all_resting_keys && is_right_at_end,
                 follows_crash: is_lost.then_some(follows_crash),
+                ..WrongAnswer::new(operation, kind)
             });
         }
     }
-    excuse_misses(&mut answers);
     answers
 }
 
@@ -157,28 +155,6 @@ fn fates<'a>(scan: &Scan<'a>, inquiries: &[Inquiry]) -> Vec<Fate<'a>> {
         Fate { absence, last_answers }
     };
     scan.missed.iter().map(fate).collect()
-}
-
-/// A node that is seen to give stale reads also explains its misses on keys that were overwritten, if no node lacks a
-/// resting key.
-fn excuse_misses(answers: &mut [WrongAnswer<'_>]) {
-    let stale = answers.iter().filter(|answer| matches!(answer.kind, AnswerKind::StaleRead { .. }));
-    let stale_nodes = BTreeSet::from_iter(stale.map(|answer| answer.operation.node));
-    let has_proof =
-        answers.iter().any(|answer| answer.kind == AnswerKind::StaleRead { is_proven: true });
-
-    for answer in answers {
-        // The run then lists both a loss and a stale read, and the miss is one or the other.
-        if answer.kind == AnswerKind::MissBesideLoss && has_proof {
-            answer.kind = AnswerKind::MissedWrite;
-        }
-        if answer.kind == AnswerKind::MissedWrite
-            && answer.has_all_resting_keys
-            && stale_nodes.contains(&answer.operation.node)
-        {
-            answer.kind = AnswerKind::StaleRead { is_proven: false };
-        }
-    }
 }
 
 /// Returns the reads that certainly lack a change, sorted by their starts.

@@ -22,13 +22,8 @@ pub(crate) enum AnswerKind {
     LostWrite,
     /// The answer lacks a change that the cluster could not be asked for.
     MissedWrite,
-    /// The answer lacks a change that its node showed again. If that is not proven, the node has given other stale reads.
-    StaleRead {
-        is_proven: bool,
-    },
-    /// The answer lacks a change that was still there afterwards. So the run's loss does not explain it, but it is no
-    /// proven stale read either.
-    MissBesideLoss,
+    /// The answer lacks a change that its node showed again.
+    StaleRead,
     AppliedTwice,
     RefusedChange,
     NeverWritten,
@@ -42,6 +37,10 @@ pub(crate) struct WrongAnswer<'a> {
     pub(crate) missed: Option<&'a Operation>,
     /// Whether the healed cluster gave this answer when it was asked, and so showed that the change is lost.
     pub(crate) shows_loss: bool,
+    /// Whether a system that loses changes, and has no other bug, can give this answer.
+    pub(crate) may_be_lost: bool,
+    /// Whether another failure of the check explains this answer. The check decides that.
+    pub(crate) is_explained: bool,
     /// For a missed write, whether the healed cluster had all resting keys at the end.
     pub(crate) has_all_resting_keys: bool,
     /// Whether a fault had ended processes since that change was made. `None` unless it is lost.
@@ -91,18 +90,34 @@ pub(crate) fn wrong_answers<'a>(
     answers
 }
 
-impl WrongAnswer<'_> {
+impl<'h> WrongAnswer<'h> {
+    fn new(operation: &'h Operation, kind: AnswerKind) -> Self {
+        Self {
+            operation,
+            kind,
+            missed: None,
+            shows_loss: false,
+            may_be_lost: false,
+            is_explained: false,
+            has_all_resting_keys: false,
+            follows_crash: None,
+        }
+    }
+
     pub(crate) fn is_loss(&self) -> bool {
         self.kind == AnswerKind::LostWrite
     }
 
     /// Finds the first wrong answer of a counterexample in the result of [`wrong_answers`].
     pub(crate) fn of<'a>(violation: &Violation, answers: &'a [Self]) -> Option<&'a Self> {
-        let wrong = violation.operations.iter().filter_map(|row| {
+        let wrong = violation.operations.iter().flat_map(|row| {
             let place = answers.partition_point(|answer| answer.operation.index < row.operation);
-            answers.get(place).filter(|answer| answer.operation.index == row.operation)
+            answers[place..].iter().take_while(|answer| answer.operation.index == row.operation)
         });
-        wrong.min_by_key(|answer| answer.operation.end)
+        // A read of a set may also lack an element, but that takes a second operation to prove.
+        let is_alone = violation.order_reason() == Some(Reason::UnwrittenState);
+        let is_unproven = |answer: &Self| is_alone && answer.kind != AnswerKind::NeverWritten;
+        wrong.min_by_key(|answer| (answer.operation.end, is_unproven(answer)))
     }
 
     /// Says what is known about a loss.

@@ -88,6 +88,8 @@ pub(super) struct Miss<'a> {
     pub(super) last_seen: &'a Operation,
     /// Where the change showed again afterwards.
     pub(super) returned: Returned,
+    /// Whether it showed again, and nothing else can have taken its place. In a sum, a late add can.
+    pub(super) is_return_certain: bool,
 }
 
 /// Where a change showed again after a miss. A greater value is better evidence that the change is not lost.
@@ -159,13 +161,22 @@ impl<'a> Scan<'a> {
                 f => writes.push((operation, presence(f == "add"))),
             }
         }
+
+        let is_initial =
+            |element: &Value| initial.as_array().is_some_and(|all| all.contains(element));
+        let named = HashSet::<&Value>::from_iter(elements.values().map(|(element, ..)| *element));
+        for (read, items) in &whole_reads {
+            if items.iter().any(|item| !named.contains(item) && !is_initial(item)) {
+                self.classify(read, AnswerKind::NeverWritten);
+            }
+        }
+
         let examined = SET_LIMIT / whole_reads.len().max(1);
         for (element, writes, mut reads) in elements.into_values().take(examined) {
             reads.extend(
                 whole_reads.iter().map(|(read, items)| (*read, presence(items.contains(element)))),
             );
-            let is_initial = initial.as_array().is_some_and(|items| items.contains(element));
-            self.cell(&writes, &reads, presence(is_initial), None);
+            self.cell(&writes, &reads, presence(is_initial(element)), None);
         }
     }
 
@@ -211,8 +222,12 @@ impl<'a> Scan<'a> {
                 let until = unknown_adds.get(next_unknown).copied().unwrap_or(u64::MAX);
                 let later = &reads[reads.partition_point(|other| other.start <= end(read))..];
                 let later = later.iter().take(COUNTER_READS).filter(|other| end(other) < until);
-                let showings = later.filter(|other| surplus(other) >= owed);
-                let returned = Returned::of(read, showings.map(|other| other.node));
+                let mut showings = later.filter(|other| surplus(other) >= owed);
+                let returned = Returned::of(read, showings.clone().map(|other| other.node));
+                let settled = acknowledged.before(read.start).unwrap_or(0);
+                let late = |other| possible.by_end_of(other).unwrap_or(0) - settled;
+                let is_return_certain =
+                    showings.any(|other| shown(other) - shown(read) > late(other));
                 let change = MissedChange {
                     made: last_seen.start,
                     misses: Vec::new(),
@@ -230,7 +245,12 @@ impl<'a> Scan<'a> {
                     Returned::AtSameNode => (read.node, Some(read.index)),
                 };
                 let change = missed.entry(shared_by).or_insert(change);
-                change.misses.push(Miss { operation: read, last_seen, returned });
+                change.misses.push(Miss {
+                    operation: read,
+                    last_seen,
+                    returned,
+                    is_return_certain,
+                });
                 if returned == Returned::AtSameNode {
                     change.last_showings.insert(read.node, u64::MAX);
                 }
@@ -255,14 +275,7 @@ impl<'a> Scan<'a> {
     }
 
     fn classify(&mut self, operation: &'a Operation, kind: AnswerKind) {
-        self.classified.push(WrongAnswer {
-            operation,
-            kind,
-            missed: None,
-            shows_loss: false,
-            has_all_resting_keys: false,
-            follows_crash: None,
-        });
+        self.classified.push(WrongAnswer::new(operation, kind));
     }
 
     /// Scans one register, or one element of a set.
@@ -324,7 +337,8 @@ impl<'a> Scan<'a> {
                 && follows_doubtful_read(sighting, found)
             {
                 // This read shows the newest acknowledged write, so its node has not lost that write.
-                self.classify(read, AnswerKind::StaleRead { is_proven: false });
+                let stale = WrongAnswer::new(read, AnswerKind::StaleRead);
+                self.classified.push(WrongAnswer { may_be_lost: true, ..stale });
                 continue;
             }
             let refutation = old.and_then(|old| refutation(old, read, writes));
@@ -349,7 +363,9 @@ impl<'a> Scan<'a> {
                 follows_refusal: old.and_then(|old| sources.last_refusal(read, old))
                     >= Some(change.earliest),
             };
-            let miss = Miss { operation: read, last_seen: change.operation, returned };
+            let is_return_certain = returned != Returned::Nowhere;
+            let miss =
+                Miss { operation: read, last_seen: change.operation, returned, is_return_certain };
             missed
                 .entry((change.earliest, is_ambiguous))
                 .or_insert_with(new_change)

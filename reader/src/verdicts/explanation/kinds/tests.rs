@@ -101,7 +101,8 @@ fn history(workload: &str, bugs: &[Bug], seed: u64) -> String {
     text
 }
 
-/// Returns the kinds of the failures. `asked` has the inquiries, each with its steps and whether it is final.
+/// Returns the kinds of the failures. `asked` has the inquiries, each with its steps and whether it is final. The kinds
+/// to which a failure may belong follow it, each after a `|`.
 fn kinds(history: &str, asked: &[(Range<u64>, bool)]) -> String {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, history).unwrap();
@@ -121,8 +122,10 @@ fn kinds(history: &str, asked: &[(Range<u64>, bool)]) -> String {
     }
     let found = failures(&judge(&input, &options).unwrap().0);
     assert!(found.first().is_none_or(|gravest| gravest.violation == Some(0)), "{found:?}");
-    let kinds =
-        BTreeSet::from_iter(found.into_iter().map(|failure| failure.signature.kind.to_string()));
+    let kinds = BTreeSet::from_iter(found.into_iter().map(|failure| {
+        let causes = failure.may_belong_to.iter().map(|kind| format!("|{kind}"));
+        format!("{}{}", failure.signature.kind, String::from_iter(causes))
+    }));
     Vec::from_iter(kinds).join(" ")
 }
 
@@ -162,8 +165,13 @@ fn each_bug_gives_its_own_kind_and_no_other() {
 /// Judges operations that follow each other after 300 ms, and that are written as `node function[@key] value`. A `?`
 /// after the value makes the outcome unknown. Brackets surround an inquiry, and braces the final one.
 fn kinds_of_script(script: &str) -> String {
+    kinds_in("kv", script)
+}
+
+/// Like [`kinds_of_script`], for any workload. A `!` after the value makes the operation fail.
+fn kinds_in(workload: &str, script: &str) -> String {
     const GAP: u64 = 30;
-    let mut text = format!("{}\n", json!({"history": 1, "workload": "kv", "initial": null}));
+    let mut text = format!("{}\n", json!({"history": 1, "workload": workload, "initial": null}));
     let mut asked: Vec<(Range<u64>, bool)> = Vec::new();
     for (number, operation) in (0_u64..).zip(script.split("; ")) {
         let step = STEPS + number * GAP;
@@ -175,8 +183,12 @@ fn kinds_of_script(script: &str) -> String {
         }
         let words = Vec::from_iter(operation.trim_matches(['(', ')', '{', '}']).split(' '));
         let (f, key) = words[1].split_once('@').unwrap_or((words[1], "k"));
-        let value: Value = serde_json::from_str(words[2].trim_end_matches('?')).unwrap();
-        let outcome = if words[2].ends_with('?') { "info" } else { "ok" };
+        let value: Value = serde_json::from_str(words[2].trim_end_matches(['?', '!'])).unwrap();
+        let outcome = match words[2].chars().last() {
+            Some('?') => "info",
+            Some('!') => "fail",
+            _ => "ok",
+        };
         for (half, kind) in (0..).zip(["invoke", outcome]) {
             let event = json!({"index": 2 * number + half, "time": (step + half) * STEP_NANOS, "process": number,
                 "type": kind, "f": f, "key": key, "value": value, "node": words[0]});
@@ -260,5 +272,87 @@ fn a_deletion_is_lost_only_if_the_key_stays() {
         let script =
             format!("n1 write 1; n1 delete null; (n2 read 1; n2 read 1; n2 read 1){later}");
         assert_eq!(kinds_of_script(&script), expected, "{later}");
+    }
+}
+
+#[test]
+fn a_failure_of_a_counter_explains_only_the_sums_that_it_can_cause() {
+    let twice = "n1 add@x 2; n1 read@x 4";
+    let lost = "n1 add@x 2; {n1 read@x 0}";
+    let open = "n1 add 2; n1 add 6?";
+    for (script, expected, why) in [
+        (format!("{open}; n1 read 4"), "illegal-order|applied-twice", "no failure is decided"),
+        (format!("{open}; n1 read 6"), "illegal-order|lost-write", "no failure is decided"),
+        (format!("{open}; n1 read 4; {twice}"), "applied-twice", "2 counts twice"),
+        (format!("{open}; n1 read 5; {twice}"), "applied-twice illegal-order", "all adds are even"),
+        (
+            format!("{open}; n1 read 6; {twice}"),
+            "applied-twice illegal-order|lost-write",
+            "2 is missing",
+        ),
+        (format!("{open}; n1 read 6; {lost}"), "lost-write", "2 is lost"),
+        (
+            format!("{open}; n1 read 4; {lost}"),
+            "illegal-order|applied-twice lost-write",
+            "no loss adds to a sum",
+        ),
+        (format!("{open}; n1 add 2!; n1 read 4; {twice}"), "applied-twice", "either 2 may count"),
+        (
+            format!("n1 add 2; n1 read 4; {open}; n1 read 7"),
+            "applied-twice illegal-order",
+            "the first violation of a key hides no later one",
+        ),
+        (
+            format!("n1 add 3?; n1 add 2; n1 read 0; n1 read 3; {lost}"),
+            "lost-write",
+            "2 is lost, and 3 took effect late",
+        ),
+        (
+            format!("n1 add 2; n1 read 0; n1 read 2; {lost}"),
+            "lost-write stale-read",
+            "a lost add does not come back",
+        ),
+    ] {
+        assert_eq!(kinds_in("counter", &script), expected, "{script}: {why}");
+    }
+}
+
+#[test]
+fn a_loss_hides_no_invented_value() {
+    for (workload, script) in [
+        ("kv", "n1 write 1; n1 read null; n1 read 9; {n1 read null}"),
+        ("set", "n1 add 1; n1 read []; n1 read [9]; {n1 read []}"),
+    ] {
+        assert_eq!(kinds_in(workload, script), "lost-write unwritten-state", "{script}");
+    }
+    assert_eq!(kinds_in("set", "n1 add 1; n1 read [9]"), "missed-write unwritten-state");
+
+    let repeated = "n1 add 1; n1 add 2; n1 read [2]; n1 read [2,2]; {n1 read [2]}";
+    assert_eq!(kinds_in("set", repeated), "impossible-answer lost-write");
+}
+
+#[test]
+fn a_loss_of_a_linearizable_queue_explains_only_answers_that_lack_a_lost_item() {
+    let lost = "n1 enqueue@x 1; n1 drain@x []";
+    for (rest, expected, why) in [
+        ("n1 enqueue 1; n1 dequeue null", "message-lost", "1 never came out"),
+        (
+            "n1 enqueue 1; n1 dequeue null; n1 drain [1]",
+            "illegal-order message-lost",
+            "1 was there",
+        ),
+        ("n1 enqueue 1; n1 drain [9]", "message-lost message-unexpected", "no client enqueued 9"),
+    ] {
+        assert_eq!(kinds_in("queue", &format!("{rest}; {lost}")), expected, "{rest}: {why}");
+    }
+}
+
+#[test]
+fn an_overtaken_message_may_belong_to_a_loss_only_if_it_never_came_out() {
+    for (last, expected) in
+        [("", "message-overtaken|message-lost"), ("; n1 dequeue 1", "message-overtaken")]
+    {
+        let script = format!("n1 enqueue 1; n1 enqueue 2; n1 dequeue 2{last}");
+        assert_eq!(kinds_in("queue", &script), expected, "{script}");
     }
 }
