@@ -109,6 +109,9 @@ impl Moment {
             }
         };
         match self {
+            Self::Between(Some(after), before) if after == before => {
+                format!("after {}, before the next one", noun(after))
+            }
             Self::Between(Some(after), before) => {
                 format!("after {}, before {}", noun(after), noun(before))
             }
@@ -265,6 +268,7 @@ mod tests {
                 "after the rename of `snap/N.tmp`, before the sync of `snap/`",
             ),
             ("after remove ./a", "after the removal of `a`, before the next change"),
+            ("after write a, before write a", "after the write of `a`, before the next one"),
             ("before sync ./", "before the sync of the data folder"),
             ("during write *.log", "in the middle of a write to `*.log`"),
             ("log term 4", "after the log line `term 4`"),

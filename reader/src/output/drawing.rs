@@ -3,7 +3,7 @@
 //! Positions are nanoseconds since the first invocation, or event indexes if the history has no clock. The axis is
 //! linear, except for long gaps in which no operation is in flight.
 
-use crate::verdicts::explanation::{fault_bars, needed_rows, suspects};
+use crate::verdicts::explanation::{ORIGIN, fault_bars, needed_rows, suspects};
 use crate::verdicts::{Check, CheckName, Explanation, OperationRow, OutcomeKind};
 use history::{History, Operation, Outcome};
 use records::values::text::{duration, label};
@@ -151,12 +151,14 @@ fn span(row: &OperationRow) -> (u64, Option<u64>) {
 /// Returns the faults of violation `number`, clipped to an axis that begins at the time `origin`.
 fn bands(check: &Check, number: usize, origin: u64, length: u64) -> Vec<Band> {
     let position = |time: history::Nanos| time.0.saturating_sub(origin).min(length);
+    // The lines `Fault` have the times of these faults.
+    let is_dated_below = number == 0 && check.has(ORIGIN);
     let mut bands = Vec::new();
     for (mut text, start, end) in fault_bars(check, number) {
         // Larger times do not count from the start of a run, and are not shown.
         let is_time_in_run = start.0 < LONGEST_RUN_NANOS;
         let began_before_axis = start.0 < origin;
-        if began_before_axis && is_time_in_run {
+        if began_before_axis && is_time_in_run && !is_dated_below {
             text += &format!(", since {}", duration(start.0));
         }
         bands.push(Band { text, start: position(start), end: end.map_or(length, position) });

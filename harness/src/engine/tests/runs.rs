@@ -163,7 +163,15 @@ fn a_node_that_ends_by_itself_ends_the_run_and_is_quoted() {
     let quote = "(exit code 1): ValueError: the log is damaged (node.py:7)";
     assert!(crashes.message.contains(quote), "{}", crashes.message);
     let shown = told(&run);
-    assert_eq!(shown.matches("the log is damaged").count(), 1, "{shown}");
+    assert_eq!(
+        shown.matches("the log is damaged").count(),
+        2,
+        "in the headline and in the trace: {shown}"
+    );
+    assert!(
+        !shown.contains("durability"),
+        "a failure needs no word on what was not tested: {shown}"
+    );
     assert!(shown.contains("Fault: None had been injected."), "{shown}");
 }
 
