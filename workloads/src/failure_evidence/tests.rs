@@ -97,6 +97,30 @@ fn a_lost_message_is_missed_when_it_is_passed_over() {
 }
 
 #[test]
+fn a_linearizable_queue_does_not_wait_for_the_drain_either() {
+    let lines =
+        [enqueue("1"), enqueue("2"), dequeue("2"), dequeue("null"), Ok("drain", "null", "[]")];
+    let (right, wrong) = window("unordered-queue", None, &lines);
+    assert!(right == Some(0) && wrong < 4, "the search alone proves the loss by the drain");
+}
+
+#[test]
+fn a_read_of_a_free_lock_may_itself_be_the_wrong_answer() {
+    let lines = [
+        Ok("acquire", r#"{"lease":1}"#, "5"),
+        Ok("read", "null", r#"{"token":null,"value":null}"#),
+        Ok("write", r#"{"token":5,"value":9}"#, "true"),
+    ];
+    let lock = by_name("lock").unwrap();
+    let examination = lock.judge_with_evidence(&history("lock", &lines), &options()).unwrap();
+    assert_eq!(
+        examination.summaries[0].1.culprit, None,
+        "the write is right if the read was stale"
+    );
+    assert_eq!(window("lock", None, &lines), (Some(0), 2), "the window holds both answers");
+}
+
+#[test]
 fn a_lost_commit_is_missed_by_the_first_read_after_its_last_sighting() {
     let append = [txn(r#"[["append","x",1]]"#), txn(r#"[["append","y",2]]"#)];
     let write = txn(r#"[["w","x",1]]"#);
@@ -152,14 +176,15 @@ fn the_window_of_a_rule_ends_with_the_first_answer_that_breaks_it() {
         read("[2]"),
         Ok("read", "\"final\"", "[2]"),
     ];
-    let topic = [read("[1,2]"), read("[2,1]"), read("[1,2,3]")];
+    let [one, two, three] = ["1", "2", "3"].map(|message| Info("broadcast", message));
+    let topic = [one, two, three, read("[1,2]"), read("[2,1]"), read("[1,2,3]")];
     for (workload, lines, expected, why) in [
         ("bank", &[right, right, short, short, right][..], (1, 2), "line 1 had the right total"),
         ("lock", &lock, (2, 3), "both reads revive the token"),
         ("kafka", &log, (1, 3), "a poll showed the reuse before a send did"),
         ("g-set", &[add, read("[1]"), read("[]"), last], (1, 2), "the node had shown the element"),
         ("g-set", &lagging, (2, 4), "2 had lagged for one read too"),
-        ("ordered-broadcast", &topic, (0, 1), "the longest read only confirms the dispute"),
+        ("ordered-broadcast", &topic, (3, 4), "the longest read only confirms the dispute"),
     ] {
         let (right, wrong) = window(workload, None, lines);
         assert_eq!((right.unwrap(), wrong), expected, "{workload}: {why}");

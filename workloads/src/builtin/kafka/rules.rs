@@ -228,11 +228,13 @@ fn conflict(
     later: &Placement<'_>,
     all: &[&Placement<'_>],
 ) -> PromiseViolation {
-    let confirms = |other: &&&Placement<'_>| {
-        (other.offset, &other.message) == (first.offset, &first.message)
-            && precedes(other.by, later.by)
-    };
-    let shown_by = all.iter().rfind(confirms).map(|other| other.by);
+    let is_same =
+        |other: &&Placement<'_>| (other.offset, &other.message) == (first.offset, &first.message);
+    let earlier =
+        || all.iter().copied().filter(is_same).filter(|other| precedes(other.by, later.by));
+    // A poll may return a message before its send has ended, but the send is the change.
+    let first = earlier().find(|other| other.is_sent).unwrap_or(first);
+    let shown_by = earlier().next_back().map(|other| other.by);
     let evidence = FailureEvidence::of_change(Some(first.by), shown_by, later.by, first.objects());
 
     let (message, offset) = (first.name(), first.offset);

@@ -19,7 +19,7 @@ use crate::promise::{
     ImpossibleAnswers, PromiseViolation, WorkloadVerdict, failed, pluralized, precedes,
 };
 use crate::{FailureEvidence, Rule};
-use history::{Operation, Outcome, value_text};
+use history::{Outcome, value_text};
 use std::collections::BTreeMap;
 
 /// The percentage of its TTL that a lease must last, measured on the clients' clock. The remainder
@@ -276,22 +276,36 @@ fn revived(
 ) -> Option<PromiseViolation> {
     let over = lifetime.first_over?;
     let in_force = first_in_force_after(over, lifetime.last_in_force?, operations)?;
-    let sentences = vec![
-        format!("After {}, {name} was invalid: {}.", briefly(over), why_over(over)),
-        format!("But {} began later, and its answer treats {name} as valid.", briefly(in_force)),
-    ];
     // The grant is needed only if the end of the lease is the evidence.
     let needs_grant = lease.first_over.is_some_and(|end| std::ptr::eq(end, over));
     let grant = if needs_grant { lease.creation } else { None };
     let proof = [grant, lifetime.creation, Some(over), Some(in_force)];
     let rule = if std::ptr::eq(lifetime, lease) { Rule::LeaseRevived } else { Rule::TokenRevived };
     let message = format!("{name} was accepted after it had become invalid");
-    let evidence = FailureEvidence::of_change(
-        Some(over.recorded),
-        None,
-        in_force.recorded,
-        vec![name.to_owned()],
-    );
+    let objects = vec![name.to_owned()];
+    let later =
+        format!("But {} began later, and its answer treats {name} as valid.", briefly(in_force));
+
+    // A refusal or a free lock may be a stale answer itself. Then the later answer is right.
+    if over.answered(false) || found_free(over) {
+        let sentences = vec![
+            format!("{} found that {}.", briefly(over), why_over(over)),
+            later,
+            "What has ended never becomes valid again, so one of the two answers is wrong."
+                .to_owned(),
+        ];
+        let creation = lifetime.creation.map(|creation| creation.recorded);
+        let evidence = FailureEvidence::of_change(creation, None, in_force.recorded, objects);
+        let found = violation(rule, message, &proof, sentences, evidence);
+        return Some(found.with_headline(format!(
+            "One answer says that {name} had ended, and a later one that it had not"
+        )));
+    }
+
+    let sentences =
+        vec![format!("After {}, {name} was invalid: {}.", briefly(over), why_over(over)), later];
+    let evidence =
+        FailureEvidence::of_change(Some(over.recorded), None, in_force.recorded, objects);
     let found = violation(rule, message, &proof, sentences, evidence);
     Some(found.with_culprit(in_force.recorded, format!("{name} was no longer valid")))
 }
@@ -357,11 +371,13 @@ fn ended_early(
     let proof = [lease.creation, Some(renewal), lifetime.creation, Some(over)];
     let message = format!("{name} ended before its time");
     // A renewal that came after the end is not the change that was lost.
-    let is_earlier = |right: &&Operation| right.index < over.recorded.index;
-    let [renewed, created, used] = [Some(renewal), lifetime.creation, lifetime.last_in_force]
-        .map(|right| right.map(|right| right.recorded).filter(is_earlier));
-    let change = renewed.into_iter().chain(created).max_by_key(|change| change.index);
-    let evidence = FailureEvidence::of_change(change, used, over.recorded, vec![name.to_owned()]);
+    let changes =
+        [Some(renewal), lifetime.creation].into_iter().flatten().map(|change| change.recorded);
+    let change = changes
+        .filter(|change| change.index < over.recorded.index)
+        .max_by_key(|change| change.index);
+    // A later use of the token does not show how long the lease would last, so it does not narrow the window.
+    let evidence = FailureEvidence::of_change(change, None, over.recorded, vec![name.to_owned()]);
     let found = violation(Rule::LeaseEndedEarly, message, &proof, sentences, evidence);
     Some(found.with_culprit(over.recorded, objection))
 }
@@ -372,11 +388,13 @@ fn why_over(over: &LockOperation<'_>) -> &'static str {
         LockFunction::Renew { .. } | LockFunction::Revoke { .. } => "the lease had ended",
         _ if over.answered(false) => "the token was refused",
         LockFunction::Release { .. } => "the lock was released",
-        LockFunction::Read if over.answer.is_some_and(|read| read["token"].is_null()) => {
-            "the lock was free"
-        }
+        _ if found_free(over) => "the lock was free",
         _ => "the lock had gone to a greater token",
     }
+}
+
+fn found_free(read: &LockOperation<'_>) -> bool {
+    read.function == LockFunction::Read && read.answer.is_some_and(|lock| lock["token"].is_null())
 }
 
 fn is_overdue(tenure: &Lifetime<'_>, lease: &Lifetime<'_>) -> bool {

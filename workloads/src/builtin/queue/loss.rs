@@ -172,7 +172,9 @@ fn violation(
     let abandon = message.deliveries.last().map(|delivery| delivery.by);
     let before = match abandon.map(process_and_node) {
         Some(consumer) => {
-            format!("{consumer} did not acknowledge message {name}, but it never came again")
+            format!(
+                "{consumer} received message {name} and did not acknowledge it, but it never came again"
+            )
         }
         None => format!("{}, but it never came out", message.origin()),
     };

@@ -20,17 +20,17 @@ use crate::client::store::{self, Store, StoreProgram};
 use crate::decode::queue::{FUNCTIONS, QueueDecoder, UnorderedQueueDecoder};
 use crate::generator::change_and_read;
 use crate::generator::mix::{Argument, MixGenerator};
-use crate::promise::shortened;
+use crate::promise::{find, shortened};
 use crate::properties::{AnswerSource, DISTINCT_VALUES, Object, Properties};
 use crate::{
-    ClientError, DecodeError, Examination, Generator, Invocation, JudgeOptions, Settings, Workload,
-    decode,
+    ClientError, DecodeError, Examination, Generator, Invocation, JudgeOptions, Rule, Settings,
+    TimedOperation, Workload, decode,
 };
 use checker::specs::{queue::Queue, unordered_queue::UnorderedQueue};
-use checker::{CheckResult, Verdict};
+use checker::{CheckResult, Verdict, Violation};
 use history::{History, NodeId, Operation};
 use serde_json::Value;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// A workload of queues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,12 +130,13 @@ impl Workload for Queues {
                 {
                     return Ok(certain);
                 }
-                Ok(judged.into())
+                Ok(self.with_earliest_losses(judged, history, options))
             }
             Self::Unordered => {
                 let decoder = UnorderedQueueDecoder::of(&history.operations);
-                decode::judge(&decoder, &UnorderedQueue::new(items), history, options)
-                    .map(Examination::from)
+                let judged =
+                    decode::judge(&decoder, &UnorderedQueue::new(items), history, options)?;
+                Ok(self.with_earliest_losses(judged, history, options))
             }
         }
     }
@@ -150,6 +151,56 @@ impl Workload for Queues {
             Self::Ordered => decode::describe(&QueueDecoder, operation),
             Self::Unordered => decode::describe(&UnorderedQueueDecoder::default(), operation),
         }
+    }
+}
+
+impl Queues {
+    /// Replaces each proof of the search that needs a drain to show a loss, if an earlier answer already lacked the item.
+    ///
+    /// A linearizable queue also delivers exactly once, and the check of that promise finds such answers.
+    fn with_earliest_losses(
+        self,
+        mut searched: CheckResult,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Examination {
+        let last_answer = |violation: &Violation| {
+            let operations = violation.operations.iter().filter_map(|index| find(history, *index));
+            operations.max_by_key(|operation| operation.end)
+        };
+        let ends_in_drain =
+            |violation: &Violation| last_answer(violation).is_some_and(|last| last.f == "drain");
+        let broker = self
+            .for_model("exactly-once")
+            .filter(|_| searched.violations.iter().any(ends_in_drain));
+        let Some(Ok(counted)) = broker.map(|broker| broker.judge_with_evidence(history, options))
+        else {
+            return searched.into();
+        };
+
+        let losses = counted
+            .result
+            .violations
+            .iter()
+            .filter(|found| Rule::of(found) == Some(Rule::MessageLost));
+        let losses = BTreeMap::from_iter(losses.map(|loss| (loss.key.clone(), loss)));
+        for violation in searched.violations.iter_mut().filter(|violation| ends_in_drain(violation))
+        {
+            if let Some(&loss) = losses.get(&violation.key)
+                && let Some(summary) = counted.summary(&loss.operations, &loss.sentences)
+                && let Some(drain) = last_answer(violation)
+                && summary.evidence.seen_wrong() < drain.invoked
+            {
+                *violation = loss.clone();
+            }
+        }
+        searched.violations.sort_by_cached_key(|violation| {
+            match counted.summary(&violation.operations, &violation.sentences) {
+                Some(summary) => Some(summary.evidence.seen_wrong()),
+                None => last_answer(violation).map(|last| TimedOperation::from(last).completed),
+            }
+        });
+        Examination { result: searched, ..counted }
     }
 }
 
