@@ -64,6 +64,7 @@ pub(crate) fn before_signal(mut error: FatalError, signal: Option<i32>) -> Optio
     let Some(signal) = signal else { return Some(error) };
     if error.source == Source::Handler {
         error.cause.error = ExitStatus::Signal(signal).to_string();
+        error.shown_cause.error.clone_from(&error.cause.error);
     }
     (signal == nix::libc::SIGABRT || !error.source.is_survivable()).then_some(error)
 }

@@ -114,7 +114,13 @@ pub fn find<T: AsRef<str>>(lines: &[T]) -> Option<FatalError> {
     }
     let shown = FatalError::new(lines, source, &report, &raisers::place(&report.frames));
     let raiser_lines = lines_of(&all_frames[..all_frames.len() - report.frames.len()]);
-    let caller = logged_caller(lines[report.first]).filter(|_| all_frames.is_empty());
+    // A panic of Rust names its own file, and a logged record has no frames.
+    let is_of_helper =
+        is_rust_panic(lines[report.start]) && shown.cause.functions != error.cause.functions;
+    let caller = match shown.cause.functions.first() {
+        Some(function) if is_of_helper => Some(format!("called by {function}")),
+        _ => logged_caller(lines[report.first]).filter(|_| all_frames.is_empty()),
+    };
     let message = shown.message + &caller.map_or(String::new(), |place| format!(" ({place})"));
     Some(FatalError { message, shown_cause: shown.cause, raiser_lines, ..error })
 }
@@ -614,6 +620,11 @@ mod tests {
                     .to_owned(),
                 "Log.java:12",
                 "base.Preconditions.checkState",
+            ),
+            (
+                "thread 'a' panicked at logger.rs:3:5:\ngap\nstack backtrace:\n   0: db::fatal\n   1: db::cut".to_owned(),
+                "called by db::cut",
+                "db::fatal",
             ),
         ] {
             let error = find(&Vec::from_iter(output.lines())).unwrap();

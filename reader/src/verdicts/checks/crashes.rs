@@ -16,7 +16,9 @@ use records::released;
 use records::values::exit_status::ExitStatus;
 use records::values::text::first_of;
 use records::{Crash, CrashKind, ExitCause, Observed, RecordedStatus};
+use regex::Regex;
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 /// How long a node of a built-in system may take to become ready after a restart.
@@ -321,11 +323,20 @@ pub(crate) fn is_sanitizer_report(log: &[String]) -> bool {
 }
 
 fn reason(crash: Crash<'_>) -> Option<String> {
-    let error = find_before(crash.log, crash.signal()).map(|error| error.message);
+    let error =
+        find_before(crash.log, crash.signal()).map(|error| with_short_places(&error.message));
     // The last line before a processor fault may be an error that the node has survived.
     let is_fault =
         crash.signal().is_some_and(|signal| ExitStatus::Signal(signal).is_processor_fault());
     error.or_else(|| last_error(crash.log).filter(|_| !is_fault))
+}
+
+/// Keeps only the last folder of the source files in a message.
+fn with_short_places(message: &str) -> String {
+    static FOLDERS: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"([ (])(?:/[^ /]+){2,}((?:/[^ /]+){2}:[0-9])").expect("the pattern is valid")
+    });
+    FOLDERS.replace_all(message, "${1}…$2").into_owned()
 }
 
 fn uncaught_error(log: &[String]) -> Option<String> {

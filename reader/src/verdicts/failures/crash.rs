@@ -68,6 +68,8 @@ impl DistinctFailure {
             _ => Identity::of_last_words(&lines, &cause, signal, code),
         };
 
+        let shown = error.as_ref().map(|error| error.shown_cause.clone()).unwrap_or_default();
+
         // An error in the log that is not among the last words was survived.
         let is_survived = cause.is_only_logged
             && error.is_some_and(|error| !identity.own.contains(&error.report.start));
@@ -77,12 +79,13 @@ impl DistinctFailure {
             (true, false) => Some("cause"),
             (true, true) => Some("cause and function"),
         };
+        let words = if is_understood { error_words(&shown.error) } else { identity.error.clone() };
         let mut title =
-            format!("a node crashed: {}", identity.quotation.as_ref().unwrap_or(&identity.error));
-        if !cause.functions.is_empty() {
-            title += &format!(" · in {}", cause.functions.join(", called by "));
+            format!("a node crashed: {}", identity.quotation.as_ref().unwrap_or(&words));
+        if !shown.functions.is_empty() {
+            title += &format!(" · in {}", shown.functions.join(", called by "));
         }
-        title.extend(cause.statement.iter().map(|source| format!(": `{source}`")));
+        title.extend(shown.statement.iter().map(|source| format!(": `{source}`")));
         title.extend(
             unknown.map(|what| format!(" · {what} unknown, so its last lines identify it")),
         );

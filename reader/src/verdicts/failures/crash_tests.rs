@@ -295,3 +295,11 @@ fn the_exit_code_tells_silent_exits_apart() {
         [3, 4].map(|code| DistinctFailure::of_exit(&["bye".to_owned()], None, Some(code)));
     assert_ne!(one.id(), other.id());
 }
+
+#[test]
+fn a_title_names_the_caller_of_a_function_that_only_raises_the_error() {
+    let output =
+        "^\nError: gap\n    at Logger.fatal (logger.js:3:9)\n    at cut (log.js:12:3)\nNode.js v20";
+    let failure = DistinctFailure::of_output(&Vec::from_iter(output.lines().map(str::to_owned)));
+    assert_eq!(failure.title, "a node crashed: Error: gap (log.js) · in cut");
+}
