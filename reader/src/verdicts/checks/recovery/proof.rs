@@ -12,7 +12,7 @@ use records::values::text::{capitalized, label, printable};
 use std::collections::BTreeSet;
 
 /// The maximum length of the keys in a sentence, in characters.
-const KEYS_LIMIT: usize = 60;
+const KEYS_LIMIT: usize = 40;
 const CLAIM_HINT: &str = "if the system must recover by itself, state a `recovery_limit` in its file; such a run is then invalid";
 
 /// Judges a calm period by its most convincing delay. Returns `None` if there are no delays.
@@ -221,9 +221,15 @@ fn describe(
             describe_errors(&function.to_string()),
         ),
         Duty::Key(keys, access) => {
+            // One stuck key makes every transaction fail that uses it, so the others may be sound.
             let what = match keys.join(", ") {
-                keys if keys.is_empty() => noun(*access).to_owned(),
-                keys => format!("{} of key {}", noun(*access), label(&keys, KEYS_LIMIT)),
+                names if names.is_empty() => noun(*access).to_owned(),
+                name if keys.len() == 1 => {
+                    format!("{} of key {}", noun(*access), label(&name, KEYS_LIMIT))
+                }
+                names => {
+                    format!("joint {} of the keys {}", noun(*access), label(&names, KEYS_LIMIT))
+                }
             };
             let message = format!("no {what} succeeded for {}", short(delay.wait.length()));
             (Reason::StuckKey, message, describe_errors(&what))

@@ -174,6 +174,8 @@ fn other_failures_of_a_key_accuse_nobody() {
     let deleted = Run { operations, ..Run::new() };
     let conflicting = || Run::new().with(10..30, "txn a,b fail conflict");
     assert_eq!(conflicting().with(15..16, "txn a ok").result(), "invalid stuck-key");
+    let message = conflicting().with(15..16, "txn a ok").check().message;
+    assert_eq!(message, "no joint read of the keys a, b succeeded for 19.0 s", "a itself was read");
     for (run, why) in [
         (failing(6..18), "the limit counts from the heal"),
         (failing(10..30).with(9..10, "read a ok").with(25..26, "read a ok"), "the relapse ended"),
