@@ -122,6 +122,9 @@ pub enum Object {
     List,
     /// Any other data type. Violations are explained by the sentences of the check alone.
     Other,
+    /// Strings with `read`, `write` and `append`.
+    #[doc(hidden)]
+    Text,
 }
 
 /// How to find the wrong answer in a counterexample, if the checker names no operation that is blocked.

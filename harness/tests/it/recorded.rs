@@ -118,9 +118,8 @@ fn a_counterexample_that_begins_later_tells_the_same_story() {
     };
     let whole = violation(RUN);
     let again = violation(&format!("{RUN}/counterexample.jsonl"));
-    assert_eq!(whole.operations.len(), 1);
-    let first = "30 operations that began earlier are left out; by then the value had reached 30.";
-    assert_eq!(whole.sentences[0], first);
+    assert_eq!(whole.operations.len(), 2);
+    assert_eq!(whole.sentences, ["30 (read by c1), plus nothing, cannot be 12."]);
     assert_eq!(again, whole);
 }
 

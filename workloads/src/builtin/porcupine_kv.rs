@@ -1,7 +1,7 @@
 //! `porcupine-kv`: strings, as in Porcupine's logs. Its histories can be checked, but clients cannot run it.
 
 use crate::decode::string::{FUNCTIONS, StringDecoder, text};
-use crate::properties::{DISTINCT_VALUES, Properties};
+use crate::properties::{DISTINCT_VALUES, Object, Properties};
 use crate::{DecodeError, Generator, JudgeOptions, Settings, Workload, decode};
 use checker::CheckResult;
 use checker::specs::string::Text;
@@ -25,6 +25,7 @@ impl Workload for PorcupineKv {
 
     fn properties(&self) -> Properties {
         Properties {
+            object: Object::Text,
             shows_written_values: false,
             advice_if_slow: Some(DISTINCT_VALUES),
             ..Properties::DEFAULT

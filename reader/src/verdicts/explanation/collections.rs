@@ -1,4 +1,4 @@
-//! Recognises lost, repeated and reordered items of queues, sets and broadcasts.
+//! Recognises lost, repeated and reordered items of queues, growing sets and broadcasts.
 
 use super::proof::{Diagnosis, Proof, answer, has_failed, precedes, shown};
 use history::Operation;
@@ -8,13 +8,11 @@ use workloads::Object;
 pub(super) fn diagnose(proof: &Proof<'_>, object: Object) -> Option<Diagnosis> {
     let seen = answer(proof.culprit)?;
     match (object, proof.culprit.f.as_str()) {
-        (Object::Queue | Object::UnorderedQueue, "dequeue") => {
-            refused(proof, seen).or_else(|| repeated(proof, seen)).or_else(|| skipped(proof, seen))
-        }
-        (Object::Set | Object::GrowingSet, "read") | (_, "drain") => {
-            let items = seen.as_array()?;
-            missing(proof, items).or_else(|| returned(proof, items))
-        }
+        (Object::Queue | Object::UnorderedQueue, "dequeue") => refused(proof, seen)
+            .or_else(|| invented(proof, seen))
+            .or_else(|| repeated(proof, seen))
+            .or_else(|| skipped(proof, seen)),
+        (Object::GrowingSet, "read") | (_, "drain") => missing(proof, seen.as_array()?),
         _ => None,
     }
 }
@@ -38,7 +36,23 @@ fn refused(proof: &Proof<'_>, item: &Value) -> Option<Diagnosis> {
     Some(Diagnosis {
         contradicted: precedes(enqueue, proof.culprit).then_some(enqueue.index),
         objection: Some("a failed enqueue must have no effect".to_owned()),
+        reasons: own_words(proof, [format!("No other operation enqueued {}.", shown(item))]),
         ..Diagnosis::new(format!("{did}, although its enqueue had failed"))
+    })
+}
+
+/// Recognises an item that no operation had enqueued.
+fn invented(proof: &Proof<'_>, item: &Value) -> Option<Diagnosis> {
+    let is_alone = proof.others.is_empty() && proof.violation.earlier.is_none();
+    if !is_alone || item.is_null() || proof.violation.blocked.is_empty() {
+        return None;
+    }
+    let item = shown(item);
+    let did = format!("{} handed out item {item} of the queue{}", proof.node(), proof.key(" "));
+    Some(Diagnosis {
+        objection: Some(format!("{item} was never enqueued")),
+        reasons: vec![format!("No enqueue of {item} can have happened before this answer.")],
+        ..Diagnosis::new(format!("{did}, which nobody had enqueued"))
     })
 }
 
@@ -74,8 +88,14 @@ fn skipped(proof: &Proof<'_>, seen: &Value) -> Option<Diagnosis> {
         return Some(absence(proof, waiting, format!("{did} after item {item} had been enqueued")));
     }
     let did = format!("{node} handed out item {} of the queue{key}", shown(seen));
-    let objection = Some(format!("{item} had to come out first"));
-    Some(Diagnosis { objection, ..Diagnosis::new(format!("{did} before the older item {item}")) })
+    let later = proof.name(enqueue_of_seen?);
+    let order = format!("{} had finished before {later} began.", proof.name(waiting));
+    let stays = format!("No dequeue had taken {item} when this answer came.");
+    Some(Diagnosis {
+        objection: Some(format!("{item} had to come out first")),
+        reasons: own_words(proof, [order, stays]),
+        ..Diagnosis::new(format!("{did} before the older item {item}"))
+    })
 }
 
 /// Recognises a read of the whole collection that lacks an acknowledged item.
@@ -100,32 +120,11 @@ fn missing(proof: &Proof<'_>, items: &[Value]) -> Option<Diagnosis> {
     Some(absence(proof, lost, headline))
 }
 
-/// Recognises a read of a set that has an element although all its adds preceded an acknowledged remove.
-fn returned(proof: &Proof<'_>, items: &[Value]) -> Option<Diagnosis> {
-    let is_final = |remove: &&Operation| {
-        let mut adds =
-            proof.others.iter().filter(|add| add.f == "add" && add.input == remove.input);
-        adds.all(|add| precedes(add, remove))
-    };
-    let removes = proof.before().filter(|other| other.f == "remove");
-    let remove = removes.filter(is_final).find(|remove| items.contains(&remove.input))?;
-    let item = shown(&remove.input);
-    let did = format!("{} returned the set{} with {item}", proof.node(), proof.key(" "));
-    let stays_away = format!("Nothing added {item} again in between, so it must not be there.");
-    Some(Diagnosis {
-        contradicted: Some(remove.index),
-        objection: Some(format!("{item} had been removed")),
-        reasons: vec![proof.precedence(remove), stays_away],
-        ..Diagnosis::new(format!("{did} after removing it had been acknowledged"))
-    })
-}
-
 /// Returns whether `item` must still be present: no operation of the counterexample can have removed it before the
 /// culprit ended.
 fn stays(proof: &Proof<'_>, item: &Value) -> bool {
     let mut in_time = proof.others.iter().filter(|other| !precedes(proof.culprit, other));
     !in_time.any(|other| match other.f.as_str() {
-        "remove" => other.input == *item,
         "dequeue" => answer(other).is_none_or(|taken| taken == item),
         f => f == "drain",
     })
@@ -135,12 +134,15 @@ fn stays(proof: &Proof<'_>, item: &Value) -> bool {
 fn absence(proof: &Proof<'_>, added: &Operation, headline: String) -> Diagnosis {
     let item = shown(&added.input);
     let still = format!("Nothing removed {item} in between, so it must still be there.");
-    // Workloads that do not promise a legal order already explain the loss in one sentence.
-    let has_order = !proof.violation.steps.is_empty();
     Diagnosis {
         contradicted: Some(added.index),
         objection: Some(format!("{item} is missing")),
-        reasons: if has_order { vec![proof.precedence(added), still] } else { Vec::new() },
+        reasons: own_words(proof, [proof.precedence(added), still]),
         ..Diagnosis::new(headline)
     }
+}
+
+/// Returns the `reasons` that replace those of the search. Workloads that promise no legal order have their own.
+fn own_words(proof: &Proof<'_>, reasons: impl Into<Vec<String>>) -> Vec<String> {
+    if proof.violation.blocked.is_empty() { Vec::new() } else { reasons.into() }
 }

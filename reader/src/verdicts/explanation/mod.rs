@@ -2,7 +2,7 @@
 //!
 //! The terminal, the report and the exports all show the same [`Explanation`]. `register`, `collections` and
 //! `other_key` recognise common violations by their operations, `last_state` finds where the proof of a register
-//! starts, and `rivals` finds answers of which either may be wrong. `kinds` tells a lost write from a stale read, and
+//! starts, and `confirmed` proves an answer of a counter, a set or a string wrong from such a state. `rivals` finds answers of which either may be wrong. `kinds` tells a lost write from a stale read, and
 //! `transactions` asks the workload. Any other violation is explained by the checker's own sentences.
 //! `effects` knows what each fault did. `circumstances` adds the roles of the nodes and the faults, and
 //! `shards` the leaders of groups and their handovers. `scene` says when and where a run failed, and `divergence`
@@ -13,6 +13,7 @@
 mod checks;
 mod circumstances;
 mod collections;
+mod confirmed;
 mod divergence;
 mod effects;
 mod fault_bars;
@@ -38,6 +39,7 @@ mod tests;
 
 pub(crate) use checks::ShownChecks;
 pub(super) use circumstances::{fault_sentence, role_sentence};
+pub(crate) use confirmed::restart_proof;
 pub(crate) use divergence::may_store;
 pub(crate) use effects::effects;
 pub(super) use fault_bars::add_fault_bars;
@@ -47,7 +49,7 @@ pub(crate) use last_state::last_state_operations;
 pub(crate) use levels::LevelTable;
 pub(crate) use origin::{ORIGIN, Origin};
 pub use promise::promise;
-pub(crate) use proof::only_reads;
+pub(crate) use proof::{Diagnosis, only_reads};
 pub(crate) use register::describe_value_after;
 pub(super) use scene::first_observed;
 pub use scene::{Scene, scene};
@@ -61,7 +63,7 @@ use super::document::{
 use super::evidence::facts::Injection;
 use crate::verdicts::fact::{self, FactKey};
 use history::Operation;
-use proof::{Diagnosis, Proof};
+use proof::Proof;
 use records::Observation;
 use records::values::text::{capitalized, label, printable};
 use std::collections::BTreeSet;
@@ -96,6 +98,8 @@ pub(crate) struct Recording<'a> {
     /// For each violation, how many of its first sentences are the workload's own, such as advice about a mistake
     /// in the recording.
     pub(crate) advice: &'a [usize],
+    /// For each violation, the result of [`restart_proof`].
+    pub(crate) diagnoses: &'a [Option<Diagnosis>],
     /// The result of [`wrong_answers`].
     pub(crate) answers: &'a [WrongAnswer<'a>],
 }
@@ -211,16 +215,13 @@ fn diagnose_object(
     match object {
         Object::Register => other_key::diagnose(proof, recording.operations)
             .or_else(|| register::diagnose(proof, recording)),
-        Object::Counter => rivals::diagnose(proof, properties.reads),
-        Object::Set => other_key::diagnose(proof, recording.operations)
-            .or_else(|| rivals::diagnose(proof, properties.reads))
-            .or_else(|| collections::diagnose(proof, object)),
-        Object::GrowingSet | Object::Queue | Object::UnorderedQueue => {
+        Object::Set | Object::GrowingSet | Object::Queue | Object::UnorderedQueue => {
             other_key::diagnose(proof, recording.operations)
                 .or_else(|| collections::diagnose(proof, object))
         }
         Object::Other => collections::diagnose(proof, object)
-            .or_else(|| proof.diagnose_pair(general(check, number, Some(proof)))),
+            .or_else(|| proof.diagnose_pair(general(check, number, Some(proof))))
+            .or_else(|| proof.diagnose_order(general(check, number, Some(proof)))),
         _ => collections::diagnose(proof, object),
     }
 }
@@ -244,6 +245,7 @@ fn explanation(
     };
     let proof = culprit.and_then(|index| Proof::new(violation, index, recording.operations));
     let diagnosis = transactions::diagnose(violation, summary)
+        .or_else(|| recording.diagnoses.get(number)?.clone())
         .or_else(|| diagnose_object(check, number, proof.as_ref()?, &properties, recording))
         .unwrap_or_else(|| general(check, number, proof.as_ref()));
     // A violation among transactions has no opening sentences of advice.

@@ -11,8 +11,8 @@ const VALUE_LIMIT: usize = 36;
 const OPERATIONS_LIMIT: usize = 200;
 
 /// What is wrong in a counterexample.
-#[derive(Default)]
-pub(super) struct Diagnosis {
+#[derive(Clone, Default)]
+pub(crate) struct Diagnosis {
     pub(super) headline: String,
     /// The earlier operation that the wrong answer contradicts.
     pub(super) contradicted: Option<u64>,
@@ -58,13 +58,12 @@ impl<'a> Proof<'a> {
 
     /// Returns the node that gave the wrong answer, as the subject of a sentence.
     pub(super) fn node(&self) -> String {
-        self.culprit.node.map_or("The system".to_owned(), |node| node.to_string())
+        node_of(self.culprit)
     }
 
     /// Returns the key after `prefix`, or nothing if the history has no keys.
     pub(super) fn key(&self, prefix: &str) -> String {
-        let key = self.culprit.key.as_ref();
-        key.map_or(String::new(), |key| format!("{prefix}{}", label(key, VALUE_LIMIT)))
+        key_of(self.culprit, prefix)
     }
 
     /// Returns the successful operations that had ended before the culprit began, the latest first.
@@ -132,6 +131,38 @@ impl<'a> Proof<'a> {
         let objection = Some(format!("counting only these operations, it {why}"));
         Some(Diagnosis { objection, reasons: vec![order, state], ..general })
     }
+
+    /// Tells how far the search got, without the times and outcomes, which the drawing shows.
+    ///
+    /// Replaces the reasons of the `general` diagnosis. Returns `None` unless the search found no order.
+    pub(super) fn diagnose_order(&self, general: Diagnosis) -> Option<Diagnosis> {
+        let Violation { steps, blocked, .. } = self.violation;
+        let last = steps.last()?;
+        let order = Vec::from_iter(steps.iter().map(|step| label(&step.text, 60))).join(", then ");
+        let start = label(&steps[0].before, 100);
+        let end = label(&last.after, 100);
+        let mut reasons = vec![format!("From {start}, {order} leaves {end}.")];
+
+        let answered = self.others.iter().filter(|other| other.end.is_some());
+        reasons.extend(answered.filter_map(|other| {
+            let blocked = blocked.iter().find(|blocked| blocked.operation == other.index)?;
+            Some(format!("{} cannot follow either: it {}.", self.name(other), blocked.why))
+        }));
+
+        let has_unknown = self.others.iter().any(|other| other.end.is_none());
+        let doubt = if has_unknown { ", with or without those of unknown outcome" } else { "" };
+        reasons.push(format!("No order of these operations gives all their answers{doubt}."));
+        Some(Diagnosis { reasons, ..general })
+    }
+}
+
+pub(super) fn node_of(operation: &Operation) -> String {
+    operation.node.map_or("The system".to_owned(), |node| node.to_string())
+}
+
+pub(super) fn key_of(operation: &Operation, prefix: &str) -> String {
+    let key = operation.key.as_ref();
+    key.map_or(String::new(), |key| format!("{prefix}{}", label(key, VALUE_LIMIT)))
 }
 
 pub(super) fn precedes(first: &Operation, second: &Operation) -> bool {

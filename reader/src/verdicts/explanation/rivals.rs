@@ -2,7 +2,7 @@
 //!
 //! A counterexample has a read only if it would be legal without that read. So each of its reads may be the wrong one.
 
-use super::proof::{Diagnosis, Proof, only_reads};
+use super::proof::{Diagnosis, Proof, key_of, only_reads};
 use history::Operation;
 use records::values::text::label;
 
@@ -14,13 +14,27 @@ pub(super) fn diagnose(proof: &Proof<'_>, reads: &[&str]) -> Option<Diagnosis> {
     }
     let rivals =
         Vec::from_iter(proof.others.iter().copied().filter(|other| only_reads(other, reads)));
-    let key = proof.key(" for ");
-    let (headline, objection) = match rivals[..] {
+    diagnosis(proof.culprit, &rivals, |answer| label(proof.text(answer), 60))
+}
+
+/// Says that the culprit and its `rivals` cannot all be right. `text` describes an answer. Returns `None` without rivals.
+pub(super) fn diagnosis(
+    culprit: &Operation,
+    rivals: &[&Operation],
+    text: impl Fn(&Operation) -> String,
+) -> Option<Diagnosis> {
+    // An answer is named with its node, or else with its client.
+    let describe = |answer: &Operation| match answer.node {
+        Some(node) => format!("{} from {node}", text(answer)),
+        None => format!("{}'s {}", answer.process, text(answer)),
+    };
+    let key = key_of(culprit, " for ");
+    let (headline, objection) = match *rivals {
         [] => return None,
         [rival] => {
-            let mut both = [rival, proof.culprit];
+            let mut both = [rival, culprit];
             both.sort_by_key(|answer| answer.index);
-            let [first, second] = both.map(|answer| describe(proof, answer));
+            let [first, second] = both.map(describe);
             let headline = format!("Two answers{key} cannot both be right: {first}, and {second}");
             (headline, "one of these two answers is wrong")
         }
@@ -34,12 +48,4 @@ pub(super) fn diagnose(proof: &Proof<'_>, reads: &[&str]) -> Option<Diagnosis> {
         rivals: rivals.iter().map(|rival| rival.index).collect(),
         ..Diagnosis::new(headline)
     })
-}
-
-/// Names an answer with its node, or else with its client: `read → 3 from n2`.
-fn describe(proof: &Proof<'_>, answer: &Operation) -> String {
-    match answer.node {
-        Some(node) => format!("{} from {node}", label(proof.text(answer), 60)),
-        None => proof.name(answer),
-    }
 }

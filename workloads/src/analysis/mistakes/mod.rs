@@ -259,6 +259,11 @@ impl Explainer<'_> {
         if !failures.is_empty()
             && (!self.properties.shows_written_values || failures.iter().all(is_likely))
         {
+            let indexes = failures.iter().map(|failure| failure.index).collect();
+            // A sum does not show which add it has counted. An add that took effect twice explains as much as a refusal.
+            if self.properties.object == Object::Counter && !failures.iter().any(is_likely) {
+                return Some((Vec::new(), indexes));
+            }
             let names: Vec<String> =
                 failures.iter().map(|failure| self.describe(case, failure)).collect();
             let mut advice = vec![format!(
@@ -267,7 +272,7 @@ impl Explainer<'_> {
                 names.join(" and ")
             )];
             advice.extend(failures.first().and_then(|failure| explain_failure(failure)));
-            return Some((advice, failures.iter().map(|failure| failure.index).collect()));
+            return Some((advice, indexes));
         }
         unwritten_values
             .into_iter()
@@ -353,7 +358,8 @@ impl Explainer<'_> {
             .copied()
             .filter(|peer| failed(peer) && may_change(peer) && !precedes(case.operation, peer))
             .collect();
-        failures.sort_by_key(|failure| (is_needed(failure), failure.index));
+        let was_sent = |failure: &Operation| reason(failure) != "no-connection";
+        failures.sort_by_key(|failure| (is_needed(failure), was_sent(failure), failure.index));
         failures.drain(..failures.len().saturating_sub(MAX_FAILURES));
         failures
     }

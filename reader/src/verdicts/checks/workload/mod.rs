@@ -137,12 +137,14 @@ fn classify(
     failures::note_evidence(&mut occurrences, &answers, object);
     failures::record(check, occurrences, &mut advice);
     let recording = Recording { answers: &answers, ..recording };
-    proofs::improve(&mut check.violations, &mut advice, workload, facts, options, &recording);
+    let diagnoses =
+        proofs::improve(&mut check.violations, &mut advice, workload, facts, options, &recording);
     let summaries = Vec::from_iter(check.violations.iter().take(EXPLAINED).map(|violation| {
         let operations = Vec::from_iter(violation.operations.iter().map(|row| row.operation));
         examination.summary(&operations, &violation.sentences)
     }));
-    let recording = Recording { advice: &advice, summaries: &summaries, ..recording };
+    let recording =
+        Recording { advice: &advice, summaries: &summaries, diagnoses: &diagnoses, ..recording };
     explain(check, &recording);
     explanation::date_by_first_misses(check, &recording);
     // A history file has no cluster to ask, so its misses are no sign of a loss.

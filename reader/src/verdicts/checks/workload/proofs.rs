@@ -3,9 +3,10 @@
 use super::failures::Occurrence;
 use super::{Judged, judge_with_notation, prove, row};
 use crate::verdicts::Violation;
+use crate::verdicts::checks::coverage::overlapping;
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::explanation::{
-    EXPLAINED, Recording, WrongAnswer, last_state_operations, only_reads,
+    Diagnosis, EXPLAINED, Recording, WrongAnswer, last_state_operations, only_reads, restart_proof,
 };
 use crate::verdicts::failures::Signature;
 use history::{History, Operation};
@@ -41,7 +42,7 @@ pub(super) fn unproven_kinds<'a, 'h>(
 /// Improves the proofs that will be explained. `advice` has an entry for each violation.
 ///
 /// A loss is proved by the answer that shows it. An answer is proved wrong without other reads where that is possible,
-/// so that they are not suspected. The proof of a register starts from its last confirmed state.
+/// so that they are not suspected. A proof starts from the last confirmed state. Returns [`Recording::diagnoses`].
 pub(super) fn improve(
     violations: &mut [Violation],
     advice: &mut [usize],
@@ -49,7 +50,8 @@ pub(super) fn improve(
     facts: &Facts<'_>,
     options: &JudgeOptions<'_>,
     recording: &Recording<'_>,
-) {
+) -> Vec<Option<Diagnosis>> {
+    let mut diagnoses = Vec::new();
     for (violation, advice) in violations.iter_mut().zip(advice).take(EXPLAINED) {
         let better = better_answer(violation, workload, recording);
         if let Some(proof) =
@@ -57,17 +59,33 @@ pub(super) fn improve(
         {
             (*violation, *advice) = proof;
         }
-        if workload.properties().object != Object::Register {
-            continue;
-        }
+        diagnoses.push(start_from_last_state(violation, *advice, workload, facts, recording));
+    }
+    diagnoses
+}
+
+/// Lets a counterexample start from the last confirmed state. Returns its diagnosis, if that comes with it.
+fn start_from_last_state(
+    violation: &mut Violation,
+    advice: usize,
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    recording: &Recording<'_>,
+) -> Option<Diagnosis> {
+    let describe = |operation: &Operation| row(workload, operation, facts.history.order);
+    if workload.properties().object == Object::Register {
         let added = last_state_operations(violation, facts.history, recording).unwrap_or_default();
         let rows = &mut violation.operations;
-        rows.extend(
-            added.into_iter().map(|operation| row(workload, operation, facts.history.order)),
-        );
+        rows.extend(added.into_iter().map(describe));
         rows.sort_by_key(|row| row.operation);
         rows.dedup_by_key(|row| row.operation);
+        return None;
     }
+
+    let diagnosis = restart_proof(violation, advice, facts.history, recording, describe)?;
+    let operations = Vec::from_iter(violation.operations.iter().map(|row| row.operation));
+    violation.faults = overlapping(facts, &operations);
+    Some(diagnosis)
 }
 
 /// Returns the answer to prove anew in place of a violation, if there is a reason to.

@@ -1,5 +1,7 @@
 //! Checks what a proof shows and marks, in small cases and against the truth of generated histories.
 
+mod confirmed;
+
 use crate::output::drawing::Drawing;
 use crate::verdicts::judging::{CheckInput, CheckOptions, judge, write_counterexample};
 use crate::verdicts::{Explanation, Verdict, VerdictDocument, explanation};
@@ -11,10 +13,12 @@ struct Call {
     end: u64,
     f: &'static str,
     value: Value,
-    is_answered: bool,
+    /// `ok`, `info`, or the error of a failure.
+    outcome: &'static str,
 }
 
-/// Parses operations of the form `start-end function value`. A `?` after the end makes the outcome unknown.
+/// Parses operations of the form `start-end function value`. A `?` after the end makes the outcome unknown,
+/// and a fourth word is the error of a failure. The value of a `contains` is its element with its answer.
 fn calls(text: &'static str) -> Vec<Call> {
     let call = |text: &'static str| {
         let words = Vec::from_iter(text.split(' '));
@@ -24,7 +28,7 @@ fn calls(text: &'static str) -> Vec<Call> {
             end: end.trim_end_matches('?').parse().unwrap(),
             f: words[1],
             value: serde_json::from_str(words[2]).unwrap(),
-            is_answered: !end.ends_with('?'),
+            outcome: words.get(3).unwrap_or(if end.ends_with('?') { &"info" } else { &"ok" }),
         }
     };
     text.split("; ").map(call).collect()
@@ -34,12 +38,17 @@ fn calls(text: &'static str) -> Vec<Call> {
 fn history(workload: &str, calls: &[Call]) -> Vec<u8> {
     let mut events = Vec::new();
     for (process, call) in calls.iter().enumerate() {
-        let argument = if call.f == "read" { &Value::Null } else { &call.value };
-        let outcome = if call.is_answered { "ok" } else { "info" };
-        for (time, kind, value) in
-            [(call.start, "invoke", argument), (call.end, outcome, &call.value)]
+        let (argument, result) = match call.f {
+            "read" | "dequeue" => (&Value::Null, &call.value),
+            "contains" => (&call.value[0], &call.value[1]),
+            _ => (&call.value, &call.value),
+        };
+        let error = Some(call.outcome).filter(|outcome| !["ok", "info"].contains(outcome));
+        let outcome = if error.is_some() { "fail" } else { call.outcome };
+        for (time, kind, value, error) in
+            [(call.start, "invoke", argument, None), (call.end, outcome, result, error)]
         {
-            events.push(json!({"time": time, "process": process, "type": kind, "f": call.f, "key": "k", "value": value, "node": "n1"}));
+            events.push(json!({"time": time, "process": process, "type": kind, "f": call.f, "key": "k", "value": value, "node": "n1", "error": error}));
         }
     }
     events.sort_by_key(|event| event["time"].as_u64());
@@ -126,13 +135,13 @@ fn two_answers_are_marked_only_if_either_may_be_the_wrong_one() {
             "1-2 write 1; 3-9 delete null; 4-5 read null; 6-7 read 1",
             "write 1; delete; read → null ✗; read → 1 ✗",
         ),
-        ("counter", "1-9 add 2; 2-3 read 2; 4-5 read 0", "add 2; read → 2 ✗; read → 0 ✗"),
+        ("counter", "1-9 add 2; 2-3 read 2; 4-5 read 0", "read → 2 ✗; read → 0 ✗"),
         ("set", "1-9 add 2; 2-3 read [2]; 4-5 read []", "add 2; read → {2} ✗; read → {} ✗"),
-        ("counter", "1-2 add 2; 3-4 read 2; 5-6 read 0", "add 2; read → 0 ✗"),
+        ("counter", "1-2 add 2; 3-4 read 2; 5-6 read 0", "read → 2; read → 0 ✗"),
         (
             "set",
             "1-2 add 1; 3-4 remove 1; 5-6 read []; 7-8 read [1]",
-            "add 1; remove 1; read → {1} ✗",
+            "add 1; remove 1; read → {}; read → {1} ✗",
         ),
     ] {
         let document = judged(&history(workload, &calls(operations))).1;
@@ -143,15 +152,19 @@ fn two_answers_are_marked_only_if_either_may_be_the_wrong_one() {
     }
 }
 
-/// Returns a legal history of a register with slow and unanswered operations, except that one read may be stale.
-/// Also returns the process of that read.
-fn with_stale_read(seed: u64) -> (Vec<Call>, usize) {
-    let mut state = seed;
-    let mut below = |limit: u64| {
+/// Returns a source of numbers below a limit.
+fn random(mut state: u64) -> impl FnMut(u64) -> u64 {
+    move |limit| {
         state =
             state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) % limit
-    };
+    }
+}
+
+/// Returns a legal history of a register with slow and unanswered operations, except that one read may be stale.
+/// Also returns the process of that read.
+fn with_stale_read(seed: u64) -> (Vec<Call>, usize) {
+    let mut below = random(seed);
     let mut values = vec![Value::Null];
     let mut calls = Vec::new();
     let stale = 10 + below(20);
@@ -178,7 +191,7 @@ fn with_stale_read(seed: u64) -> (Vec<Call>, usize) {
             end: moment + 1 + below(reach),
             f,
             value,
-            is_answered,
+            outcome: if is_answered { "ok" } else { "info" },
         });
     }
     (calls, stale as usize)
