@@ -71,6 +71,13 @@ impl AnomalySummary {
         self.name.as_deref()
     }
 
+    /// Returns whether the `reasons` tell another story than the steps of the violation.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_own_proof(&self) -> bool {
+        self.reasons.first().is_some_and(|first| Some(first) != self.sentences.first())
+    }
+
     /// Returns the last right answer and the first wrong one.
     #[doc(hidden)]
     #[must_use]

@@ -54,7 +54,7 @@ pub(crate) use register::describe_value_after;
 pub(super) use scene::first_observed;
 pub use scene::{Scene, scene};
 pub(super) use shards::add_shards;
-pub(super) use window::{Window, date_by_first_misses};
+pub(super) use window::{Window, record_evidence};
 
 use super::Verdict;
 use super::document::{
@@ -93,7 +93,7 @@ pub(crate) struct Recording<'a> {
     pub(crate) operations: &'a [Operation],
     pub(crate) injections: &'a [Injection],
     pub(crate) observations: &'a [Observation],
-    /// What the workload says about each violation among transactions.
+    /// What the workload says about each violation of a rule or among transactions.
     pub(crate) summaries: &'a [Option<&'a AnomalySummary>],
     /// For each violation, how many of its first sentences are the workload's own, such as advice about a mistake
     /// in the recording.
@@ -148,7 +148,7 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) {
 fn violations_with_shorter_proofs(recording: &Recording<'_>) -> Vec<usize> {
     let mut shorter = Vec::new();
     for (number, summary) in recording.summaries.iter().take(EXPLAINED).enumerate() {
-        if summary.is_some_and(|summary| !summary.reasons.is_empty()) {
+        if summary.is_some_and(AnomalySummary::has_own_proof) {
             shorter.push(number);
         }
     }
@@ -248,7 +248,7 @@ fn explanation(
         .or_else(|| recording.diagnoses.get(number)?.clone())
         .or_else(|| diagnose_object(check, number, proof.as_ref()?, &properties, recording))
         .unwrap_or_else(|| general(check, number, proof.as_ref()));
-    // A violation among transactions has no opening sentences of advice.
+    // A violation with a summary has no opening sentences of advice.
     let advice_sentences = if summary.is_some() { Some(&0) } else { recording.advice.get(number) };
     let mut reasons = reasons(violation, &diagnosis, advice_sentences);
     let answer = WrongAnswer::of(violation, recording.answers);
@@ -307,13 +307,9 @@ fn culprit(violation: &Violation, rule: Culprit, recording: &Recording<'_>) -> O
 /// Chooses the headline of a violation that no module recognises.
 fn general(check: &Check, number: usize, proof: Option<&Proof<'_>>) -> Diagnosis {
     let violation = &check.violations[number];
-    // A check's message describes only its first violation. For transactions, the message just names the anomaly,
-    // and for states their paths.
-    let has_message =
-        number == 0 && !check.is(CheckName::Isolation) && !check.is(CheckName::Stable);
-    let headline = if has_message && check.is(CheckName::Watches) {
-        capitalized(&check.message)
-    } else if let [only] = &violation.sentences[..] {
+    // A check's message describes only its first violation. For transactions, the message just names the anomaly.
+    let has_message = number == 0 && !check.is(CheckName::Isolation);
+    let headline = if let [only] = &violation.sentences[..] {
         only.clone()
     } else if !violation.blocked.is_empty()
         && let Some(proof) = proof

@@ -199,6 +199,20 @@ fn a_window_runs_from_the_invocation_of_the_last_right_sighting_to_the_first_mis
 }
 
 #[test]
+fn the_window_of_a_loss_ends_before_the_drain_that_proves_it() {
+    let operations = "enqueue 1; enqueue 2; dequeue null 2; dequeue null null; drain null []";
+    let document = judged("unordered-queue", operations, &[]);
+    let failure = crate::verdicts::failures::failures(&document).remove(0);
+    let window = [failure.seen_right, failure.time].map(|time| time.unwrap().0 / 1_000_000);
+    assert_eq!(window, [0, 25], "2 came out at 25 ms, and 1 never did");
+    assert_eq!(
+        scene(&document, &[], &[]).map(|scene| scene.to),
+        failure.time,
+        "the logs end there too"
+    );
+}
+
+#[test]
 fn a_scene_holds_the_whole_proof_however_long_ago_it_began() {
     let mut input = input("kv", "write 41; read null", &[]);
     let read = &mut input.history.operations[1];

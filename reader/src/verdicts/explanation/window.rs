@@ -141,7 +141,7 @@ impl Symptom {
 ///
 /// The workload supplies the evidence of a broken rule. A wrong answer of a known kind is dated by the earliest
 /// answer of that kind, although its proof may be a later one. Any other violation is dated by its proof.
-pub(in crate::verdicts) fn date_by_first_misses(check: &mut Check, recording: &Recording<'_>) {
+pub(in crate::verdicts) fn record_evidence(check: &mut Check, recording: &Recording<'_>) {
     let summaries = recording.summaries.iter().take(super::EXPLAINED);
     let mut stored = Vec::from_iter(summaries.enumerate().filter_map(|(number, summary)| {
         Some(StoredEvidence { violation: Some(number), evidence: (*summary)?.evidence().clone() })

@@ -194,7 +194,7 @@ fn violation(
             Some(newer) => format!("received the newer message {}", newer.name()),
             None => "found the queue empty".to_owned(),
         };
-        found.sentences.push(format!("It was already missing when {consumer} {answer}."));
+        found.sentences.push(format!("An earlier sign of the loss: {consumer} {answer}."));
     }
     found.with_culprit(drain, format!("{name} is missing"))
 }

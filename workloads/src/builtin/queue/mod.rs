@@ -157,7 +157,8 @@ impl Workload for Queues {
 impl Queues {
     /// Replaces each proof of the search that needs a drain to show a loss, if an earlier answer already lacked the item.
     ///
-    /// A linearizable queue also delivers exactly once, and the check of that promise finds such answers.
+    /// A linearizable queue also delivers exactly once, and the check of that promise finds such answers. Its other summaries
+    /// are kept too, for callers that add its proofs of further rules.
     fn with_earliest_losses(
         self,
         mut searched: CheckResult,
@@ -170,9 +171,7 @@ impl Queues {
         };
         let ends_in_drain =
             |violation: &Violation| last_answer(violation).is_some_and(|last| last.f == "drain");
-        let broker = self
-            .for_model("exactly-once")
-            .filter(|_| searched.violations.iter().any(ends_in_drain));
+        let broker = self.for_model("exactly-once").filter(|_| !searched.violations.is_empty());
         let Some(Ok(counted)) = broker.map(|broker| broker.judge_with_evidence(history, options))
         else {
             return searched.into();

@@ -147,3 +147,34 @@ pub(super) fn follows_crash(facts: &Facts<'_>, delay: &Delay) -> bool {
         !has_returned && time_between(delay.wait.from, crash.time) < facts.recovery_limit
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::{Event, Header, History, Kind, Order, Process};
+    use serde_json::json;
+
+    #[test]
+    fn a_key_is_stuck_since_its_own_last_success() {
+        // Key 1 was only left alone after its success. Key 2 kept failing, also before the final reads of both.
+        let steps =
+            [(&[1][..], Kind::Ok), (&[2], Kind::Ok), (&[2], Kind::Fail), (&[1, 2], Kind::Fail)];
+        let events = steps.iter().flat_map(|(keys, end)| [(keys, Kind::Invoke), (keys, *end)]);
+        let events = events.zip(0..).map(|((keys, kind), index)| Event {
+            index,
+            time: Nanos(index),
+            process: Process::Client(0),
+            kind,
+            f: "txn".to_owned(),
+            key: None,
+            value: keys.iter().map(|key| json!(["r", key, null])).collect(),
+            node: None,
+            error: None,
+        });
+        let history = History::from_events(Header::new("append"), events.collect(), Order::Time);
+
+        let keys = ["1", "2"].map(str::to_owned);
+        let window = stuck_since(&history.unwrap().operations, &keys, Nanos(6));
+        assert_eq!(window, Some((Nanos(2), Nanos(5))));
+    }
+}

@@ -146,7 +146,7 @@ fn classify(
     let recording =
         Recording { advice: &advice, summaries: &summaries, diagnoses: &diagnoses, ..recording };
     explain(check, &recording);
-    explanation::date_by_first_misses(check, &recording);
+    explanation::record_evidence(check, &recording);
     // A history file has no cluster to ask, so its misses are no sign of a loss.
     let may_be_lost = |kind| kind == AnswerKind::MissedWrite && facts.nodes > 0;
     answers.iter().any(|answer| answer.is_loss() || may_be_lost(answer.kind))
@@ -240,7 +240,7 @@ fn transactions(
     failures::record(&mut check, occurrences, &mut summaries);
     let recording = Recording { summaries: &summaries, ..recording(workload, facts) };
     explain(&mut check, &recording);
-    explanation::date_by_first_misses(&mut check, &recording);
+    explanation::record_evidence(&mut check, &recording);
     if verdict.lost_writes == 0 && !verdict.is_durability_in_doubt {
         levels::advise(&mut check, facts);
     }

@@ -35,24 +35,29 @@ pub fn anomaly_in_words(name: &str) -> String {
     anomaly_phrase(name).map_or(name.to_owned(), |phrase| format!("{phrase} ({name})"))
 }
 
-/// Says what an anomaly means, and which step of the system was at fault if that is not the marked read.
-pub(super) fn conclusion(anomaly: &Anomaly) -> String {
-    let blame = match anomaly.kind {
+/// Says which step of the system was at fault, if that is not the marked read.
+pub(super) fn blame(kind: AnomalyKind) -> Option<&'static str> {
+    Some(match kind {
         AnomalyKind::G0 => {
-            " The fault lies in how the system applied the writes; the reads only show it."
+            "The fault lies in how the system applied the writes; the reads only show it."
         }
         AnomalyKind::DirtyUpdate => {
-            " The marked read shows the failed element, followed by a committed one."
+            "The marked read shows the failed element, followed by a committed one."
         }
-        AnomalyKind::Internal => " The system gave this answer; the transaction did nothing wrong.",
+        AnomalyKind::Internal => "The system gave this answer; the transaction did nothing wrong.",
         AnomalyKind::LostUpdate | AnomalyKind::G2Item => {
-            " The system should have refused one of these transactions."
+            "The system should have refused one of these transactions."
         }
         AnomalyKind::GNonadjacentItem => {
-            " Even writes to unrelated keys must have one order for all readers."
+            "Even writes to unrelated keys must have one order for all readers."
         }
-        _ => "",
-    };
+        _ => return None,
+    })
+}
+
+/// Says what an anomaly means, and which step of the system was at fault if that is not the marked read.
+pub(super) fn conclusion(anomaly: &Anomaly) -> String {
+    let blame = blame(anomaly.kind).map_or(String::new(), |blame| format!(" {blame}"));
     // The name then has the suffix `-realtime` or `-process`.
     let needs_times = anomaly.name() != anomaly.kind.name();
     format!("In short: {}.{blame}", meaning(anomaly.kind, needs_times))

@@ -265,12 +265,7 @@ impl Explainer<'_> {
             1 => Some(format!("The only later read of {key} lacks {value}, too.")),
             count => Some(format!("The {count} later reads of {key} lack {value}, too.")),
         };
-        let name = anomaly.name();
-        let level = anomaly.rules_out;
-        let reference = format!(
-            "For reference: together, these transactions show the anomaly {name}, which {level} forbids."
-        );
-        [duty, found].into_iter().chain(later).chain([reference]).collect()
+        [duty, found].into_iter().chain(later).collect()
     }
 }
 

@@ -65,6 +65,14 @@ impl Explainer<'_> {
             simpler.focus.values.extend(summary.focus.values);
             summary = simpler;
         }
+        // The steps of a cycle say all, so its explanation does without the meaning and the name of the anomaly.
+        let is_plain_cycle =
+            matches!(anomaly.proof, Proof::Cycle(_)) && promise.criterion == Criterion::Level;
+        if is_plain_cycle && summary.reasons.is_empty() {
+            summary.reasons = self.proof_steps(&anomaly);
+            summary.reasons.extend(meaning::blame(anomaly.kind).map(str::to_owned));
+        }
+
         let Summary { headline, objection, contradicted, focus, reasons } = summary;
         let keys: BTreeSet<String> = focus.wrong.iter().map(|read| read.key.clone()).collect();
         let (operations, marked_reader) = self.descriptions(&anomaly.transactions, &focus);
