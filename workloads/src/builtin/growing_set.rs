@@ -79,14 +79,13 @@ impl GrowingSet {
                     match shown {
                         Ok(None) => {}
                         Ok(Some(shown)) => {
-                            if self == Self::Set
-                                && let Some(element) = first_repeated(&shown)
-                            {
+                            let repeated = first_repeated(&shown).filter(|_| self == Self::Set);
+                            if let Some(element) = repeated {
                                 let element = truncated(element.to_string());
                                 impossible.record(operation, &format!("shows {element} twice"));
-                                continue;
                             }
-                            seen.reads.push(SetRead { operation, last, shown });
+                            let is_impossible = repeated.is_some();
+                            seen.reads.push(SetRead { operation, last, shown, is_impossible });
                         }
                         Err(why) => impossible.record(operation, why),
                     }
@@ -252,6 +251,8 @@ struct SetRead<'a> {
     operation: &'a Operation,
     last: bool,
     shown: Vec<Datum>,
+    /// Whether the read shows an element twice. Its counterexample has no adds, so it can only show a loss besides.
+    is_impossible: bool,
 }
 
 /// All adds by element, and all reads.
@@ -398,7 +399,7 @@ impl SetHistory<'_> {
 
     /// Finds the first read that shows an element before the add of the element started.
     fn find_unexplained(&self) -> Option<PromiseViolation> {
-        self.reads.iter().find_map(|read| {
+        self.reads.iter().filter(|read| !read.is_impossible).find_map(|read| {
             let element =
                 read.shown.iter().find(|element| !self.may_show(element, read.operation))?;
             Some(self.unexplained_violation(element, read))

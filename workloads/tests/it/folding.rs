@@ -119,9 +119,14 @@ fn a_reused_offset_explains_only_what_a_truncated_log_shows() {
                 "99 took the place of 10",
             ),
             (
-                "n1 send@a 10 0; n1 send@a 11 1; n1 send@a 12 2; n1 poll {'a':0} {'a':[[1,11],[2,12],[3,12]]}".into(),
+                "n1 send@a 10 0; n1 send@a 11 1; n1 poll {'a':0} {'a':[[1,11],[2,11]]}".into(),
                 "message-duplicated poll-skipped",
                 "10 is missing",
+            ),
+            (
+                "n1 send@a 10 0; n1 send@a 11 2; n1 poll {'a':0} {'a':[[1,10],[2,11]]}".into(),
+                "message-duplicated",
+                "10 has only moved",
             ),
             (
                 "n1 send@a 10 0; n1 send@a 11 1; n1 poll {'a':0} {'a':[[1,11],[0,10]]}".into(),
@@ -164,6 +169,15 @@ fn a_disputed_revision_explains_only_what_a_truncated_log_shows() {
             ),
         ],
     );
+}
+
+#[test]
+fn an_impossible_value_hides_no_loss() {
+    let register = "n1 write@a 1; n2 read@b null 9; n1 read@a 'final' null";
+    assert_eq!(rows("kv", Some("eventual"), register), "lost-write unwritten-value");
+
+    let set = "n1 add 1; n1 add 2; n1 read 'final' [2,2]";
+    assert_eq!(rows("g-set", None, set), "element-lost impossible-answer");
 }
 
 #[test]

@@ -26,11 +26,15 @@ impl<'a> LogOperations<'a> {
         self.remove(&lost);
     }
 
-    /// Allows a message to have several offsets.
+    /// Allows a message to have several offsets. It keeps the first at which it was polled.
     pub(super) fn allow_duplicates(&mut self) {
-        self.remove(
-            &self.ambiguous(|placement| placement.message.clone(), |placement| placement.offset),
-        );
+        let mut copies =
+            self.ambiguous(|placement| placement.message.clone(), |placement| placement.offset);
+        let mut seen = HashSet::new();
+        for first in self.polled().filter(|placement| seen.insert(&placement.message)) {
+            copies.remove(&first.offset);
+        }
+        self.remove(&copies);
     }
 
     pub(super) fn remove(&mut self, offsets: &HashSet<i64>) {

@@ -16,14 +16,14 @@ pub(crate) use collect::early_values;
 use crate::builtin::transactions::lost::LONGEST_LAG;
 use crate::builtin::transactions::promise::{Criterion, Promise};
 use crate::decode::register::RegisterDecoder;
-use crate::promise::pluralized;
-use crate::{DecodeError, IsolationResult, JudgeOptions, TransactionVerdict, Workload};
+use crate::promise::{failed, pluralized, select};
+use crate::{DecodeError, IsolationResult, JudgeOptions, Rule, TransactionVerdict, Workload};
 use checker::registers::{Anomaly, AnomalyKind, Model, Operation, check, missing_write};
 use checker::transactions::Level;
 use checker::{CheckResult, Halt, Limits, UnknownKey, Verdict};
-use collect::{Collected, Sessions};
+use collect::{Collected, Sessions, found, stored};
 use history::{Header, History};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 /// The models that are defined only for registers.
@@ -125,10 +125,47 @@ pub(crate) fn judge(
     }
     let holds = matches!(outcome, ModelOutcome::Holds(_));
     let mut verdict = conclude(&collected, model.name(), outcome);
+    add_unexplained(&mut verdict, decoder, history, model, &short_search);
     if holds {
         warn_of_last_reads(&mut verdict, &collected, &short_search);
     }
     Ok(verdict)
+}
+
+/// A read of a value that was never written explains no other violation. So if the `verdict` has one, this judges the
+/// history again without such reads, and adds what remains.
+fn add_unexplained(
+    verdict: &mut TransactionVerdict,
+    decoder: &RegisterDecoder,
+    history: &History,
+    model: Model,
+    options: &JudgeOptions<'_>,
+) {
+    let IsolationResult { judgement, proofs, .. } = &mut verdict.isolation;
+    if judgement.violations.first().and_then(Rule::of) != Some(Rule::UnwrittenValue) {
+        return;
+    }
+
+    let writes = history.operations.iter().filter(|operation| !failed(operation));
+    let written =
+        HashSet::<_>::from_iter(writes.filter_map(|write| Some((&write.key, stored(write)?))));
+    let rest = select(history, |read| match found(read).filter(|_| read.f == "read") {
+        Some(value) => {
+            value == history.header.initial_of(read.key.as_deref())
+                || written.contains(&(&read.key, value))
+        }
+        None => true,
+    });
+    let Ok(collected) = Collected::new(decoder, &rest, Sessions::AtOneNode) else { return };
+
+    if let ModelOutcome::Violated(anomaly) = decide(&collected, model, options)
+        && explain::rule(&anomaly) != Rule::UnwrittenValue
+    {
+        let (violation, proof, summary) = explain::violation(&collected, &anomaly);
+        judgement.violations.push(violation);
+        proofs.push(proof);
+        verdict.summaries.push(summary);
+    }
 }
 
 /// Judges by an isolation level. A transaction cannot express a refused compare-and-set, so those
