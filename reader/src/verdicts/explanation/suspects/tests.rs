@@ -1,3 +1,5 @@
+//! Ranks faults that are written by hand against one window.
+
 use super::*;
 use faults::Link;
 use serde_json::{from_value, json};
