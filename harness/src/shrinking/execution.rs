@@ -100,6 +100,8 @@ pub(super) struct RealTrials<'a> {
     shown: Instant,
     last_seed: u64,
     errors: usize,
+    /// Whether some run without faults has had the failure.
+    has_failed_without_faults: bool,
     /// The names of the examples of all confirmations.
     examples: Vec<String>,
     measured: MeasuredRun,
@@ -132,6 +134,7 @@ impl<'a> RealTrials<'a> {
             shown: Instant::now(),
             last_seed: 0,
             errors: 0,
+            has_failed_without_faults: false,
             examples: Vec::new(),
             measured: MeasuredRun::default(),
             known: Subject::default(),
@@ -296,6 +299,10 @@ impl<'a> RealTrials<'a> {
         let is_cut_short = run.fails_fast && !found.is_empty() && outcome == TrialOutcome::Untested;
         if let Some(seen) = seen {
             trial.hits += 1;
+            if !trial.has_faults() && !self.has_failed_without_faults {
+                self.has_failed_without_faults = true;
+                announce(self.args.output.quiet, "Found", "the failure needs no fault");
+            }
             if !trial.candidate.scripts.is_empty() {
                 trial.difference = requests::difference(&folder, seen);
             }

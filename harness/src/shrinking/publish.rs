@@ -2,11 +2,11 @@
 
 use super::candidate::Candidate;
 use super::execution::{Ending, tidy};
-use super::search::Shrunk;
+use super::search::{FaultlessRuns, Shrunk};
 use super::steps::steps;
 use super::trial::{CONTROL_RUNS, Trial};
 use reader::output::report::{self, markdown::escape};
-use reader::output::terminal::{self, style::Style};
+use reader::output::terminal::{self, status::count, style::Style};
 use reader::verdicts::VerdictDocument;
 use reader::verdicts::failures::{DistinctFailure, failures};
 use records::causes::{self, MeasuredCause};
@@ -48,6 +48,17 @@ pub(super) fn result(
             Ok(format!("Failed in {} of {runs} runs with {size}{others}", confirmation.hits))
         }
     }
+}
+
+/// Says that the failure has shown without faults, unless the cause says so.
+pub(super) fn without_faults(shrunk: &Shrunk) -> Option<String> {
+    let Shrunk { confirmation, without_faults: FaultlessRuns { runs, failures }, .. } = shrunk;
+    let is_cause = confirmation.is_reliable() && !confirmation.has_faults();
+    if *failures == 0 || is_cause {
+        return None;
+    }
+    let runs = count(*runs as u64, "run");
+    Some(format!("The failure needs no fault: it showed in {failures} of {runs} without faults"))
 }
 
 /// Keeps the example of the confirmation. If that was reliable, records the cause for the report, nights and `retest`.
@@ -106,6 +117,7 @@ pub(super) fn publish(
         list += &format!("{number}. {}\n", escape(step));
     }
     list += &commands_text(candidate);
+    list.extend(without_faults(shrunk).map(|text| format!("\n{text}.\n")));
     let page = format!("# Steps to reproduce\n\n{list}\n{result}:\n\n    {command}\n");
     write_text(&path.with_extension("md"), &page)?;
     let cause = record_cause(shrunk, run)?;
@@ -114,6 +126,7 @@ pub(super) fn publish(
             "format": 1, "runs": confirmation.runs(), "failures": confirmation.hits, "faults": candidate.faults.len(),
             "schedule": path.to_string_lossy(), "command": command, "steps": steps, "example": example.run,
             "id": run.wanted.id(), "cause": cause, "commands": candidate.commands.concat(),
+            "without_faults": shrunk.without_faults,
             "settings": Vec::from_iter(shrunk.settings.iter().map(|setting| &setting.word)),
         });
         format!("{document:#}\n")
@@ -165,6 +178,7 @@ fn terminal_text(
     let label = if shrunk.is_complete() { "Shrunk" } else { "Unfinished" };
     lines.push(style.labelled(label, result));
     lines.extend(cause.map(|cause| style.labelled("Cause", &printable(&cause.to_string()))));
+    lines.extend(without_faults(shrunk).map(|text| style.labelled("No fault", &text)));
     for setting in &shrunk.settings {
         lines.push(style.labelled("Setting", &printable(&setting.describe_need())));
     }

@@ -1,5 +1,7 @@
 //! Searches for a small candidate that fails reliably, even though individual runs are nondeterministic.
 //!
+//! The first run has no faults, so that no fault is blamed for a bug that needs none. If it passes, that proves nothing.
+//!
 //! The variants of a candidate race each other in runs that are just long enough, and the smallest that fails wins. Luck
 //! lets some weak variants through, so the result is confirmed by ten new and longer runs. If too few of them fail, the
 //! search backtracks. Finally, control runs leave out each class of faults and each drawn setting, to measure whether
@@ -10,6 +12,7 @@ use super::requests;
 use super::settings::DrawnSetting;
 use super::trial::{CONTROL_RUNS, Goal, LONG_RUN, Trial, Trials};
 use records::values::exit::Failure;
+use serde::Serialize;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -39,6 +42,14 @@ pub(super) struct Shrunk {
     pub(super) needs: Vec<String>,
     /// The drawn settings without which it stopped failing.
     pub(super) settings: Vec<DrawnSetting>,
+    pub(super) without_faults: FaultlessRuns,
+}
+
+/// The runs without faults, among all trials of a search.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub(super) struct FaultlessRuns {
+    pub(super) runs: usize,
+    pub(super) failures: usize,
 }
 
 impl Shrunk {
@@ -53,7 +64,12 @@ pub(super) fn shrink(
     starts: &[Candidate],
     trials: &mut dyn Trials,
 ) -> Result<Option<Shrunk>, Failure> {
-    let mut search = Search { trials, sufficient: BTreeSet::new(), has_halted: false };
+    let mut search = Search {
+        trials,
+        sufficient: BTreeSet::new(),
+        has_halted: false,
+        without_faults: FaultlessRuns::default(),
+    };
     let Some(start) = search.reproduce(starts)? else { return Ok(None) };
     let start = if start.difference.is_some() { search.reduce_requests(start)? } else { start };
     let accepted = search.reduce(start)?;
@@ -67,6 +83,7 @@ struct Search<'a> {
     sufficient: BTreeSet<BTreeSet<String>>,
     /// See [`Trial::has_halted`].
     has_halted: bool,
+    without_faults: FaultlessRuns,
 }
 
 impl Search<'_> {
@@ -81,6 +98,10 @@ impl Search<'_> {
         let failed = trials.iter().filter(|trial| trial.hits > 0);
         self.sufficient.extend(failed.map(|trial| trial.candidate.classes()));
         self.has_halted |= trials.iter().any(|trial| trial.has_halted);
+        for trial in trials.iter().filter(|trial| !trial.has_faults()) {
+            self.without_faults.runs += trial.runs();
+            self.without_faults.failures += trial.hits;
+        }
         Ok(trials)
     }
 
@@ -95,9 +116,18 @@ impl Search<'_> {
         queue.dedup();
         // A likely start gets its longer runs before an unlikely one gets any.
         queue.sort_by_key(|(rank, candidate)| (candidate.time + OVERHEAD) * *rank);
+        if let Some(position) = queue.iter().position(|(_, candidate)| candidate.faults.is_empty())
+        {
+            queue[..=position].rotate_right(1);
+        }
+
         let variants = queue.into_iter().map(|(_, candidate)| candidate.into());
         let failed = self.race(Goal::Search, variants)?.into_iter().filter(|trial| trial.hits > 0);
-        Ok(failed.rev().max_by_key(|trial| (trial.is_accepted(), trial.hits)))
+        let merit = |trial: &Trial| {
+            let needs_no_fault = trial.is_accepted() && !trial.has_faults();
+            (needs_no_fault, trial.is_accepted(), trial.hits)
+        };
+        Ok(failed.rev().max_by_key(merit))
     }
 
     /// Shortens the script that proves a difference, for as long as some part of it fails.
@@ -184,7 +214,13 @@ impl Search<'_> {
     /// Runs a reliable candidate without each of its classes. A variant that still fails reliably replaces it.
     fn measure_needs(&mut self, confirmation: Trial) -> Result<Shrunk, Failure> {
         if !confirmation.is_reliable() {
-            return Ok(Shrunk { confirmation, needs: Vec::new(), settings: Vec::new() });
+            let without_faults = self.without_faults;
+            return Ok(Shrunk {
+                confirmation,
+                needs: Vec::new(),
+                settings: Vec::new(),
+                without_faults,
+            });
         }
         let candidate = &confirmation.candidate;
         let time = candidate.time.min(confirmation.slowest.mul_f64(TRIAL_MARGIN));
@@ -210,7 +246,7 @@ impl Search<'_> {
             }
         }
         let settings = self.measure_settings(&shortened)?;
-        Ok(Shrunk { confirmation, needs, settings })
+        Ok(Shrunk { confirmation, needs, settings, without_faults: self.without_faults })
     }
 
     /// Returns the drawn settings that the failure needs. Mostly it needs none, which one trial shows.

@@ -45,6 +45,10 @@ struct SimulatedBug {
     earliest: u64,
     /// For how many seconds all runs have worked.
     spent: u64,
+    /// If set, the bug needs no fault, and this is its chance in a second of a run without faults.
+    percent_without_faults: Option<u64>,
+    /// The number of faults in the schedule of each run.
+    played: Vec<usize>,
 }
 
 impl SimulatedBug {
@@ -57,6 +61,8 @@ impl SimulatedBug {
             longest_confirmation: Duration::MAX,
             earliest: 4,
             spent: 0,
+            percent_without_faults: None,
+            played: Vec::new(),
         }
     }
 
@@ -68,13 +74,17 @@ impl SimulatedBug {
         let candidate = &trial.candidate;
         let has = |class: &str| candidate.classes().contains(class);
         let is_safe = candidate.fixed.arguments.contains(&"sync=on".to_owned());
-        let can_fail = has("kill")
-            && has("pause")
+        self.played.push(candidate.faults.len());
+        let percent = match self.percent_without_faults {
+            Some(percent) if candidate.faults.is_empty() => percent,
+            _ => self.percent,
+        };
+        let can_fail = (self.percent_without_faults.is_some() || has("kill") && has("pause"))
             && candidate.clients >= 5
             && candidate.nodes >= 3
             && !is_safe;
         let mut seconds = self.earliest..=candidate.time.as_secs();
-        if can_fail && let Some(second) = seconds.find(|_| self.random.chance(self.percent)) {
+        if can_fail && let Some(second) = seconds.find(|_| self.random.chance(percent)) {
             self.spent += second;
             let rounds = second as usize - 3;
             trial.most_faults = trial.most_faults.max(rounds * candidate.faults.len());
@@ -118,6 +128,55 @@ fn exactly_what_a_certain_bug_needs_remains() {
     assert_eq!(confirmation.hits, 10);
     assert_eq!(needs, ["kill", "pause"]);
     assert!(shrink(&starts()[..2], &mut SimulatedBug::new(0, 100)).unwrap().is_none());
+}
+
+/// The likeliest start has faults, as after a run in which they came by chance before the failure.
+fn starts_after_faults() -> [Candidate; 2] {
+    [start(&["kill", "pause"]), start(&[])]
+}
+
+#[test]
+fn a_bug_that_needs_no_fault_is_never_played_with_one() {
+    let mut bug = SimulatedBug { percent_without_faults: Some(100), ..SimulatedBug::new(0, 100) };
+    let shrunk = shrink(&starts_after_faults(), &mut bug).unwrap().unwrap();
+
+    assert!(
+        shrunk.is_complete() && bug.played.iter().all(|faults| *faults == 0),
+        "{:?}",
+        bug.played
+    );
+    assert_eq!(super::publish::without_faults(&shrunk), None, "the cause says it");
+}
+
+#[test]
+fn a_bug_that_needs_faults_pays_one_short_run_whose_pass_proves_nothing() {
+    let [with, without] = [2, 1].map(|count| {
+        let mut bug = SimulatedBug { is_tested: false, ..SimulatedBug::new(0, 100) };
+        let shrunk = shrink(&starts_after_faults()[..count], &mut bug).unwrap().unwrap();
+        assert!(shrunk.needs.is_empty(), "no control run has tested anything");
+        assert_eq!(super::publish::without_faults(&shrunk), None);
+        bug.spent
+    });
+    assert_eq!(with - without, start(&[]).time.as_secs());
+}
+
+#[test]
+fn a_result_that_keeps_a_fault_names_the_runs_that_failed_without_one() {
+    let mut kept_faults = 0;
+    for seed in 0..30 {
+        let mut bug =
+            SimulatedBug { percent_without_faults: Some(8), ..SimulatedBug::new(seed, 100) };
+        let shrunk = shrink(&starts_after_faults(), &mut bug).unwrap().unwrap();
+        if !shrunk.confirmation.has_faults() || shrunk.without_faults.failures == 0 {
+            continue;
+        }
+
+        kept_faults += 1;
+        let text = super::publish::without_faults(&shrunk).unwrap();
+        assert!(text.starts_with("The failure needs no fault"), "{text}");
+        assert!(shrunk.needs.is_empty(), "seed {seed}: a run has failed without any class");
+    }
+    assert!(kept_faults > 0, "the bug is so rare without faults that some results keep one");
 }
 
 #[test]
@@ -199,7 +258,13 @@ fn a_race_waits_for_a_larger_reduction_but_not_for_a_likelier_start() {
     };
     let reduction = || start(&["kill"]).without_class("kill");
     assert_eq!([0, 1].map(|misses| is_over(misses, &reduction)), [false, true]);
-    assert!(is_over(0, &|| start(&[]).into()));
+    assert!(is_over(0, &|| start(&["kill"]).into()));
+    let calm = || start(&[]).into();
+    assert_eq!(
+        [0, 1].map(|misses| is_over(misses, &calm)),
+        [false, true],
+        "faults may be needless"
+    );
 }
 
 #[test]

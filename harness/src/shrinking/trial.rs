@@ -110,6 +110,10 @@ impl Trial {
         self.goal == Goal::Search && !self.change.is_empty()
     }
 
+    pub(super) fn has_faults(&self) -> bool {
+        !self.candidate.faults.is_empty()
+    }
+
     pub(super) fn is_reliable(&self) -> bool {
         self.hits >= RELIABLE
     }
@@ -161,10 +165,14 @@ pub(super) fn contenders(trials: &[Trial]) -> &[Trial] {
     &trials[..trials.iter().position(Trial::is_accepted).unwrap_or(trials.len())]
 }
 
-/// Returns whether a race is over. Among reductions, an earlier trial is a larger step, so its outcome is awaited.
+/// Returns whether a race is over. Among reductions, an earlier trial is a larger step, so its outcome is awaited. So is
+/// that of a first trial without faults, because it shows whether the winner's faults are needless.
 pub(super) fn is_over(trials: &[Trial]) -> bool {
     let has_winner = trials.iter().any(|trial| trial.is_accepted() && !trial.is_reduction());
-    has_winner || contenders(trials).iter().all(|trial| trial.missing_runs() == 0)
+    let awaits_first =
+        trials.first().is_some_and(|first| !first.has_faults() && first.missing_runs() > 0);
+    (has_winner && !awaits_first)
+        || contenders(trials).iter().all(|trial| trial.missing_runs() == 0)
 }
 
 /// Runs candidates.
