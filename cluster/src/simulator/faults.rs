@@ -3,7 +3,7 @@
 
 use super::event_queue::SimulationEvent;
 use super::world::World;
-use super::{Action, Direction, MS, Target, Time, place};
+use super::{Action, Direction, MS, Target, Time, place, words};
 use crate::raft::{Event, NodeId, Timer};
 
 impl World {
@@ -59,6 +59,7 @@ impl World {
                     let node = &mut self.nodes[place(id)];
                     node.slowed_by = by;
                     node.slowed_until = self.now + time;
+                    self.record_fault(|| format!("the disk of n{id} is slow for {} ms", time / MS));
                 }
             }
             Action::Pause { victim, time } => {
@@ -75,15 +76,21 @@ impl World {
                 // `side` has one bit for each node, starting with node 1.
                 self.cut(way, time, |node| side >> (node - 1) & 1 == 1);
             }
-            Action::Heal => self.network.heal(),
+            Action::Heal => {
+                self.network.heal();
+                self.record_fault(|| "all links heal".to_owned());
+            }
             Action::SetWall { victim, by } => {
                 if let Some(id) = self.resolve(victim) {
                     self.nodes[place(id)].wall_offset += by;
+                    let by = by / MS.cast_signed();
+                    self.record_fault(|| format!("the wall clock of n{id} jumps by {by} ms"));
                 }
             }
             Action::Stall { victim, time } => {
                 if let Some(id) = self.resolve(victim) {
                     self.nodes[place(id)].stalled_until = self.now + time;
+                    self.record_fault(|| format!("the disk of n{id} stalls for {} ms", time / MS));
                 }
             }
         }
@@ -110,8 +117,26 @@ impl World {
         time: Time,
         inside: impl Fn(NodeId) -> bool,
     ) {
+        self.record_cut(direction, time, &inside);
         self.oracle.facts.cuts += 1;
         self.network.cut(self.nodes.len() as u64, inside, direction, self.now.saturating_add(time));
+    }
+
+    fn record_cut(&mut self, direction: Direction, time: Time, inside: impl Fn(NodeId) -> bool) {
+        let ids: Vec<NodeId> = (1..=self.nodes.len() as NodeId).filter(|id| inside(*id)).collect();
+        self.record_fault(|| {
+            let messages = match direction {
+                Direction::Out => "from",
+                Direction::In => "to",
+                Direction::Both => "to and from",
+            };
+            let length = if time == Time::MAX {
+                "from now on".to_owned()
+            } else {
+                format!("for {} ms", time / MS)
+            };
+            format!("the links {messages} {} are cut {length}", words::nodes(&ids))
+        });
     }
 
     /// Crashes a node. Some of the batches that it had not synced may still have reached the disk.
@@ -145,6 +170,7 @@ impl World {
         node.pause += 1;
         self.oracle.facts.pauses += 1;
         self.queue.add(until, SimulationEvent::Resume { node: id, pause: node.pause });
+        self.record_fault(|| format!("n{id} is paused"));
     }
 
     /// Resumes a paused node. Like a real process, it first handles expired timers and then the
@@ -152,7 +178,7 @@ impl World {
     pub(super) fn resume(&mut self, id: NodeId, pause: u64) {
         let node = &mut self.nodes[place(id)];
         let Some(held) = node.held_events.take_if(|_| node.pause == pause) else { return };
-        self.record_step(|| format!("n{id} resumes"));
+        self.record_fault(|| format!("n{id} resumes"));
         for timer in [Timer::Contact, Timer::Election, Timer::Heartbeat] {
             let now = self.now;
             let ticking = self.nodes[place(id)].timer(timer);

@@ -14,8 +14,9 @@
 use super::event_queue::SimulationEvent;
 use super::quorums::quorum;
 use super::random::{Purpose, Random};
+use super::story::Subject;
 use super::world::World;
-use super::{Direction, Promise, SECOND, Target, Time, place};
+use super::{Direction, Promise, SECOND, Target, Time, place, words};
 use crate::raft::{Configuration, Index, NodeId, Raft, Term};
 
 /// The maximum time without progress while nodes catch up, a membership change completes, or
@@ -37,7 +38,7 @@ struct InheritedLog {
 impl World {
     /// Ends the safety phase: all faults stop, except for the nodes that stay broken.
     pub(super) fn end_safety_phase(&mut self) {
-        self.record_step(|| "everything heals".to_owned());
+        self.record_fault(|| "all faults end".to_owned());
         self.clear_event_faults();
         self.network.heal();
         self.network.is_reliable = true;
@@ -90,12 +91,14 @@ impl World {
             0 => {
                 self.crash(id, 0);
                 self.nodes[place(id)].broken = true;
+                self.record_fault(|| format!("n{id} stays down"));
                 self.broken.push(format!("n{id} is dead"));
                 return;
             }
             1 => {
                 self.nodes[place(id)].broken = true;
                 self.nodes[place(id)].stalled_until = Time::MAX;
+                self.record_fault(|| format!("the disk of n{id} stops for good"));
                 self.broken.push(format!("the disk of n{id} has stopped"));
                 return;
             }
@@ -129,7 +132,13 @@ impl World {
             let catches_up = self.healthy_progress(&mut inherited) > progress_before;
             self.check_progress(
                 now.saturating_sub(last_acknowledged) <= WRITE_GAP_MAX || catches_up,
-                || format!("no change was acknowledged since {} s", last_acknowledged / SECOND),
+                None,
+                || {
+                    format!(
+                        "no write was acknowledged for {} s",
+                        (now - last_acknowledged) / SECOND
+                    )
+                },
             );
         }
         let leader_changes = self.oracle.facts.terms_led - terms_at_half_time;
@@ -137,8 +146,8 @@ impl World {
         // configuration has changed.
         let is_leadership_stable =
             leader_changes == 0 || self.leader_configuration() != members_at_half_time.as_ref();
-        self.check_progress(is_leadership_stable, || {
-            format!("{leader_changes} changes of leader in the calm")
+        self.check_progress(is_leadership_stable, None, || {
+            format!("the leader did not stay the same without faults: {leader_changes} more were elected")
         });
         self.drain(end);
         self.resume_clients();
@@ -163,8 +172,9 @@ impl World {
                 last_advance = self.now;
             }
         }
-        let unfinished = self.unfinished();
-        self.check_progress(unfinished.is_none(), || unfinished.unwrap_or_default());
+        if let Some((lagging, text)) = self.unfinished() {
+            self.check_progress(false, lagging, || text);
+        }
     }
 
     /// Restarts the clients. All nodes are up-to-date now, so new entries must be committed as soon
@@ -176,12 +186,23 @@ impl World {
         self.clients.resume(begun, &mut self.queue);
         self.run_until(begun + STALL_MAX);
         let commits = self.healthy_commit_sum() > known;
-        self.check_progress(commits, || "no node lags, but nothing is committed".to_owned());
+        self.check_progress(commits, None, || "no node lags, but nothing is committed".to_owned());
     }
 
-    fn check_progress(&mut self, holds: bool, text: impl FnOnce() -> String) {
-        self.oracle.now = self.now;
-        self.oracle.check(holds, Promise::Progress, text);
+    /// Checks a promise of progress. Unless a node is `lagging`, the story is about the leader, or
+    /// else about a healthy node.
+    fn check_progress(
+        &mut self,
+        holds: bool,
+        lagging: Option<NodeId>,
+        text: impl FnOnce() -> String,
+    ) {
+        let healthy = (1..=self.plan.nodes).find(|id| !self.nodes[place(*id)].broken);
+        let node = lagging.or(self.resolve(Target::Leader)).or(healthy).unwrap_or(1);
+        if !holds && let Some(raft) = &self.nodes[place(node)].raft {
+            self.oracle.tell(|story| story.evidence(node, &words::status(raft)));
+        }
+        self.oracle.check(holds, Promise::Progress, Subject::Progress { node }, text);
     }
 
     /// Returns the leader's configuration.
@@ -212,20 +233,21 @@ impl World {
     }
 
     /// Describes why the cluster has not converged: there is no leader, the configuration is joint,
-    /// or a healthy member lags behind the commit index. Returns `None` if it has converged.
-    fn unfinished(&self) -> Option<String> {
+    /// or a healthy member lags behind the commit index. That member is returned too. Returns `None`
+    /// if the cluster has converged.
+    fn unfinished(&self) -> Option<(Option<NodeId>, String)> {
         let Some(configuration) = self.leader_configuration() else {
-            return Some("no node leads".to_owned());
+            return Some((None, "no node leads".to_owned()));
         };
         if configuration.is_joint() {
-            return Some("a membership change is not complete".to_owned());
+            return Some((None, "a membership change is not complete".to_owned()));
         }
         let committed = self.oracle.committed();
         configuration.members().into_iter().find_map(|id| {
             let node = &self.nodes[place(id)];
             let has = node.raft.as_ref().map_or(0, Raft::commit);
             (!node.broken && has != committed)
-                .then(|| format!("n{id} has committed {has} of {committed} at the end"))
+                .then(|| (Some(id), format!("n{id} is stuck at commit index {has} of {committed}")))
         })
     }
 }

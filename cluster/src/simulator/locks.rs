@@ -14,8 +14,9 @@ use super::event_queue::SimulationEvent;
 use super::node::Node;
 use super::random::{Purpose, Random};
 use super::random_settings::RandomSettings;
+use super::story::Subject;
 use super::world::World;
-use super::{MS, Plan, Promise, Time, place};
+use super::{MS, Plan, Promise, Time, place, words};
 use crate::kv::{Action, Answer, Command, Condition, Operation, Test, Transaction};
 use crate::raft::{Entry, Event, Index, NodeId, Payload, Proposal, Role};
 
@@ -36,6 +37,8 @@ pub(super) struct Locks {
     held: BTreeMap<Bytes, (u64, u64)>,
     /// The newest fencing token.
     token: u64,
+    /// The index of the entry that got that token.
+    acquired: Index,
 }
 
 /// The last renewal of a lease.
@@ -51,7 +54,7 @@ impl Locks {
         let random = Random::new(plan.seed, plan.episode, Purpose::Locks);
         let renewals = BTreeMap::new();
         let held = BTreeMap::new();
-        Locks { random, applied: 0, renewals, held, token: 0 }
+        Locks { random, applied: 0, renewals, held, token: 0, acquired: 0 }
     }
 
     /// Draws the next command.
@@ -93,6 +96,7 @@ impl Locks {
             (Action::AcquireLock { name, lease, .. }, Answer::Acquired(token)) => {
                 let has_token_grown = *token > self.token;
                 self.token = *token;
+                self.acquired = index;
                 let was_free = self.held.insert(name, (*token, lease)).is_none();
                 was_free && has_token_grown
             }
@@ -144,7 +148,7 @@ impl World {
     }
 
     /// Checks the effect of an entry on leases and locks, the first time any node applies it.
-    pub(super) fn observe_locks(&mut self, entry: &Entry, answer: Option<&Answer>) {
+    pub(super) fn observe_locks(&mut self, id: NodeId, entry: &Entry, answer: Option<&Answer>) {
         let (Payload::Command(command), Some(answer)) = (&entry.payload, answer) else { return };
         if !self.plan.has_locks() || entry.index <= self.locks.applied {
             return;
@@ -152,17 +156,36 @@ impl World {
         self.locks.applied = entry.index;
         let Some(Command { action, .. }) = Command::decode(command) else { return };
         if let Action::EndLease { lease, renewed } = action {
-            self.check_lease_end(entry, lease, renewed);
+            self.check_lease_end(id, entry, lease, renewed);
         }
+
+        // The token of a lock is the index of the entry that acquired it.
+        let holder = match &action {
+            Action::AcquireLock { name, .. } | Action::ReleaseLock { name, .. } => {
+                self.locks.held.get(name)
+            }
+            _ => None,
+        };
+        let earlier = holder.map_or(self.locks.acquired, |(token, _)| *token);
+        let objection = match (holder, answer) {
+            (Some((token, _)), _) => format!("although the lock is held with token {token}"),
+            (None, Answer::Released) => "although the lock is free".to_owned(),
+            (None, _) => format!("although entry {earlier} got token {}", self.locks.token),
+        };
+
         let is_answer_allowed = self.locks.apply(entry.index, self.now, action, answer);
-        self.oracle.check(is_answer_allowed, Promise::LocksKept, || {
-            format!("{entry} is answered with {answer:?}")
+        let subject = Subject::Commands { node: id, earlier, index: entry.index };
+        self.oracle.check(is_answer_allowed, Promise::LocksKept, subject, || match answer {
+            Answer::Acquired(token) => {
+                format!("{} gets token {token}, {objection}", words::entry(entry))
+            }
+            _ => format!("{} succeeds, {objection}", words::entry(entry)),
         });
     }
 
     /// Checks that the time to live of a lease has passed when `entry` ends it. The entry takes
     /// effect only if `renewed` is the index of the last renewal.
-    fn check_lease_end(&mut self, entry: &Entry, lease: u64, renewed: Index) {
+    fn check_lease_end(&mut self, id: NodeId, entry: &Entry, lease: u64, renewed: Index) {
         if let Some(renewal) = self.locks.renewals.get(&lease)
             && renewal.index == renewed
         {
@@ -171,9 +194,11 @@ impl World {
             // The leader's clock may be fast by `DRIFT` parts per thousand.
             let shortest_ttl = renewal.ttl * 1000 / (1000 + RandomSettings::DRIFT);
             let is_over = lasted + MS >= shortest_ttl;
-            let text =
-                || format!("{entry} ends lease {lease} {} ms after its renewal", lasted / MS);
-            self.oracle.check(is_over, Promise::LocksKept, text);
+            let (lasted, ttl) = (lasted / MS, renewal.ttl / MS);
+            let subject = Subject::Commands { node: id, earlier: renewed, index: entry.index };
+            self.oracle.check(is_over, Promise::LocksKept, subject, || {
+                format!("n{id} ends lease {lease} of {ttl} ms only {lasted} ms after its renewal")
+            });
         }
     }
 }

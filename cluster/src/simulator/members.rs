@@ -5,8 +5,8 @@
 //! progress or a learner is too far behind.
 
 use super::actions::{MembershipRequest, Target};
-use super::place;
 use super::world::World;
+use super::{place, words};
 use crate::raft::{Change, Configuration, Event, NodeId};
 use std::collections::BTreeSet;
 
@@ -25,7 +25,7 @@ impl World {
         let Some(change) = core.and_then(|core| self.change(core.configuration(), request)) else {
             return;
         };
-        self.record_step(|| format!("n{leader} is asked for {change:?}"));
+        self.record_fault(|| format!("n{leader} is asked to {}", words::change(&change)));
         let tag = self.new_tag();
         self.event(leader, Event::Change { tag, change });
     }

@@ -37,6 +37,7 @@
 //! * The [`oracle`](Promise) observes every effect and every disk, and checks each invariant
 //!   immediately, at a cost that does not depend on the length of the log. It also counts what
 //!   happened ([`Facts`]), because a run without any events would prove nothing.
+//!   [`explain`] returns the steps that lead to a violation.
 //! * The simulator does not check what clients observe. It returns their history as
 //!   [`ClientEvent`]s.
 //!
@@ -66,6 +67,8 @@ mod requests;
 mod server;
 mod shrink;
 mod snapshots;
+mod story;
+pub(crate) mod words;
 mod world;
 
 pub use actions::{Action, Direction, MembershipRequest, Target, Timed};
@@ -73,6 +76,7 @@ pub use clients::{ClientEvent, Kind};
 pub use oracle::{Facts, Promise, Violation};
 pub use requests::Call;
 pub use shrink::{shrink, shrink_with};
+pub use story::{Step, explain};
 
 #[allow(deprecated)]
 pub use crate::released::{Victim, Want, Way};
@@ -209,9 +213,9 @@ pub fn simulate(plan: &Plan) -> Outcome {
 /// # Panics
 /// Panics if [`simulate`] would.
 pub fn simulate_with(plan: &Plan, layers: Layers) -> Outcome {
-    assert!((1..=NODES_MAX).contains(&plan.nodes), "{} nodes", plan.nodes);
-    assert!(plan.length >= SHORTEST, "an episode of {} µs", plan.length);
-    world::World::new(plan, layers).run()
+    let mut world = world::World::new(plan, layers);
+    world.run();
+    world.into_outcome()
 }
 
 /// Returns the array index of a node.

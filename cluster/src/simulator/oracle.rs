@@ -11,7 +11,8 @@
 
 use super::node::Node;
 use super::quorums::next_state_hash;
-use super::{ALL_NODES_MAX, Time, place};
+use super::story::{Story, Subject};
+use super::{ALL_NODES_MAX, Time, place, words};
 use crate::kv::Applied;
 use crate::raft::{
     Batch, Body, Configuration, Entry, Index, Message, NodeId, Payload, Position, Term,
@@ -199,6 +200,10 @@ pub(super) struct Oracle {
     /// served.
     reads: BTreeMap<u64, (NodeId, Index)>,
     pub(super) violation: Option<Violation>,
+    /// What the violation is about.
+    pub(super) subject: Option<Subject>,
+    /// Set only in a run that explains a violation.
+    pub(super) story: Option<Story>,
     pub(super) facts: Facts,
 }
 
@@ -209,19 +214,44 @@ impl Oracle {
     }
 
     /// Records a violation if `holds` is false, unless there already is one.
-    pub(super) fn check(&mut self, holds: bool, promise: Promise, text: impl FnOnce() -> String) {
+    pub(super) fn check(
+        &mut self,
+        holds: bool,
+        promise: Promise,
+        subject: Subject,
+        text: impl FnOnce() -> String,
+    ) {
         if !holds && self.violation.is_none() {
             self.violation = Some(Violation { promise, time: self.now, text: text() });
+            self.subject = Some(subject);
         }
+    }
+
+    /// Tells the story of a step, if there is a story. It ends with the violation.
+    pub(super) fn tell(&mut self, step: impl FnOnce(&mut Story)) {
+        if let Some(story) = &mut self.story
+            && self.violation.is_none()
+        {
+            story.set_time(self.now);
+            step(story);
+        }
+    }
+
+    /// Tells the story that a node applies an entry. This precedes all checks of that entry.
+    pub(super) fn tell_applied(&mut self, id: NodeId, entry: &Entry) {
+        let is_first = entry.index > self.committed();
+        self.tell(|story| story.applied(id, entry, is_first));
     }
 
     /// Records the start of a read.
     pub(super) fn read_begins(&mut self, id: NodeId, tag: u64) {
+        self.tell(|story| story.began_read(id, tag));
         self.reads.insert(tag, (id, self.acknowledged.max(self.committed())));
     }
 
     /// Records a crash. The node's reads are dropped, and it restarts from its snapshot.
     pub(super) fn crashed(&mut self, id: NodeId) {
+        self.tell(|story| story.crashed(id));
         self.facts.crashes += 1;
         self.applied[place(id)] = 0;
         self.reads.retain(|_, (node, _)| *node != id);
@@ -233,12 +263,15 @@ impl Oracle {
     }
 
     /// Records an acknowledgement that was sent before the entry was committed.
-    pub(super) fn acknowledged_early(&mut self, position: Position) {
+    pub(super) fn acknowledged_early(&mut self, id: NodeId, position: Position) {
+        self.tell(|story| story.acknowledged_early(id, position));
         self.acknowledged = self.acknowledged.max(position.index);
         let known = self.committed.get(position.index as usize - 1).map(|known| known.term);
-        let text = || format!("{position} was acknowledged, but another entry is committed there");
+        let entry = || words::position(position);
+        let text = || format!("n{id} acknowledges {}, but another is committed there", entry());
+        let subject = Subject::Entry { node: id, index: position.index };
         let kept = known.is_none_or(|term| term == position.term);
-        self.check(kept, Promise::AcknowledgedWriteKept, text);
+        self.check(kept, Promise::AcknowledgedWriteKept, subject, text);
         if known.is_none() {
             // Nothing is committed at this index yet. The check follows when an entry is applied
             // there.
@@ -248,10 +281,12 @@ impl Oracle {
 
     /// Checks a batch that a node is about to write.
     pub(super) fn check_batch(&mut self, id: NodeId, node: &Node, batch: &Batch) {
+        self.tell(|story| story.wrote(id, node, batch));
         if let Some(from) = batch.truncate_from {
             self.facts.truncations += 1;
-            let text = || format!("n{id} leads and truncates from {from}");
-            self.check(node.term_led().is_none(), Promise::LeaderAppendOnly, text);
+            let text = || format!("n{id} leads, and deletes its entries from {from} on");
+            let subject = Subject::Entry { node: id, index: from };
+            self.check(node.term_led().is_none(), Promise::LeaderAppendOnly, subject, text);
         }
         let Some(first) = batch.entries.first() else { return };
         let core = node.raft.as_ref();
@@ -276,13 +311,15 @@ impl Oracle {
             }),
             Some(known) => {
                 let same = known.before == before && known.payload == entry.payload;
-                let index = entry.index.saturating_sub(1);
                 let other = known.before;
-                self.check(same, Promise::LogMatching, || {
-                    format!(
-                        "n{id} has {} after {index}@{before}, others after {index}@{other}",
-                        entry.position()
-                    )
+                let subject = Subject::Neighbours { node: id, index: entry.index };
+                self.check(same, Promise::LogMatching, subject, || {
+                    let entry = words::position(entry.position());
+                    if other == before {
+                        format!("n{id} has another command in {entry} than other nodes")
+                    } else {
+                        format!("n{id} has {entry} after an entry of term {before}, but its leader put it after one of term {other}")
+                    }
                 });
             }
         }
@@ -291,12 +328,18 @@ impl Oracle {
     /// Checks the state after a batch has become durable. `truncated` is the index from which the
     /// batch truncated the log.
     pub(super) fn check_synced(&mut self, id: NodeId, nodes: &[Node], truncated: Option<Index>) {
+        self.tell(|story| story.synced(id, &nodes[place(id)], truncated));
         let hard_state = nodes[place(id)].disk.hard_state;
         if let Some(vote) = hard_state.vote {
             let earlier = *self.votes.entry((id, hard_state.term)).or_insert(vote);
             let term = hard_state.term;
             let text = || format!("n{id} voted for n{earlier} and n{vote} in term {term}");
-            self.check(earlier == vote, Promise::OneVote, text);
+            self.check(
+                earlier == vote,
+                Promise::OneVote,
+                Subject::Election { node: id, term },
+                text,
+            );
         }
         if let Some(index) = truncated
             && let Some(known) = self.committed.get(index as usize - 1)
@@ -333,8 +376,22 @@ impl Oracle {
             }
             _ => true,
         };
-        self.check(is_durable, Promise::PersistedBeforePromised, || {
-            format!("{message}, but its disk holds {:?}", disk.hard_state)
+
+        self.tell(|story| story.sent(message, is_durable));
+        let id = message.from;
+        let subject = match message.body {
+            Body::AppendAccepted { matched } => Subject::Entry { node: id, index: matched },
+            Body::Vote { last, .. } if is_vote_durable(id) => {
+                Subject::Entry { node: id, index: last.index }
+            }
+            _ => Subject::Election { node: id, term: message.term },
+        };
+        self.check(is_durable, Promise::PersistedBeforePromised, subject, || {
+            let lacking = match subject {
+                Subject::Entry { index, .. } => format!("entry {index}"),
+                _ => "its vote".to_owned(),
+            };
+            format!("n{id} sends {}, but {lacking} is not on its disk", words::outgoing(message))
         });
     }
 
@@ -345,7 +402,8 @@ impl Oracle {
             id
         });
         let text = || format!("n{first_leader} and n{id} both lead term {term}");
-        self.check(first_leader == id, Promise::ElectionSafety, text);
+        let subject = Subject::Election { node: id, term };
+        self.check(first_leader == id, Promise::ElectionSafety, subject, text);
         let Some(core) = &node.raft else { return };
         self.check_votes(id, term, core.configuration());
         // Only entries that are still in the log are compared. The snapshot covers earlier entries.
@@ -359,8 +417,10 @@ impl Oracle {
                 break;
             }
         }
-        self.check(missing.is_none(), Promise::LeaderCompleteness, || {
-            format!("n{id} leads term {term} without {}", missing.unwrap_or_default())
+        let Some(missing) = missing else { return };
+        let subject = Subject::MissingEntry { node: id, term, index: missing.index };
+        self.check(false, Promise::LeaderCompleteness, subject, || {
+            format!("n{id} leads term {term} without the committed {}", words::position(missing))
         });
     }
 
@@ -373,8 +433,10 @@ impl Oracle {
         answer: Option<Applied>,
     ) -> u64 {
         let last = std::mem::replace(&mut self.applied[place(id)], entry.index);
-        let text = || format!("n{id} applies {entry} after {last}");
-        self.check(entry.index == last + 1, Promise::StateMachineSafety, text);
+        let subject = Subject::Entry { node: id, index: entry.index };
+        let applies = || format!("n{id} applies {}", words::position(entry.position()));
+        let text = || format!("{} directly after entry {last}", applies());
+        self.check(entry.index == last + 1, Promise::StateMachineSafety, subject, text);
         let state_hash = next_state_hash(nodes[place(id)].state_hash, entry, answer.as_ref());
         let place_of_entry = entry.index as usize - 1;
         if let Some(known) = self.committed.get(place_of_entry) {
@@ -382,13 +444,13 @@ impl Oracle {
             let is_same_answer = known.answer == answer;
             let is_same_state = known.state_hash == state_hash;
             let term = known.term;
-            self.check(is_same_entry, Promise::StateMachineSafety, || {
-                format!("n{id} applies {}, others applied {}@{term}", entry.position(), entry.index)
-            });
-            let text = || format!("n{id} answers {entry} otherwise than others: {answer:?}");
-            self.check(is_same_answer, Promise::StateMachineSafety, text);
-            let text = || format!("n{id} applies {entry} to another state than others");
-            self.check(is_same_state, Promise::StateMachineSafety, text);
+            let text = || format!("{}, but the committed entry there is of term {term}", applies());
+            self.check(is_same_entry, Promise::StateMachineSafety, subject, text);
+            let text =
+                || format!("{} with another result than the node that committed it", applies());
+            self.check(is_same_answer, Promise::StateMachineSafety, subject, text);
+            let text = || format!("{} to another state than the node that committed it", applies());
+            self.check(is_same_state, Promise::StateMachineSafety, subject, text);
         } else {
             self.record_first_application(id, nodes, entry, answer, state_hash);
         }
@@ -414,10 +476,13 @@ impl Oracle {
         self.committed.push(CommittedEntry { term, payload, seen, answer, state_hash });
         self.check_durable(id, nodes, entry);
         self.acknowledged = self.acknowledged.max(entry.index);
-        let acknowledged_term = self.early.remove(&entry.index);
-        let text = || format!("{} was acknowledged, but {entry} is committed", entry.index);
-        let kept = acknowledged_term.is_none_or(|term| term == entry.term);
-        self.check(kept, Promise::AcknowledgedWriteKept, text);
+
+        let Some(acknowledged_term) = self.early.remove(&entry.index) else { return };
+        let subject = Subject::Entry { node: id, index: entry.index };
+        self.check(acknowledged_term == term, Promise::AcknowledgedWriteKept, subject, || {
+            let lost = words::position(Position { term: acknowledged_term, index: entry.index });
+            format!("{lost} was acknowledged, but n{id} commits one of term {term} in its place")
+        });
     }
 
     /// Checks the answer to a read at `index`. `applied` is the last index applied to the state
@@ -425,8 +490,21 @@ impl Oracle {
     pub(super) fn check_read(&mut self, id: NodeId, tag: u64, index: Index, applied: Index) {
         self.facts.reads_answered += 1;
         let Some((_, floor)) = self.reads.remove(&tag) else { return };
-        self.check(index >= floor && applied >= index, Promise::LinearizableRead, || {
-            format!("n{id} answers a read at {index} with {applied} applied; {floor} was due")
+
+        let deed = || match applied {
+            _ if applied < floor => {
+                format!("answers a read from its state at entry {applied}")
+            }
+            _ if applied < index => format!("answers a read before it has applied entry {index}"),
+            _ => format!("answers a read with the read index {index}"),
+        };
+        self.tell(|story| story.answered_read(id, tag, &deed()));
+        let subject = Subject::Read { node: id, tag, index: floor };
+        self.check(index >= floor && applied >= index, Promise::LinearizableRead, subject, || {
+            format!(
+                "n{id} {}, but entry {floor} was committed or acknowledged before the read began",
+                deed()
+            )
         });
     }
 

@@ -7,7 +7,8 @@
 
 use super::node::Node;
 use super::oracle::{Oracle, Promise};
-use super::place;
+use super::story::Subject;
+use super::{place, words};
 use crate::kv::Applied;
 use crate::raft::{Configuration, Entry, NodeId, Position, Term};
 use std::collections::BTreeSet;
@@ -49,8 +50,11 @@ impl Oracle {
         let elected = quorum(configuration, voted);
         let voters: Vec<NodeId> =
             configuration.members().into_iter().filter(|voter| voted(*voter)).collect();
-        self.check(elected, Promise::ElectionSafety, || {
-            format!("n{id} leads term {term} of {configuration} with the votes of {voters:?}")
+        self.check(elected, Promise::ElectionSafety, Subject::Election { node: id, term }, || {
+            let (yes, all) = (words::nodes(&voters), words::voters(configuration));
+            format!(
+                "n{id} leads term {term} with the votes of {yes}, which are no majority of {all}"
+            )
         });
     }
 
@@ -60,8 +64,11 @@ impl Oracle {
         let Some(core) = &nodes[place(id)].raft else { return };
         let holds = |voter: NodeId| nodes[place(voter)].disk.holds(entry.position());
         let held = quorum(core.configuration(), holds);
-        self.check(held, Promise::DurableQuorum, || {
-            format!("n{id} applies {entry}, which no majority of disks holds")
+        let subject = Subject::Entry { node: id, index: entry.index };
+        self.check(held, Promise::DurableQuorum, subject, || {
+            let (entry, all) =
+                (words::position(entry.position()), words::voters(core.configuration()));
+            format!("n{id} commits {entry}, which no majority of {all} has on disk")
         });
         if let crate::raft::Payload::Configuration(configuration) = &entry.payload {
             self.facts.joint += u64::from(configuration.is_joint());
@@ -74,24 +81,31 @@ impl Oracle {
     pub(super) fn check_still_durable(&mut self, id: NodeId, nodes: &[Node], position: Position) {
         let holds = |voter: NodeId| nodes[place(voter)].disk.holds(position);
         let held = majority(&self.configuration.voters, holds);
-        self.check(held, Promise::DurableQuorum, || {
-            format!(
-                "n{id} erases {position}, which was committed and is now on no majority of disks"
-            )
+        let subject = Subject::Entry { node: id, index: position.index };
+        self.check(held, Promise::DurableQuorum, subject, || {
+            let entry = words::position(position);
+            format!("n{id} deletes the committed {entry}, which is then on no majority of disks")
         });
     }
 
     /// Checks an installed snapshot that claims to end at `last`.
     pub(super) fn check_snapshot(&mut self, id: NodeId, last: Position, state_hash: u64) {
         let before = std::mem::replace(&mut self.applied[place(id)], last.index);
-        self.check(last.index >= before, Promise::StateMachineSafety, || {
-            format!("n{id} goes back from {before} to a snapshot up to {last}")
+        self.tell(|story| story.restored(id, before, last));
+
+        let subject = Subject::Snapshot { node: id, index: last.index };
+        self.check(last.index >= before, Promise::StateMachineSafety, subject, || {
+            format!(
+                "n{id} has applied entry {before}, and goes back to a snapshot up to entry {}",
+                last.index
+            )
         });
         let known = (last.index as usize).checked_sub(1).and_then(|at| self.committed.get(at));
         let same =
             known.is_some_and(|known| known.term == last.term && known.state_hash == state_hash);
-        self.check(same, Promise::StateMachineSafety, || {
-            format!("n{id} restores a snapshot up to {last} that does not hold the state there")
+        self.check(same, Promise::StateMachineSafety, subject, || {
+            let last = words::position(last);
+format!("n{id} restores a snapshot up to {last} that does not hold the state after that entry")
         });
     }
 }

@@ -4,6 +4,7 @@
 use super::event_queue::SimulationEvent;
 use super::node::ELECTION_TIMEOUT;
 use super::place;
+use super::words;
 use super::world::World;
 use crate::raft::{Effect, Event, NodeId};
 use crate::relay::{Output, Packet, Relays, Settings};
@@ -86,10 +87,17 @@ impl World {
                 }
                 Output::Read(_) => {}
                 Output::Chosen { relay, group } => {
-                    self.record_step(|| format!("n{id} lets n{relay} relay to {group:?}"));
+                    self.record_step(|| {
+                        format!("n{id} lets n{relay} relay to {}", words::nodes(&group))
+                    });
                 }
                 Output::Forged => {
                     self.record_step(|| format!("n{id} triggers relay-acks-for-others"));
+                    self.oracle.tell(|story| {
+                        story.fault(format!(
+                            "a seeded bug makes the relay n{id} forge an acknowledgement"
+                        ))
+                    });
                     self.reached += 1;
                     self.triggered += 1;
                 }

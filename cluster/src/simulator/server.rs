@@ -139,7 +139,7 @@ pub(super) fn command(request: &Request, decided: bool) -> Arc<[u8]> {
 /// Returns the value of a key.
 pub(super) fn read(store: &Store, key: u64) -> Option<i64> {
     let value = store.read(&encode_key(key))?;
-    value.as_ref().try_into().ok().map(i64::from_le_bytes)
+    decode_value(value.as_ref())
 }
 
 /// Checks whether a compare-and-set would succeed now.
@@ -149,4 +149,12 @@ pub(super) fn matches(store: &Store, key: u64, from: Option<i64>) -> bool {
 
 fn encode_key(key: u64) -> Bytes {
     Bytes::copy_from_slice(&key.to_le_bytes())
+}
+
+pub(super) fn decode_key(key: &[u8]) -> Option<u64> {
+    key.try_into().ok().map(u64::from_le_bytes)
+}
+
+pub(super) fn decode_value(value: &[u8]) -> Option<i64> {
+    value.try_into().ok().map(i64::from_le_bytes)
 }

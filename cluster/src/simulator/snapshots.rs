@@ -33,6 +33,7 @@ impl World {
         node.writing = true;
         node.entries_since_snapshot = 0;
         let snapshot = raft.snapshot_at_applied();
+        self.oracle.tell(|story| story.took_snapshot(id, snapshot.last));
         let bugs = self.plan.bugs;
         let content_bugs = [Bug::SnapshotDropsSessions, Bug::SnapshotDetachesLeases];
         let store = if content_bugs.iter().any(|bug| bugs.has(*bug)) {

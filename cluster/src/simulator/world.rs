@@ -13,7 +13,7 @@ use super::oracle::Oracle;
 use super::random::{Purpose, Random};
 use super::random_settings::RandomSettings;
 use super::requests::{Call, Reply, Request, RequestKind};
-use super::{Layers, MS, Outcome, Plan, SECOND, Time, place, server};
+use super::{Layers, MS, NODES_MAX, Outcome, Plan, SECOND, SHORTEST, Time, place, server, words};
 use crate::bug::{Bug, Mark};
 use crate::raft::{
     Effect, Entry, Event, Message, NodeId, Position, Proposal, Raft, Rejection, Role, Timer,
@@ -51,6 +51,9 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(plan: &Plan, layers: Layers) -> World {
+        assert!((1..=NODES_MAX).contains(&plan.nodes), "{} nodes", plan.nodes);
+        assert!(plan.length >= SHORTEST, "an episode of {} µs", plan.length);
+
         let settings = RandomSettings::draw(plan);
         let all = plan.nodes + settings.spares;
         let random = |purpose| Random::new(plan.seed, plan.episode, purpose);
@@ -86,7 +89,7 @@ impl World {
 
     /// Runs the episode: the safety phase with its faults for three quarters of the time, and then
     /// the liveness phase, unless a violation was found.
-    pub(super) fn run(mut self) -> Outcome {
+    pub(super) fn run(&mut self) {
         for id in 1..=self.nodes.len() as NodeId {
             self.start(id);
         }
@@ -102,6 +105,9 @@ impl World {
             self.end_safety_phase();
             self.liveness_phase();
         }
+    }
+
+    pub(super) fn into_outcome(self) -> Outcome {
         Outcome {
             violation: self.oracle.violation,
             facts: self.oracle.facts,
@@ -122,6 +128,7 @@ impl World {
         while self.oracle.violation.is_none() {
             let Some((time, sequence, event)) = self.queue.next(end) else {
                 self.now = end;
+                self.oracle.now = end;
                 return;
             };
             self.now = time;
@@ -200,6 +207,8 @@ impl World {
     pub(super) fn event(&mut self, id: NodeId, event: Event) {
         let clocks = self.nodes[place(id)].clocks(self.now, &self.settings);
         let Some(raft) = &mut self.nodes[place(id)].raft else { return };
+        self.oracle.tell(|story| story.handles(&event));
+
         let mut effects = std::mem::take(&mut self.effects);
         raft.set_clock(clocks);
         raft.step(event, &mut effects);
@@ -212,6 +221,10 @@ impl World {
         if node.raft.is_some() || node.broken {
             return;
         }
+        if self.now > 0 {
+            self.oracle.tell(|story| story.restarted(id));
+        }
+
         node.incarnation += 1;
         node.load();
         if let Some(file) = &node.disk.file {
@@ -262,13 +275,20 @@ impl World {
                 Effect::ReadReady { tag, index } => self.read_ready(id, tag, index),
                 Effect::LeaseReady { tag, index } => {
                     self.oracle.facts.lease_reads += 1;
+                    self.oracle
+                        .tell(|story| story.cause(format!("n{id} trusts its lease as the leader")));
                     self.read_ready(id, tag, index);
                 }
                 Effect::ReadFailed { tag, reason } => self.read_failed(id, tag, reason),
                 Effect::Role { role, term, leader } => {
                     self.record_step(|| {
-                        format!("n{id} is {role:?} in term {term}, led by {leader:?}")
+                        format!(
+                            "n{id} is {role:?} in term {term}, led by {}",
+                            words::nodes(&leader)
+                        )
                     });
+                    self.oracle
+                        .tell(|story| story.changed_role(id, &self.nodes[place(id)], role, term));
                     if self.role_changed(id, role, term) {
                         crash_downtime = crash_downtime.or(self.crash_after_election(id, term));
                     }
@@ -298,6 +318,7 @@ impl World {
             Mark::Reached => self.reached += 1,
             Mark::Triggered => {
                 self.record_step(|| format!("n{id} triggers {bug}"));
+                self.oracle.tell(|story| story.triggered(id, &bug.to_string()));
                 self.triggered += 1;
             }
         }
@@ -407,7 +428,7 @@ impl World {
         node.disk.syncing = None;
         if let Some(down) = node.failing.take() {
             self.oracle.facts.failed_syncs += 1;
-            self.record_step(|| format!("a sync of n{id} fails"));
+            self.record_fault(|| format!("a sync of n{id} fails"));
             return self.crash(id, down);
         }
         self.sync_up_to(id, ticket);
@@ -434,7 +455,8 @@ impl World {
         }
         node.entries_since_snapshot += 1;
         let replies = node.server.applied(entry.index, entry.term, applied.as_ref());
-        self.observe_locks(entry, applied.as_ref().map(|applied| &applied.answer));
+        self.oracle.tell_applied(id, entry);
+        self.observe_locks(id, entry, applied.as_ref().map(|applied| &applied.answer));
         self.nodes[place(id)].state_hash =
             self.oracle.check_applied(id, &self.nodes, entry, applied);
         replies.into_iter().for_each(|(request, reply)| self.reply(request, reply));
@@ -461,7 +483,7 @@ impl World {
     fn answer_early(&mut self, id: NodeId, tag: u64) {
         let Some((request, Some(position))) = self.nodes[place(id)].server.get(tag) else { return };
         if server::always_succeeds(request.kind) {
-            self.oracle.acknowledged_early(position);
+            self.oracle.acknowledged_early(id, position);
             self.answer_tag(id, tag, Reply::Done);
         }
     }
@@ -532,6 +554,12 @@ impl World {
     pub(super) fn new_tag(&mut self) -> u64 {
         self.next_tag += 1;
         self.next_tag
+    }
+
+    /// Records a fault or its end, in the trace and in the story.
+    pub(super) fn record_fault(&mut self, line: impl Fn() -> String) {
+        self.record_step(&line);
+        self.oracle.tell(|story| story.fault(line()));
     }
 
     /// Records a step, if the trace is enabled.

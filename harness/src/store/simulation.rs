@@ -12,11 +12,12 @@
 
 use history::History;
 use reader::output::terminal::progress::{Progress, busy};
+use reader::verdicts::failures::{DistinctFailure, FailureKind, Signature, failures};
 use reader::verdicts::judging::{self, CheckInput, CheckOptions};
-use reader::verdicts::{Check, CheckName, Mark, Seconds, Verdict, VerdictDocument};
+use reader::verdicts::{Check, CheckName, Mark, Reason, Seconds, Verdict, VerdictDocument};
 use records::event::Event;
 use records::values::exit::Failure;
-use runner::systems::reference::simulate::{Episode, Layers, ShrunkEpisode, Simulation, shrink};
+use runner::systems::reference::simulate::{Episode, Layers, ShrunkEpisode, Simulation};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -53,11 +54,7 @@ pub(crate) fn run(
         progress.show(sum.progress(simulation, planned));
         if sum.failed() {
             progress.show(busy("Shrinking", "what led to the violation"));
-            sum.smallest = shrink(&episode, |history| {
-                let judged = judge(history, &sum.options);
-                judged.is_ok_and(|document| document.verdict == Verdict::Invalid)
-            });
-            sum.episode = episode.number;
+            sum.shrink(&episode)?;
             break;
         }
     }
@@ -65,10 +62,36 @@ pub(crate) fn run(
     Ok(sum.document(simulation))
 }
 
-fn judge(history: History, options: &CheckOptions) -> Result<VerdictDocument, Failure> {
+fn judge(mut history: History, options: &CheckOptions) -> Result<VerdictDocument, Failure> {
+    // Without a stated promise, a failure would suggest a weaker one.
+    history.header.consistency = Some("linearizable".to_owned());
     let recorded =
         CheckInput { notes: Vec::new(), ..CheckInput::of_history("simulate".to_owned(), history) };
     judging::judge(&recorded, options).map(|(document, _)| document)
+}
+
+/// Returns the id of the gravest failure of a history.
+fn gravest_id(history: History, options: &CheckOptions) -> Option<String> {
+    failures(&judge(history, options).ok()?).first().map(DistinctFailure::id)
+}
+
+/// Returns the check `promises` of an episode that has broken one.
+fn broken_promise(episode: &Episode) -> Option<Check> {
+    let (name, text, time) = episode.broken.as_ref()?;
+    let promise = episode.broken_promise()?;
+    let number = episode.number;
+
+    let message = format!("{name}: {text}, {:.3} s into episode {number}", time.as_secs_f64());
+    let mut check = Check::of(CheckName::Promises, Verdict::Invalid, message)
+        .fact("episode", number)
+        .fact("promise", name.clone());
+    check.set_broken_rule(promise.sentence);
+
+    let mut failure = DistinctFailure::of_check(&check, promise.code, promise.title);
+    // Up to 0.8.0, all promises shared this id.
+    failure.former_ids.push(Signature::new(FailureKind::Check(CheckName::Promises), "").id());
+    check.set_failures([failure]);
+    Some(check)
 }
 
 /// The combined results of all clusters so far.
@@ -86,33 +109,52 @@ struct Totals {
     event_counts: BTreeMap<&'static str, u64>,
     marks: Mark,
     simulated: Duration,
-    episode: u64,
+    faults: BTreeMap<&'static str, u64>,
     smallest: Option<ShrunkEpisode>,
 }
 
 impl Totals {
     /// Adds the counts of an episode and, unless it has shards, judges its history.
     fn add(&mut self, episode: &Episode) -> Result<(), Failure> {
-        let Episode { number, broken, history, event_counts, marks, simulated, .. } = episode;
+        let Episode { number, history, event_counts, marks, simulated, .. } = episode;
         for (name, count) in event_counts {
             *self.event_counts.entry(name).or_default() += count;
+        }
+        for (name, count) in episode.faults() {
+            *self.faults.entry(name).or_default() += count;
         }
         let (reached, triggered) = *marks;
         self.marks.reached += reached;
         self.marks.triggered += triggered;
         self.simulated += *simulated;
         self.judged_histories += 1;
-        if let Some((promise, text, time)) = broken {
-            let message =
-                format!("{promise}: {text}, {:.3} s into episode {number}", time.as_secs_f64());
-            let check = Check::of(CheckName::Promises, Verdict::Invalid, message);
-            self.promises = Some(check.fact("episode", *number).fact("promise", promise.clone()));
-        }
+        self.promises = broken_promise(episode);
         if self.has_shards {
             return Ok(());
         }
         let judged = judge(history.clone(), &self.options)?;
         self.add_verdict(judged, *number);
+        Ok(())
+    }
+
+    /// Shrinks the episode that has failed. The smaller episode has other terms, values and times. So its checks replace
+    /// those of the original, and the headline agrees with the steps.
+    fn shrink(&mut self, failed: &Episode) -> Result<(), Failure> {
+        let options = &self.options;
+        let wanted =
+            if self.has_shards { None } else { gravest_id(failed.history.clone(), options) };
+        let is_alike = |history| wanted.is_none() || gravest_id(history, options) == wanted;
+        let Some((small, described)) = failed.shrunk(is_alike) else {
+            self.smallest = Some(failed.unshrunk());
+            return Ok(());
+        };
+
+        self.promises = broken_promise(&small);
+        if wanted.is_some() {
+            let mut judged = judge(small.history, options)?;
+            self.worst = Some(judged.checks.remove(0).fact("episode", small.number));
+        }
+        self.smallest = Some(described);
         Ok(())
     }
 
@@ -157,7 +199,7 @@ impl Totals {
         let linearizable = self.linearizable_check();
         let promises = self.promises_check();
         let coverage = self.coverage();
-        let Totals { document, event_counts, marks, .. } = self;
+        let Totals { document, event_counts, faults, marks, .. } = self;
         let mut document = document.unwrap_or_else(|| VerdictDocument::provisional("simulate"));
         if self.has_shards {
             document.checks = vec![promises, coverage];
@@ -177,6 +219,9 @@ impl Totals {
             .or(event_counts.get("elections"))
             .copied()
             .unwrap_or(0);
+        for (name, count) in faults.into_iter().filter(|(_, count)| *count > 0) {
+            document.coverage.faults.entry(name.to_owned()).or_default().injected = count;
+        }
         if let Some(bug) = &simulation.bug {
             document.coverage.marks.insert(bug.clone(), marks);
         }
@@ -197,7 +242,7 @@ impl Totals {
             .fact("histories", histories)
     }
 
-    /// Returns what the oracle found, with the actions of the shrunk episode if an episode failed.
+    /// Returns what the oracle found, with the actions and the steps of the shrunk episode if an episode failed.
     fn promises_check(&self) -> Check {
         let kept = match self.has_shards {
             true => "every answer agrees with one order of the transactions, and no lock is left",
@@ -208,7 +253,10 @@ impl Totals {
             None => Check::of(CheckName::Promises, Verdict::Valid, kept.to_owned()),
         };
         match &self.smallest {
-            Some(shrunk) => check.fact("actions", shrunk.actions.clone()),
+            Some(shrunk) if self.has_shards => check.fact("steps", shrunk.steps.clone()),
+            Some(shrunk) => {
+                check.fact("actions", shrunk.actions.clone()).fact("steps", shrunk.steps.clone())
+            }
             None => check,
         }
     }
@@ -229,6 +277,7 @@ impl Totals {
             let text = format!("there were no {}", missing.join(", no "));
             let mut check = Check::of(CheckName::Coverage, Verdict::Unknown, text);
             check.hints.push("a longer `--seconds` gives everything more chances".to_owned());
+            check.set_reason(self.failed().then_some(Reason::EndedEarly));
             check
         };
         for (name, count) in &self.event_counts {

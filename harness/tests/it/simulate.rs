@@ -30,8 +30,46 @@ fn a_broken_promise_is_invalid_and_shrinks_to_a_few_actions() {
     let words = "simulate --seed 1 --nodes 3 --seconds 60 --bug quorum-minus-one";
     let left = Place::new().harness(words);
     assert_eq!(left.code, 1, "{}", left.stdout);
-    for part in ["INVALID", "durable quorum", "actions are needed", "Its last steps:", words] {
+    for part in ["INVALID", "durable quorum", "fails with", "The steps that break", words] {
         assert!(left.stdout.contains(part), "{part}: {}", left.stdout);
+    }
+}
+
+/// Returns the words of the screen of a failing simulation, and its first failure.
+fn failing(flags: &str) -> (String, Value) {
+    let place = Place::new();
+    let left = place.harness(&format!("simulate {flags} --verbose"));
+    assert_eq!(left.code, 1, "{left:?}");
+    let json = place.harness(&format!("simulate {flags} --json")).stdout;
+    let document: Value = serde_json::from_str(&json).unwrap();
+    (left.stdout.split_whitespace().collect::<Vec<_>>().join(" "), document["failures"][0].clone())
+}
+
+#[test]
+fn a_failure_names_its_faults_and_its_promise_and_shows_the_steps_of_its_headline() {
+    let (votes, of_votes) = failing("--seed 1 --bug double-vote");
+    let (shards, of_shards) = failing("--seed 1 --seconds 6000 --bug read-passes-prepare");
+    for (screen, part, why) in [
+        (&votes, "n2 voted for n2 and n3 in term 4", "the headline is that of the shrunk episode"),
+        (&votes, "n2 votes for n2 in term 4", "the first vote"),
+        (&votes, "n2 receives from n3 a request for a vote in term 4", "what causes the second"),
+        (&votes, "n2 votes for n3 in term 4", "the second vote"),
+        (&votes, "× crash", "the failure needs crashes"),
+        (&shards, "returns no value for f, but must return f = [16]", "only the wrong key"),
+        (&shards, "commits T16", "the write that the read has missed"),
+    ] {
+        assert!(screen.contains(part), "{why}: {screen}");
+    }
+    for screen in [&votes, &shards] {
+        for wrong in ["no fault was injected", "passes the check", "Some(", "None", "{"] {
+            assert!(!screen.contains(wrong), "{wrong}: {screen}");
+        }
+    }
+
+    assert_ne!(of_votes["id"], of_shards["id"], "each promise has an id of its own");
+    for failure in [of_votes, of_shards] {
+        let former_ids = failure["former_ids"].as_array().unwrap();
+        assert!(former_ids.contains(&"promises-2b56b9".into()), "0.8.0 gave this id to both");
     }
 }
 
@@ -49,7 +87,7 @@ fn relays_change_the_run_and_their_bug_is_found() {
     assert_ne!(direct.stdout, relayed.stdout.replace(" --relays 2", ""));
     let words = format!("{words} --relays 2 --bug relay-acks-for-others");
     let left = place.harness(&words);
-    for part in ["INVALID", "durable quorum", "passed on by", "--relays 2"] {
+    for part in ["INVALID", "durable quorum", "forge an", "--relays 2"] {
         assert!(left.stdout.contains(part), "{part}: {}", left.stdout);
     }
 }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::oracle::{Broken, Oracle};
+use super::story::{self, Topic};
 use super::world::{Observation, World};
 use crate::kv::{Condition, KeyRange, Operation, RangeRead, Test, Transaction};
 use crate::raft::NodeId;
@@ -160,6 +161,14 @@ impl Clients {
         let deadline = world.now + DEADLINE;
         let session = SessionTag { session: client.session, sequence, acknowledged: sequence - 1 };
         let node = self.random.one_of(&voters);
+        let text = match invocation.attempts {
+            0 => format!(
+                "a client sends T{sequence} to n{node}: {}",
+                story::describe(&invocation.transaction)
+            ),
+            _ => format!("the client sends T{sequence} again, to n{node}"),
+        };
+        world.note(Topic::Attempt(sequence), text);
         world.submit(node, self.counter, session, invocation.transaction.clone(), deadline);
         invocation.attempts += 1;
         invocation.awaited = Some(self.counter);
@@ -176,7 +185,7 @@ impl Clients {
     ) -> Result<(), Broken> {
         let (tag, outcome) = match observation {
             Observation::Commit(group, index, tag) => {
-                return self.oracle.commit((group, index), tag.sequence);
+                return self.oracle.commit((group, index), tag.sequence, world);
             }
             Observation::Outcome(tag, outcome) => (tag, outcome),
         };
@@ -185,6 +194,7 @@ impl Clients {
         let Some(client) = self.clients.iter_mut().find(awaits) else { return Ok(()) };
         let Some(invocation) = client.current.take() else { return Ok(()) };
         client.wake = world.now + self.random.below(self.pause);
+        let number = invocation.number;
         match outcome {
             // 50 in 1000 answers are lost on their way to the client, and go to the next arm.
             TransactionEnd::Executed { result, replayed } if !self.random.chance(50) => {
@@ -193,9 +203,20 @@ impl Clients {
                 let is_full_read =
                     self.reads_everything && invocation.transaction == self.transaction();
                 self.full_reads += u64::from(is_full_read);
-                self.oracle.succeed(invocation.number, &result)
+                world.note(
+                    Topic::Attempt(number),
+                    format!("the client gets the result of T{number}"),
+                );
+                self.oracle.succeed(number, &result)
             }
             outcome => {
+                let text = match outcome {
+                    TransactionEnd::NotApplied(_) => {
+                        format!("the client is told that T{number} had no effect")
+                    }
+                    _ => format!("the client does not learn the outcome of T{number}"),
+                };
+                world.note(Topic::Attempt(number), text);
                 let is_doubtful =
                     invocation.is_doubtful || !matches!(outcome, TransactionEnd::NotApplied(_));
                 client.current = Some(Invocation { awaited: None, is_doubtful, ..invocation });

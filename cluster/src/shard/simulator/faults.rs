@@ -1,12 +1,15 @@
 //! An episode: random faults, and then a calm phase in which the cluster must recover.
 
+use std::collections::BTreeSet;
+
 use super::clients::Clients;
 use super::oracle::Broken;
+use super::story::{self, Topic};
 use super::world::{ELECTION, Hardware, World};
-use super::{Outcome, Plan, Violation};
+use super::{Outcome, Plan, Promise, Violation};
 use crate::raft::{Limits, NodeId};
 use crate::simulator::random::{Purpose, Random};
-use crate::simulator::{MS, SECOND, Time};
+use crate::simulator::{MS, SECOND, Time, words};
 
 /// How long the cluster may take for each step of its recovery.
 const RECOVERY: Time = 40 * SECOND;
@@ -78,8 +81,14 @@ impl Episode {
 
     pub(super) fn run(mut self) -> Outcome {
         let broken = self.inject_faults().and_then(|()| self.recover()).err();
-        let World { now, counts, marks: (reached, triggered), .. } = self.world;
-        let violation = broken.map(|(promise, text)| Violation { promise, text, time: now });
+        let World { now, counts, marks: (reached, triggered), story, .. } = self.world;
+        let violation = broken.map(|broken| Violation {
+            kind: broken.promise,
+            promise: broken.promise.name(),
+            steps: story.leading_to(&broken),
+            text: broken.text,
+            time: now,
+        });
         Outcome { violation, counts, reached, triggered, simulated: now }
     }
 
@@ -127,36 +136,60 @@ impl Episode {
         match fault {
             Fault::Crash | Fault::CrashSeveral => {
                 let others_per_thousand = if matches!(fault, Fault::Crash) { 0 } else { 700 };
-                for id in others.filter(|_| self.random.chance(others_per_thousand)).chain([target])
-                {
-                    world.crash(id);
+                let others = others.filter(|_| self.random.chance(others_per_thousand));
+                let crashed: Vec<NodeId> = others.chain([target]).collect();
+                for id in &crashed {
+                    world.crash(*id);
                     world.count("crashes");
                 }
+                world.note(Topic::Fault, format!("a crash stops {}", words::nodes(&crashed)));
             }
             Fault::Pause => {
                 let until = world.now + self.random.below(5 * ELECTION);
                 world.nodes.entry(target).or_default().paused_until = until;
                 world.count("pauses");
+                let ms = (until - world.now) / MS;
+                world.note(Topic::Fault, format!("n{target} is paused for {ms} ms"));
             }
             Fault::Isolate => {
                 world.cuts.extend(others.flat_map(|other| [(target, other), (other, target)]));
                 world.count("cuts");
+                world.note(Topic::Fault, format!("the links to and from n{target} are cut"));
             }
             Fault::CutLinks => {
                 let links = voters.iter().flat_map(|from| voters.iter().map(|to| (*from, *to)));
                 world.cuts.extend(links.filter(|_| self.random.chance(250)));
                 world.count("cuts");
+                world.note(Topic::Fault, "random links are cut".to_owned());
             }
-            Fault::Delay => drop(world.delays.insert(target, self.random.below(3 * ELECTION))),
+            Fault::Delay => {
+                let delay = self.random.below(3 * ELECTION);
+                world.delays.insert(target, delay);
+                world.count("delays");
+                world.note(
+                    Topic::Fault,
+                    format!("the messages of n{target} take {} ms longer", delay / MS),
+                );
+            }
             Fault::Split if world.map.shards.len() < self.plan.shards as usize + SPLITS_MAX => {
-                let next = world.map.split(self.clients.key(), Vec::new(), &voters);
-                world.map = next.unwrap_or_else(|_| world.map.clone());
+                let key = self.clients.key();
+                if let Ok(next) = world.map.split(key.clone(), Vec::new(), &voters) {
+                    world.map = next;
+                    world
+                        .note(Topic::Fault, format!("a split at key {} begins", story::text(&key)));
+                }
             }
             // Once there are enough shards, a split becomes a move. Without nodes, the map picks
             // them.
             Fault::Split | Fault::Move => {
-                let next = world.map.relocate(&self.clients.key(), Vec::new(), &voters);
-                world.map = next.unwrap_or_else(|_| world.map.clone());
+                let key = self.clients.key();
+                if let Ok(next) = world.map.relocate(&key, Vec::new(), &voters) {
+                    world.map = next;
+                    world.note(
+                        Topic::Fault,
+                        format!("the shard of key {} begins to move", story::text(&key)),
+                    );
+                }
             }
             // Changes alternate between adding a voter and removing one.
             Fault::ChangeVoters if voters.len() as u64 > self.plan.nodes => {
@@ -164,6 +197,7 @@ impl Episode {
                 if world.map.group_lost_with(&remaining_voters).is_none() {
                     world.crash(target);
                     world.voters = remaining_voters;
+                    world.note(Topic::Fault, format!("n{target} leaves the cluster"));
                     world.count("changes of voters");
                 }
             }
@@ -171,10 +205,12 @@ impl Episode {
                 let new = world.nodes.keys().max().map_or(1, |last| last + 1);
                 world.voters.insert(new);
                 world.start(new);
+                world.note(Topic::Fault, format!("n{new} joins the cluster"));
                 world.count("changes of voters");
             }
             Fault::SplitBehindOneNode => {
                 world.lagging.insert(target);
+                world.note(Topic::Fault, format!("n{target} stops learning new shard maps"));
                 self.inject(Fault::Split);
             }
             Fault::ChangeDirector => world.directors.insert(0, target),
@@ -186,6 +222,17 @@ impl Episode {
     fn heal(&mut self) {
         let voter = self.voter();
         let world = &mut self.world;
+        let is_any_down = world
+            .voters
+            .iter()
+            .any(|id| world.nodes.get(id).is_some_and(|node| node.host.is_none()));
+        if is_any_down {
+            world.note(Topic::Fault, "the crashed nodes restart".to_owned());
+        }
+        if !(world.cuts.is_empty() && world.delays.is_empty() && world.lagging.is_empty()) {
+            world.note(Topic::Fault, "all links heal".to_owned());
+        }
+
         world.cuts.clear();
         world.delays.clear();
         world.lagging.clear();
@@ -208,6 +255,7 @@ impl Episode {
         let survivors = self.world.voters.iter().copied().filter(|id| *id != dead).collect();
         if self.world.map.group_lost_with(&survivors).is_none() && self.world.voters.len() > 3 {
             self.world.crash(dead);
+            self.world.note(Topic::Fault, format!("n{dead} crashes, and stays down"));
             self.world.directors = survivors.into_iter().take(1).collect();
         }
         self.clients.reads_everything = true;
@@ -232,6 +280,23 @@ impl Episode {
         })
     }
 
+    /// Ends the story with the groups that still hold the locks of a prepared transaction.
+    fn note_prepared(&mut self) {
+        let mut groups = BTreeSet::new();
+        for host in self.world.nodes.values().filter_map(|node| node.host.as_ref()) {
+            for (group, replica) in host.replicas() {
+                let [_, prepared, _] = replica.machine.counts();
+                if prepared > 0 {
+                    groups.insert(*group);
+                }
+            }
+        }
+        for group in groups {
+            let text = format!("group {group} still holds the locks of a prepared transaction");
+            self.world.note(Topic::Fault, text);
+        }
+    }
+
     /// Returns whether all running nodes of each shard have a replica, with the same state.
     fn do_replicas_agree(world: &World) -> bool {
         world.map.shards.iter().all(|shard| {
@@ -252,7 +317,9 @@ impl Episode {
         while !holds(self) {
             if self.world.now >= limit {
                 let text = format!("{failure}, {} s after the last fault", RECOVERY / SECOND);
-                return Err(("recovery", text));
+                self.note_prepared();
+                let keys = BTreeSet::new();
+                return Err(Broken { promise: Promise::Recovery, text, transaction: None, keys });
             }
             self.run_for(100 * MS)?;
         }

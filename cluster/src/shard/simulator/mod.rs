@@ -14,6 +14,7 @@
 mod clients;
 mod faults;
 mod oracle;
+mod story;
 #[cfg(test)]
 mod throughput;
 mod world;
@@ -21,7 +22,7 @@ mod world;
 use std::collections::BTreeMap;
 
 use crate::bug::Bugs;
-use crate::simulator::{EPISODE, SECOND, Time};
+use crate::simulator::{EPISODE, SECOND, Step, Time};
 
 /// The settings of an episode.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,16 +62,46 @@ pub fn episodes(
     })
 }
 
+/// The guarantees that the oracle checks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum Promise {
+    /// Every answer agrees with one order of the transactions, which respects real time.
+    StrictSerializability,
+    /// A transaction commits at most once, however often it is sent.
+    ExactlyOnce,
+    /// A transaction that was refused has no effect.
+    DefiniteFailure,
+    /// Without faults, all keys can be read, handovers and transactions end, and replicas agree.
+    Recovery,
+}
+
+impl Promise {
+    fn name(self) -> &'static str {
+        match self {
+            Promise::StrictSerializability => "strict serializability",
+            Promise::ExactlyOnce => "exactly once",
+            Promise::DefiniteFailure => "definite failure",
+            Promise::Recovery => "recovery",
+        }
+    }
+}
+
 /// A broken promise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Violation {
+    /// The promise.
+    #[doc(hidden)]
+    pub kind: Promise,
     /// The name of the promise, such as "strict serializability".
     pub promise: &'static str,
     /// What has happened.
     pub text: String,
     /// When the oracle noticed it.
     pub time: Time,
+    /// The steps that lead to the violation.
+    pub steps: Vec<Step>,
 }
 
 /// The result of an episode.

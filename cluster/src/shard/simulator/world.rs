@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::story::{Story, Topic};
 use crate::bug::{Bugs, Mark};
 use crate::kv::Transaction;
 use crate::raft::{Index, Limits, NodeId};
@@ -79,6 +80,7 @@ pub(super) struct World {
     /// How often a bug was reached, and triggered.
     pub(super) marks: (u64, u64),
     pub(super) random: Random,
+    pub(super) story: Story,
     bugs: Bugs,
     /// The future inputs by time and order of creation, with their node and its incarnation.
     queue: BTreeMap<(Time, u64), (NodeId, u64, Input)>,
@@ -108,6 +110,7 @@ impl World {
             counts: BTreeMap::new(),
             marks: (0, 0),
             random,
+            story: Story::default(),
             bugs,
             queue: BTreeMap::new(),
             created: 0,
@@ -119,6 +122,10 @@ impl World {
 
     pub(super) fn count(&mut self, what: &'static str) {
         *self.counts.entry(what).or_default() += 1;
+    }
+
+    pub(super) fn note(&mut self, topic: Topic, text: String) {
+        self.story.note(self.now, topic, text);
     }
 
     /// Starts a node from its disk, unless it is running.
@@ -255,6 +262,9 @@ impl World {
         {
             if next.handover.is_none() && self.map.handover.is_some() {
                 self.count("splits and moves");
+                self.note(Topic::Fault, "the split or move is complete".to_owned());
+            } else if next.handover.is_some() && self.map.handover.is_none() {
+                self.note(Topic::Fault, "a split or move begins".to_owned());
             }
             self.map = next;
         }
@@ -285,11 +295,14 @@ impl World {
             node.journal.push(records);
         }
         elected.iter().for_each(|_| self.count("elections"));
-        for (_, mark) in marks {
+        for (bug, mark) in marks {
             let (reached, triggered) = &mut self.marks;
             match mark {
                 Mark::Reached => *reached += 1,
-                Mark::Triggered => *triggered += 1,
+                Mark::Triggered => {
+                    *triggered += 1;
+                    self.note(Topic::Bug, format!("the seeded bug {bug} takes effect on n{id}"));
+                }
             }
         }
         let commits =

@@ -5,18 +5,22 @@
 //! invariant, the result names the invariant and the time, with a description. The simulator of
 //! shards checks the answers itself, so its episodes have an empty history.
 
+mod promises;
+
 use cluster::bug::{Bug, Bugs, LayerBug};
 use cluster::shard::{SHARDS_MAX, simulator as shard_simulator};
-use cluster::simulator::{self, Call, ClientEvent, Facts, Outcome, Plan, SECOND};
+use cluster::simulator::{
+    self, Action, Call, ClientEvent, Facts, Outcome, Plan, SECOND, Step, Time,
+};
 use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Process};
+use promises::BrokenPromise;
 use records::values::exit::Failure;
 use serde_json::{Value, json};
+use std::fmt::Display;
 use std::time::Duration;
 
 /// The maximum number of simulations to run when shrinking a failing episode.
 const MAX_SHRINK_RUNS: usize = 100;
-/// How many of a failing episode's final steps to show.
-const TRACE_STEPS: usize = 15;
 /// The number of shards if a bug needs them and no flag says how many.
 const SHARDS_OF_BUGS: u32 = 4;
 
@@ -48,6 +52,11 @@ pub struct Layers {
 pub struct Episode {
     /// What repeats the episode; `None` with shards, whose episodes cannot be shrunk.
     replay: Option<(Plan, simulator::Layers)>,
+    promise: Option<BrokenPromise>,
+    /// With shards, the steps that lead to the violation.
+    steps: Vec<Step>,
+    /// How many faults of each kind were injected.
+    faults: Vec<(&'static str, u64)>,
     /// The number of the episode, from 0.
     pub number: u64,
     /// The violated Raft invariant, if any, with a description and the simulated time of the
@@ -70,10 +79,58 @@ pub struct ShrunkEpisode {
     pub actions: Vec<String>,
     /// The number of actions before shrinking.
     pub of: usize,
-    /// The Raft invariants that the shrunk episode violates, if any.
+    /// The nodes that stay broken at the end of the episode.
     pub broken: Vec<String>,
-    /// The last steps of the simulation.
+    /// The steps that break the invariant, each with its time. Empty if only the history is wrong.
     pub steps: Vec<String>,
+}
+
+#[doc(hidden)]
+impl Episode {
+    /// Returns the promise that [`Self::broken`] describes.
+    pub fn broken_promise(&self) -> Option<BrokenPromise> {
+        self.promise
+    }
+
+    /// Returns how many faults of each kind were injected.
+    pub fn faults(&self) -> &[(&'static str, u64)] {
+        &self.faults
+    }
+
+    /// Returns an episode with fewer actions, and how it fails. That episode breaks the same promise, or none if this
+    /// one breaks none, and its history `is_alike`. An episode with shards cannot be shrunk.
+    pub fn shrunk(
+        &self,
+        mut is_alike: impl FnMut(History) -> bool,
+    ) -> Option<(Self, ShrunkEpisode)> {
+        let (plan, layers) = self.replay.clone()?;
+        let fails_alike = |outcome: &Outcome| {
+            let promise =
+                outcome.violation.as_ref().map(|found| BrokenPromise::of_raft(found.promise));
+            promise == self.promise && translate(&outcome.history).is_ok_and(&mut is_alike)
+        };
+        let (small, outcome) = simulator::shrink_with(&plan, layers, MAX_SHRINK_RUNS, fails_alike)?;
+
+        let actions = small.actions.iter().flatten().map(|(time, action)| timed(*time, action));
+        let steps = simulator::explain(&small, layers);
+        let described = ShrunkEpisode {
+            actions: actions.collect(),
+            of: plan.actions.as_ref().map_or(0, Vec::len),
+            broken: outcome.broken,
+            steps: steps.iter().map(|(time, text)| timed(*time, text)).collect(),
+        };
+        Some((episode(small, layers).ok()?, described))
+    }
+
+    /// Returns how an episode with shards fails. It has no list of actions.
+    pub fn unshrunk(&self) -> ShrunkEpisode {
+        let steps = self.steps.iter().map(|(time, text)| timed(*time, text)).collect();
+        ShrunkEpisode { actions: Vec::new(), of: 0, broken: Vec::new(), steps }
+    }
+}
+
+fn timed(time: Time, what: &dyn Display) -> String {
+    format!("{:>8.3} s  {what}", Duration::from_micros(time).as_secs_f64())
 }
 
 impl Simulation {
@@ -198,24 +255,8 @@ fn is_in_shards(bug: LayerBug) -> bool {
 /// Shrinks a failing episode to the actions needed to reproduce the same failure: a violation of
 /// the same invariant, or else a history for which `invalid` returns true.
 pub fn shrink(failed: &Episode, mut invalid: impl FnMut(History) -> bool) -> Option<ShrunkEpisode> {
-    let (plan, layers) = failed.replay.clone()?;
-    let plan = Plan { trace: TRACE_STEPS, ..plan };
-    let promise = failed.broken.as_ref().map(|(promise, ..)| promise);
-    let fails_alike = |outcome: &Outcome| match (promise, &outcome.violation) {
-        (Some(promise), Some(violation)) => *promise == violation.promise.to_string(),
-        (Some(_), None) | (None, Some(_)) => false,
-        (None, None) => translate(&outcome.history).is_ok_and(&mut invalid),
-    };
-    let (small, outcome) = simulator::shrink_with(&plan, layers, MAX_SHRINK_RUNS, fails_alike)?;
-    let describe = |(time, action): &simulator::Timed| {
-        format!("{:>8.3} s  {action}", *time as f64 / SECOND as f64)
-    };
-    Some(ShrunkEpisode {
-        actions: small.actions.iter().flatten().map(describe).collect(),
-        of: plan.actions.as_ref().map_or(0, Vec::len),
-        broken: outcome.broken,
-        steps: outcome.trace,
-    })
+    let (_, described) = failed.shrunk(|history| failed.broken.is_some() || invalid(history))?;
+    Some(described)
 }
 
 fn episode(plan: Plan, layers: simulator::Layers) -> Result<Episode, Failure> {
@@ -225,6 +266,9 @@ fn episode(plan: Plan, layers: simulator::Layers) -> Result<Episode, Failure> {
         (violation.promise.to_string(), violation.text.clone(), time)
     });
     Ok(Episode {
+        promise: outcome.violation.as_ref().map(|found| BrokenPromise::of_raft(found.promise)),
+        steps: Vec::new(),
+        faults: fault_counts(&outcome),
         number: plan.episode,
         broken,
         history: translate(&outcome.history)?,
@@ -237,10 +281,26 @@ fn episode(plan: Plan, layers: simulator::Layers) -> Result<Episode, Failure> {
 
 fn episode_with_shards(plan: &shard_simulator::Plan) -> Result<Episode, Failure> {
     let outcome = shard_simulator::simulate(plan);
-    let broken = outcome.violation.map(|violation| {
-        (violation.promise.to_owned(), violation.text, Duration::from_micros(violation.time))
+    let broken = outcome.violation.as_ref().map(|violation| {
+        (
+            violation.promise.to_owned(),
+            violation.text.clone(),
+            Duration::from_micros(violation.time),
+        )
     });
+    let count = |event| outcome.counts.get(event).copied().unwrap_or(0);
+    let faults = vec![
+        ("crash", count("crashes")),
+        ("pause", count("pauses")),
+        ("partition", count("cuts")),
+        ("delay", count("delays")),
+        ("lost-message", count("lost frames")),
+    ];
+
     Ok(Episode {
+        promise: outcome.violation.as_ref().map(BrokenPromise::of_shards),
+        steps: outcome.violation.map(|violation| violation.steps).unwrap_or_default(),
+        faults,
         number: plan.episode,
         broken,
         history: translate(&[])?,
@@ -249,6 +309,23 @@ fn episode_with_shards(plan: &shard_simulator::Plan) -> Result<Episode, Failure>
         simulated: Duration::from_micros(outcome.simulated),
         replay: None,
     })
+}
+
+/// Counts the faults of an episode. It ends at a violation, so later actions were not injected.
+fn fault_counts(Outcome { facts, actions, simulated, .. }: &Outcome) -> Vec<(&'static str, u64)> {
+    let count = |is_counted: fn(&Action) -> bool| {
+        actions.iter().filter(|(time, action)| time <= simulated && is_counted(action)).count()
+            as u64
+    };
+    vec![
+        ("crash", facts.crashes),
+        ("pause", facts.pauses),
+        ("partition", facts.cuts),
+        ("disk-error", facts.failed_syncs),
+        ("disk-slow", count(|action| matches!(action, Action::Slow { .. } | Action::Stall { .. }))),
+        ("clock", count(|action| matches!(action, Action::SetWall { .. }))),
+        ("lost-message", facts.messages_lost),
+    ]
 }
 
 fn event_counts(facts: &Facts) -> Vec<(&'static str, u64)> {
