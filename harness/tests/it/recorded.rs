@@ -110,14 +110,17 @@ fn a_counterexample_that_begins_later_tells_the_same_story() {
         let document: VerdictDocument = serde_json::from_str(&left.stdout).unwrap();
         let mut violation = document.violations().next().expect("it is invalid").clone();
         // Only the run folder records the faults; the counterexample file does not.
-        let explanation = violation.explanation.as_mut().unwrap();
-        explanation.circumstances.clear();
-        // Nor does it have the adds that the read has missed.
-        explanation.reasons.retain(|reason| !reason.starts_with("No later answer tells"));
+        violation.explanation.as_mut().unwrap().circumstances.clear();
         violation
     };
-    let whole = violation(RUN);
+    let mut whole = violation(RUN);
     let again = violation(&format!("{RUN}/counterexample.jsonl"));
+
+    // The file lacks the adds that the read has missed. So only the run can add whether they are lost.
+    let shared = again.explanation.as_ref().unwrap().reasons.len();
+    let remarks = whole.explanation.as_mut().unwrap().reasons.split_off(shared);
+    assert!(remarks.len() <= 1, "{remarks:?}");
+
     assert_eq!(whole.operations.len(), 2);
     assert_eq!(whole.sentences, ["30 (read by c1), plus nothing, cannot be 12."]);
     assert_eq!(again, whole);
