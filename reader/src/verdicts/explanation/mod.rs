@@ -49,7 +49,7 @@ pub(crate) use last_state::last_state_operations;
 pub(crate) use levels::LevelTable;
 pub(crate) use origin::{ORIGIN, Origin};
 pub use promise::promise;
-pub(crate) use proof::{Diagnosis, only_reads};
+pub(crate) use proof::{Diagnosis, answer, has_failed, only_reads};
 pub(crate) use register::describe_value_after;
 pub(super) use scene::first_observed;
 pub use scene::{Scene, scene};

@@ -169,14 +169,14 @@ pub(super) fn precedes(first: &Operation, second: &Operation) -> bool {
     first.end.is_some_and(|end| end < second.start)
 }
 
-pub(super) fn answer(operation: &Operation) -> Option<&Value> {
+pub(crate) fn answer(operation: &Operation) -> Option<&Value> {
     match &operation.outcome {
         Outcome::Ok { value, .. } => Some(value),
         _ => None,
     }
 }
 
-pub(super) fn has_failed(operation: &Operation) -> bool {
+pub(crate) fn has_failed(operation: &Operation) -> bool {
     matches!(operation.outcome, Outcome::Fail { .. })
 }
 

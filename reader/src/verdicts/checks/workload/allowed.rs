@@ -4,9 +4,9 @@
 //! would make the search too large.
 
 use super::failures::Occurrence;
-use super::sums::{self, answer, has_failed};
+use super::sums;
 use crate::verdicts::Reason;
-use crate::verdicts::explanation::{AnswerKind, WrongAnswer, only_reads};
+use crate::verdicts::explanation::{AnswerKind, WrongAnswer, answer, has_failed, only_reads};
 use crate::verdicts::failures::{FailureKind, Gravity};
 use history::{History, Operation, Outcome};
 use std::collections::HashSet;

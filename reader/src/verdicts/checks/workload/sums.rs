@@ -1,6 +1,7 @@
 //! Finds the reads of a counter that are right if its adds may be left out or repeated.
 
-use history::{Operation, Outcome};
+use crate::verdicts::explanation::{answer, has_failed};
+use history::Operation;
 use serde_json::Value;
 use std::collections::HashSet;
 
@@ -29,17 +30,6 @@ impl Sums {
         let first = self.0.partition_point(|(_, high)| *high < least);
         self.0.get(first).is_some_and(|(low, _)| *low <= most)
     }
-}
-
-pub(super) fn answer(operation: &Operation) -> Option<&Value> {
-    match &operation.outcome {
-        Outcome::Ok { value, .. } => Some(value),
-        _ => None,
-    }
-}
-
-pub(super) fn has_failed(operation: &Operation) -> bool {
-    matches!(operation.outcome, Outcome::Fail { .. })
 }
 
 /// Returns the indexes of the reads that show a possible sum. The `operations` are those of one counter.
