@@ -51,10 +51,14 @@ impl<'a> Occurrence<'a> {
 
     /// Returns whether the failure's window has a fault of this class. `None` if the record may be too old to tell.
     pub(super) fn has_fault(&self, class: &str) -> Option<bool> {
-        let DistinctFailure { faults_in_window, faults_before, .. } = self.failure;
-        let may_be_old =
-            self.is_converted() || (faults_in_window.is_empty() && faults_before.contains(class));
-        (!may_be_old).then(|| faults_in_window.contains(class))
+        if self.is_converted() {
+            return None;
+        }
+        match &self.failure.faults_in_window {
+            Some(classes) => Some(classes.contains(class)),
+            None if self.failure.faults_before.contains(class) => None,
+            None => Some(false),
+        }
     }
 
     /// Returns whether the log fits the entry's pattern. `None` if nothing was recorded that tells.

@@ -32,11 +32,10 @@ fn pattern<'a>(group: &FailureGroup<'a>) -> Option<&'a str> {
 fn fault<'a>(group: &FailureGroup<'a>) -> Option<&'a str> {
     let example = group.example();
     let needs = group.cause.iter().flat_map(|measured| &measured.cause.needs);
-    let mut classes =
-        needs.chain(&example.recorded.suspect_classes).chain(&example.failure.faults_in_window);
-    let is_shared = |class: &&String| {
-        group.latest().iter().all(|seen| seen.failure.faults_in_window.contains(*class))
-    };
+    let in_window = example.failure.faults_in_window.iter().flatten();
+    let mut classes = needs.chain(&example.recorded.suspect_classes).chain(in_window);
+    let is_shared =
+        |class: &&String| group.latest().iter().all(|seen| seen.has_fault(class) == Some(true));
     classes.find(is_shared).map(String::as_str).filter(|class| escaped(class) == *class)
 }
 

@@ -1,4 +1,5 @@
 //! Tests that a violation is left out exactly if another one explains it.
+#![expect(clippy::unwrap_used, reason = "the helpers are part of the tests")]
 
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

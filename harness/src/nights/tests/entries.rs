@@ -26,7 +26,7 @@ fn crashed(output: &str) -> RunRecord {
 fn lost(class: &str) -> RunRecord {
     let failure = DistinctFailure {
         faults_before: ["kill".to_owned(), class.to_owned()].into(),
-        faults_in_window: [class.to_owned()].into(),
+        faults_in_window: Some([class.to_owned()].into()),
         ..DistinctFailure::of_answer_kind(FailureKind::LOST_WRITE)
     };
     run_with("linearizable", [failure])
@@ -57,6 +57,19 @@ fn judged(night: &NightJournal, earlier: &[NightJournal]) -> String {
 
 fn markdown(night: &NightJournal, earlier: &[NightJournal]) -> String {
     formats::markdown(&NightSummary::new(night, earlier))
+}
+
+#[test]
+fn a_failure_without_a_fault_in_its_window_keeps_its_own_past() {
+    let mut calm = lost("partition");
+    calm.failures[0].failure.faults_in_window = Some([].into());
+    let entries = entry(&id(&calm), "fault = 'kill'");
+    let two_nights = |run: RunRecord| {
+        let night = || with_entries(&entries, vec![run.clone()]);
+        judged(&night(), &[night()])
+    };
+
+    assert_eq!(two_nights(calm), two_nights(lost("partition")), "neither window has a kill");
 }
 
 #[test]
@@ -145,7 +158,7 @@ fn the_pattern_of_another_failure_is_sought_in_the_logs_of_its_run() {
 fn the_proposed_conditions_accept_their_failure() {
     for output in [GAP, "can't read \"C:\\db\" (a[+]) ``` '''"] {
         let failure =
-            DistinctFailure { faults_in_window: ["kill".to_owned()].into(), ..crash(output) };
+            DistinctFailure { faults_in_window: Some(["kill".to_owned()].into()), ..crash(output) };
         let run = run_with("crashes", [failure]);
         let text = markdown(&with_entries("", vec![run.clone()]), &[]);
         let proposed = text.split_once("```toml\n").unwrap().1.split_once("\n```").unwrap().0;

@@ -98,7 +98,7 @@ fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<St
     let is_brief = document.verdict == Verdict::Invalid && !is_verbose;
     if is_brief {
         shown.rows.retain(|check| check.verdict == Verdict::Invalid || !is_about_the_test(check));
-        shown.warnings.clear();
+        shown.warnings = document.checks.iter().flat_map(Check::cause_warnings).collect();
         shown.drop_warnings_of_time();
     }
     let has_row = |check: &&Check| is_verbose || needs_row(check, &shown, document);

@@ -417,6 +417,7 @@ fn only_a_violation_hides_the_warnings_about_the_strength_of_the_test() {
     ] {
         let mut coverage = Check::new("coverage", Verdict::Valid, "");
         coverage.warnings.push("durability was not tested".to_owned());
+        coverage.warn_of_cause("n1 made no sync".to_owned());
         let mut clients = Check::new("clients", Verdict::Valid, "");
         clients.warn_of_time("no time to restart a client".to_owned());
         clients.warnings.push("a client was slow".to_owned());
@@ -426,6 +427,7 @@ fn only_a_violation_hides_the_warnings_about_the_strength_of_the_test() {
         let text = summary::render_with(&document, &context(), &Style::default(), is_verbose);
         assert_eq!(text.contains("durability was not tested"), is_shown, "{text}");
         assert_eq!(text.contains("no time to restart"), is_shown, "{text}");
+        assert_eq!(text.matches("n1 made no sync").count(), 1, "this may explain it: {text}");
         assert!(text.contains("a client was slow"), "this may cast doubt on a violation: {text}");
     }
 }

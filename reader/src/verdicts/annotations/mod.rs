@@ -51,10 +51,10 @@ fn add_windows(checks: &mut [Check], evidence: &Evidence<'_>) {
             let end = failure.time.unwrap_or(Nanos(u64::MAX));
             let earlier = effects.iter().filter(|fault| fault.began <= end);
             failure.faults_before.extend(earlier.map(|fault| fault.fault.clone()));
-            failure.faults_in_window = match window {
+            failure.faults_in_window = Some(match window {
                 Some(window) => window.classes(&effects),
                 None => failure.faults_before.clone(),
-            };
+            });
         });
     }
 }

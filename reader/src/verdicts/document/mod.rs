@@ -18,6 +18,8 @@ const MOMENTS: FactKey<Vec<Nanos>> = FactKey::new("moments");
 const REASON: FactKey<String> = FactKey::new("reason");
 /// The fact of a check that has the positions of the warnings that only say that the run was short.
 const TIME_WARNINGS: FactKey<Vec<usize>> = FactKey::new("time_warnings");
+/// The warnings that may explain a failure, of a check that judges the test.
+const CAUSE_WARNINGS: FactKey<Vec<String>> = FactKey::new("cause_warnings");
 /// The fact of a check that has the nodes of its first failure, if that has no operations.
 const NODES: FactKey<Vec<NodeId>> = FactKey::new("nodes");
 
@@ -220,6 +222,17 @@ impl Check {
         self.warnings.push(warning);
     }
 
+    /// Adds a warning that may explain a failure, although the check judges only the test.
+    pub(crate) fn warn_of_cause(&mut self, warning: String) {
+        self.push(CAUSE_WARNINGS, warning.clone());
+        self.warnings.push(warning);
+    }
+
+    /// Returns the warnings that come from [`Self::warn_of_cause`].
+    pub(crate) fn cause_warnings(&self) -> Vec<String> {
+        self.get(CAUSE_WARNINGS).unwrap_or_default()
+    }
+
     /// Returns the warnings that do not come from [`Self::warn_of_time`].
     pub(crate) fn other_warnings(&self) -> impl Iterator<Item = &String> {
         let of_time = self.get(TIME_WARNINGS).unwrap_or_default();
@@ -305,6 +318,15 @@ pub struct Violation {
 }
 
 impl Violation {
+    /// Returns the answer that makes the proof contradictory: the last blocked one, or else the last one.
+    pub(crate) fn contradicting_row(&self) -> Option<&OperationRow> {
+        let answered = self.operations.iter().filter(|row| row.outcome != OutcomeKind::Info);
+        let is_blocked = |row: &OperationRow| {
+            self.blocked.iter().any(|blocked| blocked.operation == row.operation)
+        };
+        answered.max_by_key(|row| (is_blocked(row), row.completed))
+    }
+
     /// Classifies a violation of linearizability that has blocked operations. The reason does not depend on which
     /// operation observed the wrong state, because that is a matter of chance.
     pub(crate) fn order_reason(&self) -> Option<Reason> {

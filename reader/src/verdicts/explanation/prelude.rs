@@ -2,9 +2,9 @@
 //!
 //! The named faults are the suspects of its window. Whether the failure needs them is for `shrink` to measure.
 
-use super::Window;
 use super::effects::{effects, listed};
 use super::suspects::damages_files;
+use super::window::{Symptom, Window};
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use faults::Receipt;
 use history::{Nanos, NodeId};
@@ -90,6 +90,10 @@ fn describe_absence(
     let has_load_begun = receipts.iter().any(|receipt| load_start(receipt) <= window.seen_wrong);
     if has_load_begun || facts.injections.iter().any(|fault| fault.began <= window.seen_wrong) {
         return "None was seen to have an effect by then.".to_owned();
+    }
+    // A change that was only late at first may have been lost in a later fault.
+    if window.symptom == Symptom::Loss && !facts.injections.is_empty() {
+        return "None had been injected when the change was first missed.".to_owned();
     }
     let when = if window.seen_wrong < to { " when the failure first showed" } else { "" };
     format!("None had been injected{when}. So the failure needs no fault.")

@@ -401,7 +401,8 @@ fn the_faults_that_can_be_the_cause_are_named_or_else_their_absence() {
         ),
         (vec![kill(3, 1, 2)], "None was seen in effect. The last one had ended 23.0 ms earlier."),
         (vec![never_back], "n1 killed, starting 9.0 ms before the failure."),
-        (vec![kill(2, 26, 27)], "None had been injected. So the failure needs no fault."),
+        (vec![kill(2, 26, 27)], "None had been injected when the change was first missed."),
+        (vec![], "None had been injected. So the failure needs no fault."),
     ] {
         assert_eq!(json!(origin(&faults, &[]))["fault"], text);
     }
@@ -539,4 +540,14 @@ fn a_divergence_names_the_first_faults_since_it_can_have_begun() {
         let starts = Vec::from_iter(expected.into_iter().map(|millis| millis * 1_000_000));
         assert_eq!(json!(origin)["starts"], json!(starts), "{case}");
     }
+}
+
+#[test]
+fn a_window_ends_with_the_wrong_answer_although_the_proof_has_a_later_one() {
+    let mut violation =
+        judged("kv", "write 1; write 2; read null 1", &[]).checks.remove(0).violations.remove(0);
+    let wrong = violation.blocked[0].operation;
+    violation.operations[0].completed = Some(Nanos(u64::MAX));
+
+    assert_eq!(violation.contradicting_row().unwrap().operation, wrong);
 }

@@ -5,7 +5,7 @@ use super::{Recording, WrongAnswer, divergence};
 use crate::verdicts::evidence::facts::{Facts, completed};
 use crate::verdicts::fact::FactKey;
 use crate::verdicts::failures::{DistinctFailure, FailureKind, Gravity};
-use crate::verdicts::{Check, CheckName, OperationRow, OutcomeKind, Reason, Violation};
+use crate::verdicts::{Check, CheckName, OperationRow, Reason, Violation};
 use history::{Nanos, NodeId};
 use records::{Observation, Observed};
 use serde::{Deserialize, Serialize};
@@ -193,7 +193,7 @@ fn earliest_alike(
     })
 }
 
-/// Returns the evidence that a counterexample gives by itself: it is contradictory from its last answer on, and starts
+/// Returns the evidence that a counterexample gives by itself: it ends with the contradicting answer, and starts
 /// with the contradicted operation, or else with its first one.
 fn evidence_of_proof(proof: &Violation) -> Option<FailureEvidence> {
     let timed = |row: &OperationRow| {
@@ -201,15 +201,14 @@ fn evidence_of_proof(proof: &Violation) -> Option<FailureEvidence> {
         TimedOperation { operation, node, invoked, completed: completed.unwrap_or(invoked) }
     };
     let rows = &proof.operations;
-    let answered = rows.iter().filter(|row| row.outcome != OutcomeKind::Info);
-    let last = answered.max_by_key(|row| row.completed)?;
+    let wrong = proof.contradicting_row()?;
     let contradicted = proof.explanation.as_ref().and_then(|text| text.contradicted);
     let contradicted = rows.iter().find(|row| Some(row.operation) == contradicted);
 
     Some(FailureEvidence {
         change: contradicted.map(timed),
         last_right: contradicted.or(rows.first()).map(timed),
-        first_wrong: timed(last),
+        first_wrong: timed(wrong),
         objects: Vec::from_iter(proof.key.iter().map(|key| format!("key {key}"))),
     })
 }

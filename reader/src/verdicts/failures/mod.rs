@@ -29,7 +29,7 @@ pub use reach::Reach;
 pub use signature::Signature;
 
 use super::fact::FactKey;
-use super::{Check, CheckName, OutcomeKind, Verdict, VerdictDocument, Violation};
+use super::{Check, CheckName, Verdict, VerdictDocument, Violation};
 use history::Nanos;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -88,9 +88,10 @@ pub struct DistinctFailure {
     /// The classes of the faults that began before the first sign, or of all faults if it has no time.
     #[serde(default)]
     pub faults_before: BTreeSet<String>,
-    /// The classes of the faults that were in effect in the failure's window. Without a window, these are `faults_before`.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub faults_in_window: BTreeSet<String>,
+    /// The classes of the faults that can be the cause. Without a window, these are `faults_before`. `None` in the
+    /// records of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub faults_in_window: Option<BTreeSet<String>>,
     /// For a crash, what the process printed. Each occurrence in the run that differs has an entry.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outputs: Vec<CrashOutput>,
@@ -123,7 +124,7 @@ impl DistinctFailure {
             may_belong_to: Vec::new(),
             violation: None,
             faults_before: BTreeSet::new(),
-            faults_in_window: BTreeSet::new(),
+            faults_in_window: None,
             outputs: Vec::new(),
             follows_crash: None,
             repeated_line: None,
@@ -180,9 +181,7 @@ impl DistinctFailure {
             let explanation = violation.and_then(|violation| violation.explanation.as_ref());
             self.headline = explanation.map_or(&self.title, |text| &text.headline).clone();
         }
-        let rows = violation.iter().flat_map(|violation| &violation.operations);
-        let answered = rows.filter(|row| row.outcome != OutcomeKind::Info);
-        self.time = self.time.or(answered.filter_map(|row| row.completed).max());
+        self.time = self.time.or_else(|| violation?.contradicting_row()?.completed);
     }
 }
 

@@ -5,6 +5,7 @@
 //! `generate` produces the operations, `decode` reads them from a history, and `rules` judges them. `steps`
 //! reads the notation of Jepsen, and `transactions` has the rules for its lists of steps. `folding` takes away
 //! what a broken rule explains.
+#![expect(clippy::result_large_err, reason = "a check returns its violation once")]
 
 mod decode;
 mod folding;

@@ -15,6 +15,7 @@
 //!
 //! A broken rule is reported unless another explains it: the revisions that it concerns are taken away, and the other
 //! rules judge what is left.
+#![expect(clippy::result_large_err, reason = "a check returns its violation once")]
 
 use crate::decode::{answer, unknown_function};
 use crate::promise::{

@@ -232,10 +232,12 @@ fn with_warnings(mut check: Check, facts: &Facts<'_>) -> Check {
         check.warn_of_time(warning);
     }
     let notes = facts.observations.iter().filter_map(|observation| observation.what.warning());
-    check.warnings.extend(notes);
     let effective = facts.injections.iter().filter(|fault| fault.ineffective.is_none());
     let classes = BTreeSet::from_iter(effective.map(|fault| fault.fault.as_str()));
-    check.warnings.extend(classes.into_iter().filter_map(|class| failed_command(facts, class)));
+    let failed_commands = classes.into_iter().filter_map(|class| failed_command(facts, class));
+    for warning in notes.chain(failed_commands) {
+        check.warn_of_cause(warning);
+    }
     check
 }
 

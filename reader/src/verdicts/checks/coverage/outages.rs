@@ -35,7 +35,9 @@ pub(in crate::verdicts) fn note_durability(
     } else if is_untested && check.verdict == Verdict::Valid && !receipts.is_empty() {
         check.set(WHY_UNTESTED, why_untested(conditions).to_owned());
     }
-    check.warnings.extend(never_synced(receipts));
+    if let Some(warning) = never_synced(receipts) {
+        check.warn_of_cause(warning);
+    }
 }
 
 /// Returns the hardest kind of outage that would have shown a lost write.

@@ -5,7 +5,7 @@
 use crate::verdicts::evidence::facts::completed;
 use crate::verdicts::explanation::{AnswerKind, WrongAnswer};
 use crate::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
-use crate::verdicts::{Check, OutcomeKind, Reason, Violation};
+use crate::verdicts::{Check, Reason, Violation};
 use checker::CheckResult;
 use history::{History, Operation};
 use records::values::text::label;
@@ -179,8 +179,7 @@ pub(super) fn record<T>(check: &mut Check, mut occurrences: Vec<Occurrence>, com
         companions[front..=place].rotate_right(1);
     }
     for (place, (found, violation)) in occurrences.iter_mut().zip(&check.violations).enumerate() {
-        let answered = violation.operations.iter().filter(|row| row.outcome != OutcomeKind::Info);
-        found.failure.time = answered.filter_map(|row| row.completed).max();
+        found.failure.time = violation.contradicting_row().and_then(|row| row.completed);
         found.failure.violation = Some(place);
     }
     occurrences.retain(|found| !found.is_explained);
