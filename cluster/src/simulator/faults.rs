@@ -18,12 +18,7 @@ impl World {
                     self.crash(id, down);
                 }
             }
-            Action::PowerCut { down } => {
-                for id in 1..=self.nodes.len() as NodeId {
-                    let later = self.disks.below(100 * MS);
-                    self.crash(id, down + later);
-                }
-            }
+            Action::PowerCut { down } => self.cut_power(down),
             Action::CrashWinner { down } => self.event_faults.winner = Some(down),
             Action::CrashElectors { down } => self.event_faults.electors = Some(down),
             Action::CrashCommitter { down } => self.event_faults.committer = Some(down),
@@ -93,6 +88,14 @@ impl World {
                     self.record_fault(|| format!("the disk of n{id} stalls for {} ms", time / MS));
                 }
             }
+        }
+    }
+
+    /// Crashes all nodes. They come back at slightly different times.
+    fn cut_power(&mut self, down: Time) {
+        for id in 1..=self.nodes.len() as NodeId {
+            let later = self.disks.below(100 * MS);
+            self.crash(id, down + later);
         }
     }
 

@@ -118,7 +118,7 @@ impl Drawing {
     pub(crate) fn mark_legend(&self) -> Option<&'static str> {
         match self.bars.iter().map(|bar| bar.text.matches("»read ").count()).sum::<usize>() {
             0 => None,
-            1 => Some("» « marks the wrong read."),
+            1 => Some("» « marks a wrong read."),
             _ => Some("» « marks the reads that cannot all be right."),
         }
     }

@@ -1,7 +1,7 @@
 //! The lines with which every format lists the distinct failures of a run.
 
 use super::log_text::shape;
-use crate::verdicts::failures::DistinctFailure;
+use crate::verdicts::failures::{DistinctFailure, FailureKind};
 use records::causes::MeasuredCause;
 use records::values::text::label;
 
@@ -12,7 +12,12 @@ const HEADLINE_LIMIT: usize = 240;
 
 /// Names the failure whose proof is shown.
 pub(super) fn gravest(failures: &[DistinctFailure]) -> Option<String> {
-    let id = failures.first()?.id();
+    let first = failures.first()?;
+    let id = match first.signature.kind {
+        // The name under which the literature knows the anomaly.
+        FailureKind::Anomaly => format!("{} ({})", first.id(), first.signature.detail),
+        _ => first.id(),
+    };
     Some(match failures.len() {
         1 => id,
         count @ ..=LISTED => format!("{id}, the gravest of {count}"),
@@ -66,6 +71,13 @@ pub(super) fn labelled(
 mod tests {
     use super::*;
     use crate::verdicts::Reason;
+
+    #[test]
+    fn an_anomaly_is_named_beside_its_id() {
+        let mut anomaly = DistinctFailure::of_answer_kind(FailureKind::Anomaly);
+        anomaly.signature.detail = "G2-item".to_owned();
+        assert_eq!(gravest(&[anomaly.clone()]), Some(format!("{} (G2-item)", anomaly.id())));
+    }
 
     #[test]
     fn each_further_failure_has_a_line_and_its_measured_cause() {

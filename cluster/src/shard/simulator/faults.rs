@@ -127,6 +127,15 @@ impl Episode {
         self.random.one_of(&self.world.voters.iter().copied().collect::<Vec<_>>())
     }
 
+    fn add_voter(&mut self) {
+        let world = &mut self.world;
+        let new = world.nodes.keys().max().map_or(1, |last| last + 1);
+        world.voters.insert(new);
+        world.start(new);
+        world.note(Topic::Fault, format!("n{new} joins the cluster"));
+        world.count("changes of voters");
+    }
+
     /// Injects a fault. Faults that concern one node hit a random voter.
     fn inject(&mut self, fault: Fault) {
         let target = self.voter();
@@ -201,13 +210,7 @@ impl Episode {
                     world.count("changes of voters");
                 }
             }
-            Fault::ChangeVoters => {
-                let new = world.nodes.keys().max().map_or(1, |last| last + 1);
-                world.voters.insert(new);
-                world.start(new);
-                world.note(Topic::Fault, format!("n{new} joins the cluster"));
-                world.count("changes of voters");
-            }
+            Fault::ChangeVoters => self.add_voter(),
             Fault::SplitBehindOneNode => {
                 world.lagging.insert(target);
                 world.note(Topic::Fault, format!("n{target} stops learning new shard maps"));

@@ -30,11 +30,9 @@ fn a_write_that_is_gone_after_an_outage_is_told_once_as_lost_and_without_advice(
     let system = Simulation::of_file("durable = true")
         .schedule(&KILL.replace("n2", "all").replace("300ms", "2s"));
     let shown = told(&system.losing_writes().run("--time 5s").expect(Exit::Invalid));
-    for part in [
-        " is lost: ",
-        "stayed away when the healed cluster was asked",
-        "Fault: n1 n2 n3 killed, from ",
-    ] {
+    for part in
+        [" is lost: ", "still missing after the faults had healed", "Fault: n1 n2 n3 killed, from "]
+    {
         assert_eq!(shown.matches(part).count(), 1, "{part}: {shown}");
     }
     assert!(!shown.contains("--consistency") && !shown.contains("Consistency models"), "{shown}");

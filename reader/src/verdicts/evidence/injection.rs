@@ -189,6 +189,7 @@ impl Injection {
             ("move" | "split", []) => format!("{fault} of a shard"),
             ("kill" | "crash", []) => format!("{nodes} killed"),
             ("pause", []) => format!("{nodes} paused"),
+            ("flap", [few, many]) if is_split => format!("{few} cut off from {many} on and off"),
             (_, [few, many]) if is_split => format!("{fault}, with {few} cut off from {many}"),
             _ => format!("{fault} {detail}"),
         };
@@ -287,7 +288,7 @@ mod tests {
         for (fault, shape, cut, caption) in [
             ("kill", None, &[][..], "n2 killed"),
             ("pause", None, &alone, "n2 paused"),
-            ("flap", None, &alone, "flap, with n2 cut off from n1 n3"),
+            ("flap", None, &alone, "n2 cut off from n1 n3 on and off"),
             ("partition", Some("isolate"), &alone, "n2 cut off from n1 n3"),
             ("partition", Some("one-way-out"), &alone[..1], "traffic from n2 cut off"),
             ("partition", Some("bridge"), &bridged, "network partition n1 ┃ n3 bridged by n2"),

@@ -242,10 +242,14 @@ pub(in crate::verdicts) fn fault_sentence(
     let all = effects(facts.injections, facts.observations);
     let earlier = Vec::from_iter(all.into_iter().filter_map(|fault| fault.seen_at(time)));
     let active = earlier.iter().filter(|fault| fault.overlaps(time, time)).take(FAULTS_LIMIT);
-    let active = Vec::from_iter(active.map(|fault| fault.sentence(None, time))).join("; ");
+    let active =
+        Vec::from_iter(active.map(|fault| fault.sentence(None, "the failure", time))).join("; ");
     Some(match earlier.iter().max_by_key(|fault| fault.end) {
         _ if !active.is_empty() => format!("Faults at that moment: {active}."),
-        Some(last) => format!("No fault was active. The last one: {}.", last.sentence(None, time)),
+        Some(last) => format!(
+            "No fault was active. The last one: {}.",
+            last.sentence(None, "the failure", time)
+        ),
         None => "No fault had taken effect yet.".to_owned(),
     })
 }

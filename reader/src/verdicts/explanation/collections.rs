@@ -114,7 +114,7 @@ fn missing(proof: &Proof<'_>, items: &[Value]) -> Option<Diagnosis> {
             format!("{node} drained the queue{key} without item {item}, which had been enqueued")
         }
         _ => format!(
-            "{node} returned the set{key} without {item} after adding it had been acknowledged"
+            "{node} returned the set{key} without {item}, although its add was acknowledged"
         ),
     };
     Some(absence(proof, lost, headline))

@@ -123,16 +123,21 @@ impl Injection {
         }
     }
 
-    /// Says what the fault did, and how long before a failure. `subject` replaces the usual words for the fault.
+    /// Says what the fault did, and how long before the `event` at `failed_at`. `subject` replaces the usual words for the fault.
     ///
     /// If the fault paused a node and also cut it off, the sentence gives the end of each.
-    pub(super) fn sentence(&self, subject: Option<String>, failed_at: Nanos) -> String {
+    pub(super) fn sentence(
+        &self,
+        subject: Option<String>,
+        event: &str,
+        failed_at: Nanos,
+    ) -> String {
         let ago = |time: Nanos| duration(failed_at.0.saturating_sub(time.0));
         let period = |end: Option<Nanos>| match end {
             Some(end) if end < failed_at => {
-                format!("from {} to {} before the failure", ago(self.start), ago(end))
+                format!("from {} to {} before {event}", ago(self.start), ago(end))
             }
-            _ => format!("starting {} before the failure", ago(self.start)),
+            _ => format!("starting {} before {event}", ago(self.start)),
         };
         let Course::PausedUntil(resumed) = self.course else {
             return format!("{}, {}", subject.unwrap_or_else(|| self.summary()), period(self.end));

@@ -211,7 +211,13 @@ impl Origin {
         }
         // A proof may need answers that came after the wrong one.
         window.seen_wrong = window.seen_wrong.min(to);
-        self.prelude = Prelude::new(&window, to, facts, receipts);
+        // The proof of a loss marks a final read, which may come long after the first miss.
+        let explanation = check.violations.first().and_then(|first| first.explanation.as_ref());
+        let culprit = explanation.and_then(|explanation| explanation.culprit);
+        let is_marked_later =
+            rows.iter().any(|row| Some(row.operation) == culprit && row.invoked > to);
+        let event = if is_marked_later { "the first miss" } else { "the failure" };
+        self.prelude = Prelude::new(&window, event, to, facts, receipts);
         if !check.is(CheckName::Crashes) {
             let from = window.seen_right.unwrap_or(window.seen_wrong);
             let recent = Nanos(from.0.saturating_sub(AFTERMATH_NANOS));

@@ -37,14 +37,21 @@ pub(super) struct Prelude {
 }
 
 impl Prelude {
-    /// Describes the time before a failure. Its times count back from `to`, where its proof ends.
-    pub(super) fn new(window: &Window, to: Nanos, facts: &Facts<'_>, receipts: &[Receipt]) -> Self {
+    /// Describes the time before a failure. Its times count back from the `event` at `to`.
+    pub(super) fn new(
+        window: &Window,
+        event: &str,
+        to: Nanos,
+        facts: &Facts<'_>,
+        receipts: &[Receipt],
+    ) -> Self {
         let all = effects(facts.injections, facts.observations);
         let suspects = window.suspects(&all, facts.observations);
         let earlier = window.earlier_faults(&all);
         let others = Vec::from_iter(earlier.iter().filter(|fault| !suspects.contains(fault)));
 
-        let lines = suspects.iter().map(|fault| describe(fault, window, receipts, to, facts));
+        let lines =
+            suspects.iter().map(|fault| describe(fault, window, receipts, event, to, facts));
         let mut fault = Vec::from_iter(lines).join("\n");
         if suspects.is_empty() {
             fault = describe_absence(window, &earlier, receipts, to, facts);
@@ -84,7 +91,10 @@ fn describe_absence(
 ) -> String {
     if let Some(end) = earlier.iter().filter_map(|fault| fault.end).max() {
         let ago = duration(window.seen_wrong.0.saturating_sub(end.0));
-        return format!("None was seen in effect. The last one had ended {ago} earlier.");
+        let is_active = |fault: &Injection| fault.overlaps(window.seen_wrong, window.seen_wrong);
+        let has_idle_fault = facts.injections.iter().any(is_active);
+        let none = if has_idle_fault { "None had a visible effect" } else { "None was active" };
+        return format!("{none} at the time. The previous fault had ended {ago} earlier.");
     }
 
     let has_load_begun = receipts.iter().any(|receipt| load_start(receipt) <= window.seen_wrong);
@@ -120,18 +130,19 @@ fn describe_window(window: &Window, to: Nanos) -> String {
     text + "."
 }
 
-/// Says what a fault did, and how long before the failure at `to`.
+/// Says what a fault did, and how long before the `event` at `to`.
 fn describe(
     fault: &Injection,
     window: &Window,
     receipts: &[Receipt],
+    event: &str,
     to: Nanos,
     facts: &Facts<'_>,
 ) -> String {
     let receipt = receipt_of(fault, receipts);
     let subject =
         receipt.and_then(|receipt| fault.strike_sentence(receipt, to, facts.observations));
-    let mut text = fault.sentence(subject, to);
+    let mut text = fault.sentence(subject, event, to);
     let mut losers: BTreeMap<String, Vec<NodeId>> = BTreeMap::new();
     for (node, loss) in unsynced_data(fault, window, receipts) {
         losers.entry(loss).or_default().push(node);

@@ -100,7 +100,7 @@ fn headlines_use_the_words_of_the_workload() {
         (
             "set",
             "add 1; read null []",
-            "n2 returned the set k7 without 1 after adding it had been acknowledged",
+            "n2 returned the set k7 without 1, although its add was acknowledged",
         ),
         (
             "broadcast",
@@ -399,7 +399,10 @@ fn the_faults_that_can_be_the_cause_are_named_or_else_their_absence() {
             vec![kill(2, 1, 2), partition(12), idle, kill(2, 26, 27)],
             "n5 cut off from n1 n2 n4, starting 13.0 ms before the failure.",
         ),
-        (vec![kill(3, 1, 2)], "None was seen in effect. The last one had ended 23.0 ms earlier."),
+        (
+            vec![kill(3, 1, 2)],
+            "None was active at the time. The previous fault had ended 23.0 ms earlier.",
+        ),
         (vec![never_back], "n1 killed, starting 9.0 ms before the failure."),
         (vec![kill(2, 26, 27)], "None had been injected when the change was first missed."),
         (vec![], "None had been injected. So the failure needs no fault."),

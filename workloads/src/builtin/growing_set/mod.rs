@@ -464,9 +464,9 @@ fn loss(
         "broadcast" => format!(
             "{node} lacked message {element} at the end, although its broadcast had been acknowledged"
         ),
-        _ => format!(
-            "{node} returned the set without {element} after adding it had been acknowledged"
-        ),
+        _ => {
+            format!("{node} returned the set without {element}, although its add was acknowledged")
+        }
     };
 
     let evidence = FailureEvidence::of_change(

@@ -297,9 +297,8 @@ fn revived(
         let creation = lifetime.creation.map(|creation| creation.recorded);
         let evidence = FailureEvidence::of_change(creation, None, in_force.recorded, objects);
         let found = violation(rule, message, &proof, sentences, evidence);
-        return Some(found.with_headline(format!(
-            "One answer says that {name} had ended, and a later one that it had not"
-        )));
+        let headline = format!("One answer showed {name} as invalid, but a later one accepted it");
+        return Some(found.with_headline(headline));
     }
 
     let sentences =
@@ -379,14 +378,15 @@ fn ended_early(
     // A later use of the token does not show how long the lease would last, so it does not narrow the window.
     let evidence = FailureEvidence::of_change(change, None, over.recorded, vec![name.to_owned()]);
     let found = violation(Rule::LeaseEndedEarly, message, &proof, sentences, evidence);
-    Some(found.with_culprit(over.recorded, objection))
+    let headline = format!("The system let {name} expire too early");
+    Some(found.with_headline(headline).with_culprit(over.recorded, objection))
 }
 
 /// Says how an operation shows that a tenure or lease is over.
 fn why_over(over: &LockOperation<'_>) -> &'static str {
     match over.function {
         LockFunction::Renew { .. } | LockFunction::Revoke { .. } => "the lease had ended",
-        _ if over.answered(false) => "the token was refused",
+        _ if over.answered(false) => "the token was no longer valid",
         LockFunction::Release { .. } => "the lock was released",
         _ if found_free(over) => "the lock was free",
         _ => "the lock had gone to a greater token",

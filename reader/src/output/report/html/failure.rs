@@ -219,22 +219,21 @@ fn proof(number: usize, violation: &ViolationPanel, unit: Unit) -> Markup {
     }
 }
 
-/// Returns the caption of a drawing: the size of the proof, and each sentence of the legend that applies to it.
+/// Returns the caption of a drawing: each sentence of the legend that applies to it.
 fn caption(violation: &ViolationPanel) -> String {
     let drawing = &violation.drawing;
     let size = count((drawing.bars.len() + drawing.omitted) as u64, drawing.noun);
-    let size = format!("The proof has {size}.");
+    let size = format!("Only the first of the proof's {size} are drawn.");
     let legend = drawing.mark_legend();
     let has_bars_outside_cycle =
         !violation.cycle.is_empty() && violation.cycle.len() < drawing.bars.len();
     let has_states = drawing.bars.iter().any(|bar| !bar.state.is_empty());
     let parts = [
-        (true, size.as_str()),
-        (drawing.omitted > 0, "Only the first ones are drawn."),
+        (drawing.omitted > 0, size.as_str()),
         (!violation.exact, "A smaller proof may exist."),
-        (violation.begins_later, "It starts from the state that earlier operations had left."),
+        (violation.begins_later, "Earlier operations are not shown."),
         (drawing.unit != Unit::None, "A bar lasts from a client's request to the answer."),
-        (has_states, "The states count only these operations."),
+        (has_states, "The right column shows the state after each drawn operation."),
         (drawing.unit == Unit::Events, "The axis counts events; no clock was used."),
         (legend.is_some(), legend.unwrap_or_default()),
         (!violation.cycle.is_empty(), "An arrow means “must be ordered before”."),

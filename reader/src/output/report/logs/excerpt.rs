@@ -383,7 +383,9 @@ fn situation(page: &Page, time: Nanos) -> Vec<String> {
     }
     for fault in &page.faults {
         let start = nanos(fault.start);
-        let is_in_effect = start < time && fault.end.is_none_or(|end| nanos(end) >= time);
+        // The page rounds times down to microseconds. A fault that begins at `time` has a row of its own.
+        let has_begun = start < Nanos(time.0 - time.0 % 1_000);
+        let is_in_effect = has_begun && fault.end.is_none_or(|end| nanos(end) >= time);
         if is_in_effect {
             phrases.push(format!("{} since {} s", fault_text(fault), seconds(start)));
         }

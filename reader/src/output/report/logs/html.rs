@@ -45,7 +45,7 @@ impl Excerpt {
             p class="note" {
                 "From " (seconds(*window.start())) " s to " (seconds(*window.end())) " s. "
                 @if logged == 0 { "Nothing was logged in this time. " } @else {
-                    mark { "★ Marked" } " lines are new errors, or of a kind that the rest of the run lacks. "
+                    mark { "★" } " marks errors and messages that occur only around the failure. "
                     "Routine lines are folded. "
                 }
                 "Rows with a label come from the harness."

@@ -54,7 +54,9 @@ pub(super) fn advise(check: &mut Check, facts: &Facts<'_>) {
 impl Check {
     pub(crate) fn advice(&self) -> Option<String> {
         let level = printable(self.get_str(fact::ADVISED_LEVEL)?);
-        Some(format!("no promise was stated; the strongest that holds is `--consistency {level}`"))
+        Some(format!(
+            "no promise was stated, so the default was checked; the strongest level that holds is `--consistency {level}`"
+        ))
     }
 
     pub(crate) fn strongest_level(&self) -> Option<String> {

@@ -123,9 +123,10 @@ impl<'h> WrongAnswer<'h> {
     /// Says what is known about a loss.
     pub(super) fn remark(&self) -> Option<String> {
         match self.kind {
-            AnswerKind::LostWrite => {
-                Some("The change stayed away when the healed cluster was asked.".to_owned())
-            }
+            AnswerKind::LostWrite => Some(
+                "The change was still missing after the faults had healed, so it is lost."
+                    .to_owned(),
+            ),
             AnswerKind::MissedWrite => {
                 Some("No later answer tells whether the change is lost.".to_owned())
             }
