@@ -6,7 +6,7 @@
 //! a read shows an element that was never added, the violation also lists the adds of the read's
 //! other elements. Without these adds, the other elements would be reported as well.
 
-use crate::{AnomalySummary, Examination, FailureEvidence, Rule};
+use crate::{AnomalySummary, DecodeError, Examination, FailureEvidence, Rule};
 use checker::{CheckResult, Verdict, Violation};
 use history::{History, NodeId, Operation, Outcome, value_text};
 use serde_json::Value;
@@ -352,9 +352,23 @@ pub(crate) fn part<'a>(
     part
 }
 
-/// Returns whether events are missing among those of a history, as in a counterexample. An answer may then show a value
-/// whose change was left out, which must not count as a further violation.
-pub(crate) fn is_excerpt(history: &History) -> bool {
+/// Calls `judge`, and tells it whether the history is an excerpt: events are missing, and all its operations belong to one
+/// proof. An answer may then show a value whose change was left out, which must not count as a further violation.
+pub(crate) fn judge_whole_or_excerpt(
+    history: &History,
+    mut judge: impl FnMut(bool) -> Result<Examination, DecodeError>,
+) -> Result<Examination, DecodeError> {
+    if has_gaps(history) {
+        let found = judge(true)?;
+        let first = found.result.violations.first();
+        if first.is_some_and(|proof| proof.operations.len() == history.operations.len()) {
+            return Ok(found);
+        }
+    }
+    judge(false)
+}
+
+fn has_gaps(history: &History) -> bool {
     let completions = history.operations.iter().filter_map(|operation| match operation.outcome {
         Outcome::Ok { index, .. } | Outcome::Fail { index, .. } => Some(index),
         Outcome::Info { index, .. } => index,

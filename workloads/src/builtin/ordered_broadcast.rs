@@ -11,8 +11,8 @@ use crate::generator::change_and_read;
 use crate::generator::mix::{Argument, MixGenerator};
 use crate::per_key::judge_keys;
 use crate::promise::{
-    FINAL, PromiseViolation, WorkloadVerdict, answer_field, failed, is_excerpt, pluralized,
-    precedes, process_and_node, shortened,
+    FINAL, PromiseViolation, WorkloadVerdict, answer_field, failed, judge_whole_or_excerpt,
+    pluralized, precedes, process_and_node, shortened,
 };
 use crate::{
     ClientError, Datum, DecodeError, Examination, FailureEvidence, Generator, Invocation,
@@ -90,20 +90,23 @@ impl Workload for OrderedBroadcast {
         history: &History,
         options: &JudgeOptions<'_>,
     ) -> Result<Examination, DecodeError> {
-        let is_excerpt = is_excerpt(history);
         let mut delivered = 0;
-        let mut examination = judge_keys(history, options, |initial, operations| {
-            let set_verdict = GrowingSet::Broadcast.examine(initial, operations.iter().copied())?;
-            let reads: Vec<Listing<'_>> =
-                operations.iter().filter_map(|read| Some((*read, messages(read)?))).collect();
-            delivered += longest_length(&reads);
-            let mut found = violations(&set_verdict, &reads, initial, &operations, is_excerpt);
-            if is_excerpt {
-                found.truncate(1);
-            }
-            Ok(match found.is_empty() {
-                true => verdict_of_ordered_topic(set_verdict, &reads, &operations),
-                false => WorkloadVerdict::Invalid(found),
+        let mut examination = judge_whole_or_excerpt(history, |is_excerpt| {
+            delivered = 0;
+            judge_keys(history, options, |initial, operations| {
+                let set_verdict =
+                    GrowingSet::Broadcast.examine(initial, operations.iter().copied())?;
+                let reads: Vec<Listing<'_>> =
+                    operations.iter().filter_map(|read| Some((*read, messages(read)?))).collect();
+                delivered += longest_length(&reads);
+                let mut found = violations(&set_verdict, &reads, initial, &operations, is_excerpt);
+                if is_excerpt {
+                    found.truncate(1);
+                }
+                Ok(match found.is_empty() {
+                    true => verdict_of_ordered_topic(set_verdict, &reads, &operations),
+                    false => WorkloadVerdict::Invalid(found),
+                })
             })
         })?;
         let result = &mut examination.result;
@@ -166,7 +169,10 @@ fn violations(
     if let Some(disagreement) = first_disagreement(reads) {
         let has_loss = of_set.iter().any(is_loss);
         let is_alone = is_excerpt || (found.is_empty() && of_set.is_empty());
-        if is_alone || disagree_on_the_rest(reads, initial, operations, has_loss) {
+        if is_alone
+            || have_opposite_orders(reads)
+            || disagree_on_the_rest(reads, initial, operations, has_loss)
+        {
             found.push(disagreement);
         }
     } else if found.is_empty() {
@@ -179,6 +185,21 @@ fn violations(
     }
     found.append(&mut of_set);
     found
+}
+
+/// Returns whether a read lists two messages in another order than the longest read. No loss does that.
+fn have_opposite_orders(reads: &[Listing<'_>]) -> bool {
+    let Some((_, longest)) = reads.iter().max_by_key(|(_, messages)| messages.len()) else {
+        return false;
+    };
+    let first_places = HashMap::<_, _>::from_iter(
+        longest.iter().enumerate().rev().map(|(place, message)| (message, place)),
+    );
+    reads.iter().any(|(_, messages)| {
+        let mut seen = HashSet::new();
+        let firsts = messages.iter().filter(|message| seen.insert(*message));
+        !firsts.filter_map(|message| first_places.get(message)).is_sorted()
+    })
 }
 
 /// Returns whether the reads still disagree without the messages that were repeated, made up or lost. Each of those

@@ -304,3 +304,38 @@ fn a_lost_row_hides_no_anomaly_of_other_rows() {
         ],
     );
 }
+
+#[test]
+fn a_failure_hides_nothing_that_only_resembles_its_symptoms() {
+    let lost = "n1 txn [['r','x','final']] [['r','x',[]]]";
+    let repeated =
+        format!("n1 txn [['append','x',1]]; n1 txn [['r','x',null]] [['r','x',[1,1]]]; {lost}");
+    assert_eq!(rows("append", Some("serializable"), &repeated), "duplicate-elements lost-commit");
+
+    let moved = "n1 enqueue@a 1; n1 drain@a null []; n1 enqueue@b 1; n2 enqueue@b 2; n2 dequeue@b null 2; n3 drain@b null [1]";
+    assert_eq!(rows("queue", Some("at-least-once"), moved), "message-lost message-overtaken");
+
+    let skipped =
+        "n1 send@a 1 0; n2 send@a 2 0; n1 send@b 3 0; n1 send@b 4 1; n1 poll {'b':0} {'b':[[1,4]]}";
+    assert_eq!(rows("kafka", None, skipped), "offset-reused poll-skipped");
+
+    let swapped = "n1 broadcast@a 1; n1 broadcast@a 2; n2 read@a null [2,1]; n1 read@a null [1,2]; n1 read@a 'final' [1]";
+    assert_eq!(rows("ordered-broadcast", None, swapped), "element-lost order-disputed");
+
+    let stale = "n1 grant {'ttl_ms':1000} 1; n1 acquire@a {'lease':1} 1; n1 release@a {'token':1} true; \
+                 n2 read@a null {'token':1,'value':7}; n1 acquire@a {'lease':1} 2";
+    assert_eq!(rows("lock", None, stale), "illegal-order token-revived");
+}
+
+#[test]
+fn a_poll_that_breaks_another_rule_has_skipped_nothing() {
+    let sent = "n1 send@a 1 0; n1 send@a 2 1; n1 send@a 3 2; n1 poll {'a':0} {'a':[[0,1],[1,2]]}";
+    for (last, expected) in
+        [("[[2,3],[0,1]]", "poll-went-back"), ("[[0,1],[2,3],[3,2]]", "message-duplicated")]
+    {
+        assert_eq!(
+            rows("kafka", None, &format!("{sent}; n1 poll {{'a':0}} {{'a':{last}}}")),
+            expected
+        );
+    }
+}

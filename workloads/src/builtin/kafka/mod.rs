@@ -16,7 +16,7 @@ mod transactions;
 
 use crate::PlantedViolation::{DoubledElement, LostElement, SwappedElements};
 use crate::client::store::{self, Store, StoreProgram, StoreStep};
-use crate::promise::{answer_and_end, is_excerpt, shortened};
+use crate::promise::{answer_and_end, judge_whole_or_excerpt, shortened};
 use crate::properties::{AnswerSource, Properties};
 use crate::{
     ClientError, DecodeError, Examination, Generator, Invocation, JudgeOptions, Settings, Workload,
@@ -96,13 +96,15 @@ impl Workload for Kafka {
         history: &History,
         _: &JudgeOptions<'_>,
     ) -> Result<Examination, DecodeError> {
-        let logs = match history.operations.iter().any(steps::has_steps) {
-            true => steps::decode(&history.operations)?,
-            false => decode::LogHistory::decode(&history.operations)?,
-        };
-        let level = history.header.consistency.as_deref().and_then(Level::from_name);
-        let isolated = level.is_none_or(|level| level.implies(Level::ReadCommitted));
-        Ok(rules::judge(logs, isolated, is_excerpt(history)).into())
+        judge_whole_or_excerpt(history, |is_excerpt| {
+            let logs = match history.operations.iter().any(steps::has_steps) {
+                true => steps::decode(&history.operations)?,
+                false => decode::LogHistory::decode(&history.operations)?,
+            };
+            let level = history.header.consistency.as_deref().and_then(Level::from_name);
+            let isolated = level.is_none_or(|level| level.implies(Level::ReadCommitted));
+            Ok(rules::judge(logs, isolated, is_excerpt).into())
+        })
     }
 
     fn describe(&self, operation: &Operation) -> String {

@@ -40,6 +40,8 @@ pub(super) fn judge(
         found.extend(find_cycle(&history).or_else(|| first_among(&history.logs, &check_aborted)));
         if found.is_empty() {
             commits = infer_commits(&mut history);
+        } else {
+            history.logs.values_mut().for_each(LogOperations::allow_uncommitted);
         }
     }
     // Polls that are seen to return uncommitted messages are allowed to from here on.

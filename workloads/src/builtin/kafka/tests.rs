@@ -160,6 +160,26 @@ fn a_rebalance_excuses_the_order_of_its_logs_but_no_loss() {
 }
 
 #[test]
+fn a_poll_may_leave_out_an_aborted_message_that_another_has_shown() {
+    let poll = |answer| Ok("poll", r#"[["poll"]]"#, answer);
+    let lines = [
+        Fail("txn", r#"[["send",7,10]]"#),
+        Ok("txn", r#"[["send",7,11]]"#, r#"[["send",7,[1,11]]]"#),
+        Ok("assign", r#"{"from-beginning":[7]}"#, "[7]"),
+        poll(r#"[["poll",{"7":[[0,10],[1,11]]}]]"#),
+        poll(r#"[["poll",{"7":[[1,11]]}]]"#),
+    ];
+    let mut history = history("kafka", &lines);
+    // The last poll continues after the assign.
+    history.operations[4].process = history.operations[2].process;
+    let judged = super::Kafka.judge(&history, &options()).unwrap();
+    assert_eq!(
+        Vec::from_iter(judged.violations.iter().map(|found| found.by)),
+        ["uncommitted-poll"]
+    );
+}
+
+#[test]
 fn only_an_uncommitted_read_may_show_a_part_of_a_transaction_of_sends() {
     let both = r#"[["send",7,10],["send",8,20]]"#;
     for (send, committed) in [

@@ -51,13 +51,30 @@ pub(super) fn without_stale_answers<'a>(
     let first = stale
         .into_iter()
         .min_by_key(|found| (found.rule != Rule::TokenRevived, found.evidence.seen_wrong()))?;
+    let invented = invented_values(operations);
     let may_be_stale = |operation: &LockOperation<'_>| {
         lagging.contains(&operation.recorded.node)
+            && !invented.contains(&operation.recorded.index)
             && (operation.function == LockFunction::Read
                 || outdated.contains(&operation.recorded.index))
     };
     let rest = operations.iter().copied().filter(|operation| !may_be_stale(operation));
     Some((first.clone(), rest.collect()))
+}
+
+/// Returns the indexes of the reads that show a value which no client wrote. No other violation explains that.
+pub(super) fn invented_values(operations: &[LockOperation<'_>]) -> HashSet<u64> {
+    let written =
+        HashSet::<_>::from_iter(operations.iter().filter_map(|write| match write.function {
+            LockFunction::Write { value, .. } => Some((write.lock(), Some(value))),
+            _ => None,
+        }));
+    let reads = operations.iter().filter(|read| read.function == LockFunction::Read);
+    let invented = reads.filter(|read| {
+        let value = read.answer.map(|answer| &answer["value"]).filter(|value| !value.is_null());
+        value.is_some_and(|value| !written.contains(&(read.lock(), value.as_u64())))
+    });
+    invented.map(|read| read.recorded.index).collect()
 }
 
 /// Returns the indexes of the answers that change nothing, and after which the next change was made through another

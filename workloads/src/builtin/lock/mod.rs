@@ -24,7 +24,7 @@ use crate::builtin::register::Registers;
 use crate::client::store::StoreProgram;
 use crate::decode::lock::LockDecoder;
 use crate::generator::opening::Opening;
-use crate::promise::{WorkloadVerdict, is_excerpt, part};
+use crate::promise::{WorkloadVerdict, judge_whole_or_excerpt, part};
 use crate::properties::{AnswerSource, Properties};
 use crate::{
     DecodeError, Examination, Generator, Invocation, JudgeOptions, Settings, Workload, decode,
@@ -98,7 +98,9 @@ impl Workload for Locks {
         options: &JudgeOptions<'_>,
     ) -> Result<Examination, DecodeError> {
         if operation::have_leases(&history.operations) {
-            return judge_with_leases(history, options);
+            return judge_whole_or_excerpt(history, |is_excerpt| {
+                judge_with_leases(history, options, is_excerpt)
+            });
         }
         decode::refuse_initial_value(history)?;
         decode::judge(&LockDecoder, &Lock::default(), history, options).map(Examination::from)
@@ -134,13 +136,13 @@ pub(crate) fn has_expected_form(operation: &Operation) -> Option<bool> {
 fn judge_with_leases(
     history: &History,
     options: &JudgeOptions<'_>,
+    is_excerpt: bool,
 ) -> Result<Examination, DecodeError> {
     let decoded = history.operations.iter().map(LockOperation::decode);
     let mut operations = decoded.collect::<Result<Vec<_>, _>>()?;
     let tenures = tenures::judge(&operations);
     let mut all = tenures.violations().to_vec();
     // An excerpt omits acquires and writes, so only its first violation counts.
-    let is_excerpt = is_excerpt(history);
     if is_excerpt && !all.is_empty() {
         all.truncate(1);
         return Ok(WorkloadVerdict::Invalid(all).into());
@@ -175,8 +177,10 @@ fn judge_with_leases(
 
     found.sort_by_key(|violation| violation.operations.iter().max().copied());
     let mut examination = Examination::from(WorkloadVerdict::Invalid(found));
+    let invented = folding::invented_values(&operations);
     values.violations.retain(|value| {
-        !all.iter().any(|cause| folding::explains(cause, &value.operations, &operations))
+        value.operations.iter().any(|index| invented.contains(index))
+            || !all.iter().any(|cause| folding::explains(cause, &value.operations, &operations))
     });
     examination.result.violations.append(&mut values.violations);
     Ok(examination)

@@ -10,7 +10,7 @@ use super::messages::{FUNCTIONS, QueueHistory};
 use super::order::{Losses, overtaking};
 use crate::PlantedViolation::{InventedValue, LostItem, RepeatedAnswer, SwappedItems};
 use crate::per_key::judge_keys;
-use crate::promise::{ImpossibleAnswers, WorkloadVerdict, is_excerpt};
+use crate::promise::{ImpossibleAnswers, WorkloadVerdict, judge_whole_or_excerpt};
 use crate::{
     DecodeError, Examination, Generator, Invocation, JudgeOptions, Properties, Rule, Settings,
     StoreProgram, Workload,
@@ -62,13 +62,15 @@ impl Broker {
         history: &History,
         options: &JudgeOptions<'_>,
     ) -> Result<(Examination, MessageCounts), DecodeError> {
-        let is_excerpt = is_excerpt(history);
         let judge = |losses| {
             let mut counts = MessageCounts::default();
-            let examination = judge_keys(history, options, |initial, operations| {
-                let mut impossible = ImpossibleAnswers::default();
-                let queue = QueueHistory::decode(initial, operations, &mut impossible)?;
-                Ok(impossible.and(self.judge_queue(&queue, losses, is_excerpt, &mut counts)))
+            let examination = judge_whole_or_excerpt(history, |is_excerpt| {
+                counts = MessageCounts::default();
+                judge_keys(history, options, |initial, operations| {
+                    let mut impossible = ImpossibleAnswers::default();
+                    let queue = QueueHistory::decode(initial, operations, &mut impossible)?;
+                    Ok(impossible.and(self.judge_queue(&queue, losses, is_excerpt, &mut counts)))
+                })
             });
             examination.map(|examination| (examination, counts))
         };

@@ -62,19 +62,14 @@ pub(super) fn overtaking(queue: &QueueHistory<'_>, losses: Losses) -> Option<Pro
     None
 }
 
-/// Returns whether two messages went in and out through different nodes, and one of them never left its node. That
-/// is how a deposed primary goes on with its own copy of the queue.
+/// Returns whether each of two messages went in and out through a node of its own. That is how a deposed primary goes on
+/// with its own copy of the queue.
 fn are_in_separate_copies(older: &Message<'_>, newer: &Message<'_>) -> bool {
-    let route = |message: &Message<'_>| {
-        Some((message.enqueues.first()?.node, message.deliveries.first()?.by.node))
+    let only_node = |message: &Message<'_>| {
+        let node = message.enqueues.first()?.node?;
+        (message.deliveries.first()?.by.node == Some(node)).then_some(node)
     };
-    let (Some((older_in, older_out)), Some((newer_in, newer_out))) = (route(older), route(newer))
-    else {
-        return false;
-    };
-    older_in != newer_in
-        && older_out != newer_out
-        && (older_in == older_out || newer_in == newer_out)
+    matches!((only_node(older), only_node(newer)), (Some(one), Some(other)) if one != other)
 }
 
 /// Returns for each position the delivery that ended first, among the messages from that position on.

@@ -29,6 +29,20 @@ fn each_violation_is_counted_and_explained() {
 }
 
 #[test]
+fn only_a_counterexample_has_no_unexpected_messages_beside_its_loss() {
+    let broker = under_model(by_name("queue").unwrap(), Some("at-least-once"));
+    let drain = Ok("drain", "null", "[9]");
+    for (lines, expected, why) in [
+        (&[TWO[0], drain][..], 1, "both operations prove the loss"),
+        (&[TWO[0], Fail("enqueue", "3"), drain], 2, "the history only has gaps"),
+    ] {
+        let mut history = history("queue", lines);
+        history.operations.iter_mut().for_each(|operation| operation.index *= 10);
+        assert_eq!(broker.judge(&history, &options()).unwrap().violations.len(), expected, "{why}");
+    }
+}
+
+#[test]
 fn equal_messages_and_a_spent_budget_are_no_pass() {
     let broker = under_model(by_name("queue").unwrap(), Some("exactly-once"));
     let verdict = |rest: &[Line], options| {

@@ -11,14 +11,22 @@ use super::excerpt::{KeyValue, strip};
 use super::judge::judge_collected;
 use super::marks::Marks;
 use crate::promise::{failed, find};
-use crate::{Datum, JudgeOptions, Rule, TransactionVerdict};
+use crate::{AnomalySummary, Datum, JudgeOptions, Rule, TransactionVerdict};
 use checker::Verdict;
-use checker::transactions::DataType;
+use checker::transactions::{AnomalyKind, DataType};
 use history::{History, Operation};
 use std::collections::{HashMap, HashSet};
 
 /// If a key has no final read, a write must be missing from this many reads.
 const FEWEST_MISSES: usize = 2;
+
+/// No loss explains these anomalies, although they vanish with the lost write that they concern.
+const NEVER_EXPLAINED: [AnomalyKind; 4] = [
+    AnomalyKind::DuplicateElements,
+    AnomalyKind::G1b,
+    AnomalyKind::FutureRead,
+    AnomalyKind::Internal,
+];
 
 /// Replaces the anomalies beside a lost commit by those that remain without the lost writes. They stay as they are if
 /// that is undecided.
@@ -43,18 +51,27 @@ pub(super) fn fold_into_loss(
         return;
     }
 
-    // The loss is the first violation. The general search gives no proofs for the others.
-    let isolation = &mut verdict.isolation;
-    isolation.judgement.violations.truncate(1);
-    isolation.proofs.truncate(1);
-    let mut proofs = again.isolation.proofs.into_iter();
-    for violation in again.isolation.judgement.violations {
-        let proof = proofs.next();
-        if Rule::of(&violation) != Some(Rule::LostCommit) {
-            isolation.judgement.violations.push(violation);
-            isolation.proofs.extend(proof);
+    let mut names = HashSet::new();
+    let mut kept = Vec::new();
+    for judged in [&*verdict, &again] {
+        let is_first = std::ptr::eq(judged, &*verdict);
+        for (place, violation) in judged.isolation.judgement.violations.iter().enumerate() {
+            let name = judged.summary(violation).and_then(AnomalySummary::name);
+            let is_kept = match Rule::of(violation) {
+                Some(Rule::LostCommit) => is_first,
+                _ => !is_first || NEVER_EXPLAINED.iter().any(|kind| Some(kind.name()) == name),
+            };
+            if is_kept && name.is_none_or(|name| names.insert(name)) {
+                // The general search gives no proofs.
+                kept.push((
+                    violation.clone(),
+                    judged.isolation.proofs.get(place).cloned().unwrap_or_default(),
+                ));
+            }
         }
     }
+    let isolation = &mut verdict.isolation;
+    (isolation.judgement.violations, isolation.proofs) = kept.into_iter().unzip();
     verdict.summaries.extend(again.summaries);
 
     let mut shown = isolation.judgement.violations[1..].iter().flat_map(|found| &found.operations);

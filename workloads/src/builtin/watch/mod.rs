@@ -12,7 +12,7 @@ mod deliveries;
 use crate::PlantedViolation::{DoubledElement, LostElement, SwappedElements};
 use crate::client::store::{self, COMPACTED, Store, StoreProgram, StoreStep};
 use crate::generator::random::WorkerStreams;
-use crate::promise::{answer_and_end, is_excerpt, pluralized, shortened};
+use crate::promise::{answer_and_end, judge_whole_or_excerpt, pluralized, shortened};
 use crate::properties::{AnswerSource, Culprit, Properties};
 use crate::{
     Caller, ClientError, Completion, DecodeError, Emphasis, Examination, Generator, Invocation,
@@ -96,7 +96,9 @@ impl Workload for Watches {
         history: &History,
         _: &JudgeOptions<'_>,
     ) -> Result<Examination, DecodeError> {
-        deliveries::judge(&history.operations, is_excerpt(history)).map(Examination::from)
+        judge_whole_or_excerpt(history, |is_excerpt| {
+            deliveries::judge(&history.operations, is_excerpt).map(Examination::from)
+        })
     }
 
     fn describe(&self, operation: &Operation) -> String {

@@ -18,9 +18,9 @@ const REFUSED_CHANGE: FailureKind = FailureKind::Reason(Reason::RefusedChange);
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Allowed {
     pub(super) losses: bool,
-    stale_reads: bool,
-    repeats: bool,
-    refused_changes: bool,
+    pub(super) stale_reads: bool,
+    pub(super) repeats: bool,
+    pub(super) refused_changes: bool,
 }
 
 impl Allowed {
@@ -36,13 +36,10 @@ impl Allowed {
         let mut allowed = Self {
             losses: listed.iter().any(|found| found.failure.gravity == Gravity::DataLoss),
             stale_reads: has(FailureKind::StaleRead) && has_all_resting_keys,
-            ..Self::default()
+            repeats: object == Object::Counter && has(FailureKind::AppliedTwice),
+            refused_changes: false,
         };
-
-        if object == Object::Counter && has(FailureKind::AppliedTwice) {
-            allowed.add_causes(AnswerKind::AppliedTwice, object);
-        }
-        allowed.refused_changes |= has(REFUSED_CHANGE) && !allowed.doubts_refusals(object);
+        allowed.refused_changes = has(REFUSED_CHANGE) && !allowed.doubts_refusals(object);
         allowed
     }
 
@@ -58,7 +55,7 @@ impl Allowed {
     }
 
     /// Also allows whatever can have caused a wrong answer, so that its aftermath on the same key is no further failure.
-    pub(super) fn add_causes(&mut self, kind: AnswerKind, object: Object) {
+    fn add_causes(&mut self, kind: AnswerKind, object: Object) {
         match kind {
             // The counter has more than it accepted, either way.
             AnswerKind::AppliedTwice if object == Object::Counter => {

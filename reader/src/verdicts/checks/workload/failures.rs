@@ -12,7 +12,7 @@ use records::values::text::label;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use workloads::api::Difference;
-use workloads::{AnomalySummary, JudgeOptions, Object, Rule, Workload};
+use workloads::{AnomalySummary, Examination, JudgeOptions, Object, Rule, Workload};
 
 /// One occurrence of a failure.
 pub(super) struct Occurrence {
@@ -125,32 +125,39 @@ pub(super) fn note_evidence(
 }
 
 /// Returns the rule that each violation breaks. A linearizable queue also delivers exactly once, and the check of
-/// that promise tells what became of its items. Its proofs of further rules are added to the `judgement`.
+/// that promise tells what became of its items. Its proofs of losses replace those in the `judgement`, and its
+/// proofs of further rules are added. Also returns that check, for their evidence.
 pub(super) fn broken_rules(
     judgement: &mut CheckResult,
     workload: &dyn Workload,
     history: &History,
     options: &JudgeOptions<'_>,
-) -> Vec<Option<Rule>> {
+) -> (Vec<Option<Rule>>, Examination) {
     let mut rules = Vec::from_iter(judgement.violations.iter().map(Rule::of));
     let broker = workload.for_model("exactly-once").filter(|_| rules.contains(&None));
-    let Some(Ok(counted)) = broker.map(|broker| broker.judge(history, options)) else {
-        return rules;
+    let Some(Ok(counted)) = broker.map(|broker| broker.judge_with_evidence(history, options))
+    else {
+        return (rules, Examination::default());
     };
 
-    let last_to_first = counted.violations.iter().rev();
+    let last_to_first = counted.result.violations.iter().rev();
     let first_of_key = BTreeMap::from_iter(last_to_first.map(|found| (&found.key, found)));
-    for (rule, violation) in rules.iter_mut().zip(&judgement.violations) {
-        *rule = rule.or_else(|| Rule::of(first_of_key.get(&violation.key)?));
-    }
-
-    for found in counted.violations {
-        if !rules.contains(&Rule::of(&found)) {
-            rules.push(Rule::of(&found));
-            judgement.violations.push(found);
+    for (rule, violation) in rules.iter_mut().zip(&mut judgement.violations) {
+        let (None, Some(&found)) = (*rule, first_of_key.get(&violation.key)) else { continue };
+        *rule = Rule::of(found);
+        // The search may only have shown that the lost message was overtaken.
+        if *rule == Some(Rule::MessageLost) {
+            violation.clone_from(found);
         }
     }
-    rules
+
+    for found in &counted.result.violations {
+        if !rules.contains(&Rule::of(found)) {
+            rules.push(Rule::of(found));
+            judgement.violations.push(found.clone());
+        }
+    }
+    (rules, counted)
 }
 
 /// Records the failures of a check. `occurrences` has one entry for each violation, and then those without a proof.

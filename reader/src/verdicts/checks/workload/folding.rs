@@ -101,6 +101,10 @@ impl Folding<'_> {
                     judged.violations.iter().all(|remaining| remaining.operations != proof);
             }
 
+            // A violation that stays is listed already.
+            if key.untold.iter().any(|place| !occurrences[*place].is_explained) {
+                continue;
+            }
             for (number, remaining) in judged.violations.into_iter().enumerate() {
                 // An answer of any other kind would be among the wrong answers.
                 let found = Occurrence::of_reason(Rule::of(&remaining).map(Reason::Broken));
@@ -135,9 +139,10 @@ impl Folding<'_> {
             return;
         }
 
-        for cause in [AnswerKind::AppliedTwice, AnswerKind::LostWrite] {
-            let mut allowed = Allowed::default();
-            allowed.add_causes(cause, object);
+        for (kind, allowed) in [
+            (FailureKind::AppliedTwice, Allowed { repeats: true, ..Allowed::default() }),
+            (FailureKind::LOST_WRITE, Allowed { losses: true, ..Allowed::default() }),
+        ] {
             let mut keys = self
                 .failed_keys(violations, |place| allowed.may_explain(&occurrences[place], object));
             keys.retain(|key| !key.untold.is_empty());
@@ -146,7 +151,6 @@ impl Folding<'_> {
                     .is_some_and(|(judged, _)| judged.violations.is_empty())
             };
             if keys.iter().all(is_explained) {
-                let kind = Occurrence::of_kind(cause).failure.signature.kind;
                 for &place in keys.iter().flat_map(|key| &key.untold) {
                     occurrences[place].failure.may_belong_to.push(kind.clone());
                 }

@@ -57,10 +57,18 @@ pub(crate) fn workload(
         Judged::Undecided(found) => (undecided(workload, found), Vec::new()),
         Judged::Decided(mut examination, advice) => {
             let mut judgement = std::mem::take(&mut examination.result);
-            let rules = failures::broken_rules(&mut judgement, workload, facts.history, options);
+            let (rules, of_broker) =
+                failures::broken_rules(&mut judgement, workload, facts.history, options);
             let (mut check, orders) = render(workload, facts, judgement, stop_reason);
-            has_lost_write =
-                classify(&mut check, &rules, advice, &examination, workload, facts, options);
+            has_lost_write = classify(
+                &mut check,
+                &rules,
+                advice,
+                [&examination, &of_broker],
+                workload,
+                facts,
+                options,
+            );
             (check, orders)
         }
         Judged::Isolation(verdict) => transactions(workload, facts, verdict, stop_reason),
@@ -80,7 +88,7 @@ fn classify(
     check: &mut Check,
     rules: &[Option<Rule>],
     mut advice: Vec<usize>,
-    examination: &Examination,
+    examinations: [&Examination; 2],
     workload: &dyn Workload,
     facts: &Facts<'_>,
     options: &JudgeOptions<'_>,
@@ -141,7 +149,7 @@ fn classify(
         proofs::improve(&mut check.violations, &mut advice, workload, facts, options, &recording);
     let summaries = Vec::from_iter(check.violations.iter().take(EXPLAINED).map(|violation| {
         let operations = Vec::from_iter(violation.operations.iter().map(|row| row.operation));
-        examination.summary(&operations, &violation.sentences)
+        examinations.iter().find_map(|found| found.summary(&operations, &violation.sentences))
     }));
     let recording =
         Recording { advice: &advice, summaries: &summaries, diagnoses: &diagnoses, ..recording };

@@ -5,8 +5,8 @@ use history::Operation;
 use serde_json::Value;
 use std::collections::HashSet;
 
-/// The sums of a counter are given up if they fall into more ranges than this.
-const RANGE_LIMIT: usize = 10_000;
+/// The sums of a counter are given up if they fall into more ranges than this. That keeps the time linear.
+const RANGE_LIMIT: usize = 300;
 
 /// The sums of all choices among some amounts, as disjoint inclusive ranges in ascending order.
 struct Sums(Vec<(i128, i128)>);
@@ -32,6 +32,10 @@ impl Sums {
     }
 }
 
+fn gcd(a: i128, b: i128) -> i128 {
+    if b == 0 { a.abs() } else { gcd(b, a % b) }
+}
+
 /// Returns the indexes of the reads that show a possible sum. The `operations` are those of one counter.
 ///
 /// With `may_omit`, a read may lack any acknowledged add. With `may_repeat`, any add may count twice. A read that
@@ -49,6 +53,8 @@ pub(super) fn possible_reads(
     reads.retain(|read| answer(read).is_some_and(|sum| sum.is_i64() || sum.is_null()));
     reads.sort_by_key(|read| read.end);
 
+    // In this unit, the sums soon form one range.
+    let unit = adds.iter().map(|add| number(&add.input)).fold(0, gcd).max(1);
     let mut optional = Sums(vec![(0, 0)]);
     // The adds that must count, with the last to end at the back, and the sum of all of them.
     let mut required: Vec<&Operation> = Vec::new();
@@ -58,13 +64,13 @@ pub(super) fn possible_reads(
     for read in reads {
         while let Some(add) = adds.next_if(|add| Some(add.start) <= read.end) {
             if may_omit || answer(add).is_none() {
-                optional.offer(number(&add.input));
+                optional.offer(number(&add.input) / unit);
             } else {
                 required.insert(required.partition_point(|other| other.end <= add.end), add);
                 required_sum += number(&add.input);
             }
             if may_repeat {
-                optional.offer(number(&add.input));
+                optional.offer(number(&add.input) / unit);
             }
             if optional.0.len() > RANGE_LIMIT {
                 return possible;
@@ -74,7 +80,7 @@ pub(super) fn possible_reads(
         let overlapping = required.iter().rev().take_while(|add| add.end >= Some(read.start));
         let undecided: i128 = overlapping.map(|add| number(&add.input)).sum();
         let surplus = answer(read).map_or(0, number) - required_sum;
-        if optional.has_any(surplus, surplus + undecided) {
+        if surplus % unit == 0 && optional.has_any(surplus / unit, (surplus + undecided) / unit) {
             possible.insert(read.index);
         }
     }

@@ -298,6 +298,11 @@ fn a_failure_of_a_counter_explains_only_the_sums_that_it_can_cause() {
         ),
         (format!("{open}; n1 add 2!; n1 read 4; {twice}"), "applied-twice", "either 2 may count"),
         (
+            format!("n1 add 9?; n1 add 3!; n1 read 3; {twice}"),
+            "applied-twice refused-change",
+            "only the refused add gives 3",
+        ),
+        (
             format!("n1 add 2; n1 read 4; {open}; n1 read 7"),
             "applied-twice illegal-order",
             "the first violation of a key hides no later one",
