@@ -99,8 +99,8 @@ impl<'a> Element<'a, '_> {
         let confirmation = later_reads.find(|read| {
             precedes(change, read) && Sight::of(read).is_some_and(|sight| self.differs_in(&sight))
         });
-        let verb = if self.is_seen { "removing" } else { "adding" };
-        let headline = format!("{} after {verb} it had been acknowledged", self.describe(case));
+        let noun = if self.is_seen { "removal" } else { "add" };
+        let headline = format!("{}, although its {noun} was acknowledged", self.describe(case));
         let earlier = format!("{} had finished", case.name(change));
         let diagnosis = self.diagnosis(case, change, &earlier, headline);
         Some(self.argument(case, Some(change), confirmation, diagnosis))
