@@ -19,7 +19,11 @@ fn judged(workload: &str, operations: &str, polls: &[(u64, &str, &str, u64)]) ->
     judge(&input(workload, operations, polls), &CheckOptions::default()).unwrap().0
 }
 
-fn input(workload: &str, operations: &str, polls: &[(u64, &str, &str, u64)]) -> CheckInput {
+pub(super) fn input(
+    workload: &str,
+    operations: &str,
+    polls: &[(u64, &str, &str, u64)],
+) -> CheckInput {
     let mut text = format!("{}\n", json!({"history": 1, "workload": workload, "initial": null}));
     for (process, operation) in operations.split("; ").enumerate() {
         let words: Vec<&str> = operation.split(' ').collect();

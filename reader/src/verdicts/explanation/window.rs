@@ -175,13 +175,14 @@ pub(in crate::verdicts) fn record_evidence(check: &mut Check, recording: &Record
     }
 }
 
-/// Returns the evidence of the earliest of the `answers` that misses a change in the same way as `example`.
+/// Returns the evidence of the earliest of the `answers` that misses a change in the same way as `example`, on its key.
+/// A miss on another key may have another cause, and the proof does not show it.
 fn earliest_alike(
     example: &WrongAnswer<'_>,
     answers: &[WrongAnswer<'_>],
 ) -> Option<FailureEvidence> {
-    let alike =
-        answers.iter().filter(|answer| discriminant(&answer.kind) == discriminant(&example.kind));
+    let on_key = answers.iter().filter(|answer| answer.operation.key == example.operation.key);
+    let alike = on_key.filter(|answer| discriminant(&answer.kind) == discriminant(&example.kind));
     let misses = alike.filter_map(|answer| Some((answer.operation, answer.missed?)));
     let (wrong, missed) =
         misses.min_by_key(|(wrong, missed)| (completed(wrong), missed.invoked))?;
@@ -260,4 +261,29 @@ fn last_advance(behind: Option<NodeId>, facts: &Facts<'_>) -> Option<Nanos> {
         _ => None,
     });
     polls.rev().max_by_key(|(commit, _)| *commit).map(|(_, time)| time)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{AnswerKind, tests::input};
+    use super::*;
+
+    #[test]
+    fn a_miss_on_another_key_does_not_date_a_failure() {
+        let input = input("kv", "write@a 1; read@a null; write@b 2; read@b null; read@b null", &[]);
+        let operations = &input.history.operations;
+        let misses = [(1, 0), (3, 2), (4, 2)].map(|(read, write)| WrongAnswer {
+            operation: &operations[read],
+            kind: AnswerKind::LostWrite,
+            missed: Some(&operations[write]),
+            shows_loss: true,
+            may_be_lost: true,
+            is_explained: false,
+            has_all_resting_keys: false,
+            follows_crash: None,
+        });
+
+        let evidence = earliest_alike(&misses[2], &misses).unwrap();
+        assert_eq!(evidence.first_wrong.operation, operations[3].index, "the first miss on key b");
+    }
 }

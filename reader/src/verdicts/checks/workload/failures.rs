@@ -160,6 +160,18 @@ pub(super) fn broken_rules(
     (rules, counted)
 }
 
+/// Folds each anomaly that only repeats another one on the same transactions, with real time as a further reason.
+/// `proofs` has the transactions of each occurrence.
+pub(super) fn fold_repeated_cycles(occurrences: &mut [Occurrence], proofs: &[&[u64]]) {
+    let names = occurrences.iter().map(|found| found.failure.signature.detail.clone());
+    let cycles = BTreeSet::from_iter(names.zip(proofs));
+    for (found, proof) in occurrences.iter_mut().zip(proofs) {
+        if let Some(plain) = found.failure.signature.detail.strip_suffix("-realtime") {
+            found.is_explained = cycles.contains(&(plain.to_owned(), proof));
+        }
+    }
+}
+
 /// Records the failures of a check. `occurrences` has one entry for each violation, and then those without a proof.
 ///
 /// Only the first violations are explained, so one of each kind moves to the front, the gravest first. `companions`
@@ -191,4 +203,23 @@ pub(super) fn record<T>(check: &mut Check, mut occurrences: Vec<Occurrence>, com
     }
     occurrences.retain(|found| !found.is_explained);
     check.set_failures(occurrences.into_iter().map(|found| found.failure));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_cycle_under_two_names_is_one_failure() {
+        for (name, proof, is_folded, why) in [
+            ("G-single-item-realtime", [1, 2], true, "it is the same cycle"),
+            ("G-single-item-realtime", [1, 3], false, "it has another transaction"),
+            ("G2-item-realtime", [1, 2], false, "it is another anomaly"),
+        ] {
+            let mut occurrences =
+                ["G-single-item", name].map(|name| Occurrence::new(FailureKind::Anomaly, name, ""));
+            fold_repeated_cycles(&mut occurrences, &[&[1, 2], &proof]);
+            assert_eq!(occurrences[1].is_explained, is_folded, "{name}: {why}");
+        }
+    }
 }

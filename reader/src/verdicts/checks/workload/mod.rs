@@ -241,8 +241,10 @@ fn transactions(
     let mut summaries: Vec<_> =
         judgement.violations.iter().map(|violation| verdict.summary(violation)).collect();
     let anomalies = judgement.violations.iter().map(Rule::of).zip(&summaries);
-    let occurrences =
-        anomalies.map(|(rule, summary)| Occurrence::of_anomaly(rule, *summary)).collect();
+    let mut occurrences =
+        Vec::from_iter(anomalies.map(|(rule, summary)| Occurrence::of_anomaly(rule, *summary)));
+    let proofs = Vec::from_iter(judgement.violations.iter().map(|found| &found.operations[..]));
+    failures::fold_repeated_cycles(&mut occurrences, &proofs);
     let (check, orders) = render(workload, facts, judgement, stopped);
     let mut check = durability::add(levels::add(check, &verdict.isolation), &verdict, facts);
     failures::record(&mut check, occurrences, &mut summaries);

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 
 /// The maximum number of suspects of a failure.
 const SUSPECT_LIMIT: usize = 3;
-/// How long a node may be catching up after a fault has ended.
+/// How long a node may be catching up after a restart.
 const CATCH_UP_NANOS: u64 = 1_000_000_000;
 /// How long before its first sign a failure may have come about, if no record tells.
 pub(super) const AFTERMATH_NANOS: u64 = 5_000_000_000;
@@ -80,7 +80,10 @@ impl Window {
                 && self.is_in_effect_at_acknowledgement(fault);
             Some(rank.fit) == best_fit || may_keep_change_back
         });
-        ranked.into_iter().take(SUSPECT_LIMIT).map(|(_, fault)| fault).collect()
+
+        // Of the faults that had ended before the window, the last one says enough.
+        let limit = if best_fit.is_some_and(|fit| fit.is_in_effect) { SUSPECT_LIMIT } else { 1 };
+        ranked.into_iter().take(limit).map(|(_, fault)| fault).collect()
     }
 
     /// Returns the classes of the `effects` that can be the cause of the failure.
@@ -127,9 +130,11 @@ impl Window {
             return true;
         }
 
-        let has_right_answer = self.seen_right.is_some() && self.symptom != Symptom::Crash;
-        let least_harm = if has_right_answer { Harm::EndsProcesses } else { Harm::Isolates };
-        let period = if self.seen_right.is_some() { CATCH_UP_NANOS } else { AFTERMATH_NANOS };
+        let (least_harm, period) = match self.seen_right {
+            Some(_) => (Harm::EndsProcesses, CATCH_UP_NANOS),
+            // The window may have begun while the node was cut off.
+            None => (Harm::Isolates, AFTERMATH_NANOS),
+        };
         let since = Nanos(self.beginning().0.saturating_sub(period));
         Harm::of(fault) >= least_harm && fault.overlaps(since, self.seen_wrong)
     }

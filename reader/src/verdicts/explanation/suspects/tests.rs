@@ -66,7 +66,8 @@ fn a_fault_is_named_only_if_it_can_be_the_cause() {
         (WrongAnswer, "kill n3 17 19.5", false, "the proof does not use its node"),
         (WrongAnswer, "pause n1 17 19.5", false, "it had healed before the last right answer"),
         (WrongAnswer, "kill n1 15 17", false, "its node has long caught up"),
-        (Crash, "pause n1 17 19.5", true, "the node is still catching up"),
+        (Crash, "kill n1 17 19.5", true, "the node is still catching up"),
+        (Crash, "pause n1 17 19.5", false, "the node has served since"),
         (Crash, "slow n1 17 19.5", false, "it leaves nothing behind"),
         (Crash, "wipe n1 1 2", true, "the node may meet the damage at any time"),
         (Crash, "wipe n3 1 2", false, "it damaged another node"),
@@ -88,6 +89,7 @@ fn only_the_faults_that_fit_best_are_named() {
         (Loss, "kill n3 9 21; pause n2 25 26", &[1, 0], "n3 was down, and had nothing to lose"),
         (WrongAnswer, "kill n3 29 31; pause n1 28 31; slow n1 29 31", &[1], "it stopped the node"),
         (WrongAnswer, "pause n3 25 26; pause n4 21 22", &[1], "the proof uses its node"),
+        (WrongAnswer, "kill n1 19.1 19.2; kill n1 19.4 19.5", &[1], "one restart says enough"),
         (Stall, "kill n2 21 22; kill n1 23 24; kill n1 27 28", &[1, 2], "the first comes first"),
         (Crash, "kill n2 21 22; kill n1 23 24; kill n1 27 28", &[2, 1], "the last comes first"),
     ] {
