@@ -55,7 +55,7 @@ fn verify(run: &SimulatedRun, words: &str, from: f64, to: f64) -> Vec<Condition>
 /// A fault and its period, in the line `Fault`.
 static CLAUSE: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(
-        r"([^:\n]+), (?:starting|from) ([0-9.]+ [mn]?s)(?: to ([0-9.]+ [mn]?s))? before the (?:failure|first miss)(, and (?:still cut off|cut off until ([0-9.]+ [mn]?s)))?",
+        r"([^:\n]+), (?:starting|from) ([0-9.]+ [mn]?s)(?: to ([0-9.]+ [mn]?s))? before the (?:failure|loss first showed)(, and (?:still cut off|cut off until ([0-9.]+ [mn]?s)))?",
     )
     .unwrap()
 });
@@ -64,8 +64,8 @@ static CLAUSE: LazyLock<Regex> = LazyLock::new(|| {
 fn verify_sentences(run: &SimulatedRun, line: &str) -> bool {
     let failed = Inputs::load(&run.folder).scene().unwrap().to.as_seconds();
     let (planted, cause) = run.trace.cause.unwrap();
-    let periods =
-        line.matches("before the failure").count() + line.matches("before the first miss").count();
+    let periods = line.matches("before the failure").count()
+        + line.matches("before the loss first showed").count();
     assert_eq!(CLAUSE.find_iter(line).count(), periods, "{line}");
     let mut is_named = false;
     for parts in CLAUSE.captures_iter(line) {

@@ -216,7 +216,7 @@ impl Origin {
         let culprit = explanation.and_then(|explanation| explanation.culprit);
         let is_marked_later =
             rows.iter().any(|row| Some(row.operation) == culprit && row.invoked > to);
-        let event = if is_marked_later { "the first miss" } else { "the failure" };
+        let event = if is_marked_later { "the loss first showed" } else { "the failure" };
         self.prelude = Prelude::new(&window, event, to, facts, receipts);
         if !check.is(CheckName::Crashes) {
             let from = window.seen_right.unwrap_or(window.seen_wrong);

@@ -291,8 +291,7 @@ fn revived(
         let sentences = vec![
             format!("{} found that {}.", briefly(over), why_over(over)),
             later,
-            "What has ended never becomes valid again, so one of the two answers is wrong."
-                .to_owned(),
+            "So either the first answer was stale, or the second had to be a refusal.".to_owned(),
         ];
         let creation = lifetime.creation.map(|creation| creation.recorded);
         let evidence = FailureEvidence::of_change(creation, None, in_force.recorded, objects);

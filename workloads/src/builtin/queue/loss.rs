@@ -156,7 +156,7 @@ pub(super) fn earliest(
     let mut found =
         found.with_headline(format!("{queue} lost messages: {name} and {others} more are missing"));
     found.sentences.push(format!(
-        "Dequeues of unknown outcome can have taken at most {excused} of the {count} missing messages."
+        "Dequeues of unknown outcome can have taken at most {excused} of the {count} missing messages, so the rest are lost."
     ));
     Some(found)
 }

@@ -55,7 +55,7 @@ impl Check {
     pub(crate) fn advice(&self) -> Option<String> {
         let level = printable(self.get_str(fact::ADVISED_LEVEL)?);
         Some(format!(
-            "no promise was stated, so the default was checked; the strongest level that holds is `--consistency {level}`"
+            "no promise was stated, so the default was checked; the strongest level that this history keeps is `--consistency {level}`"
         ))
     }
 

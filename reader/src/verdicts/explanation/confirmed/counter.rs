@@ -34,7 +34,9 @@ pub(super) fn argue<'a>(case: &Case<'a>) -> Option<Argument<'a>> {
             && let Some(miss) = sum.miss(seen)
         {
             let origin = format!("{} (read by {})", sum.start, read.process);
+            let counted = sum.describe_counted(case, read);
             let mut argument = sum.argument(case, Some(read), &origin, miss)?;
+            argument.diagnosis.reasons.extend(counted);
             if !is_wrong_alone {
                 argument.diagnosis = case.with_rivals(&[read], argument.diagnosis);
             }
@@ -89,6 +91,23 @@ impl<'a> Sum<'a> {
         let mut adds = case.since(Some(read));
         adds.possible.retain(|add| !is_counted(add));
         Some(Self { start, adds })
+    }
+
+    /// Names the acknowledged adds that overlap `read`, and that the sum leaves out because `read` has counted them.
+    fn describe_counted(&self, case: &Case<'a>, read: &Operation) -> Option<String> {
+        let mut counted = case.since(Some(read)).possible;
+        let is_open =
+            |add: &Operation| self.adds.possible.iter().any(|open| open.index == add.index);
+        counted.retain(|add| answer(add).is_some() && !is_open(add));
+        if counted.is_empty() {
+            return None;
+        }
+
+        let adds = joined(counted.iter().map(|add| case.name(add)), "and");
+        Some(format!(
+            "{adds} overlapped that read, but must be part of the {}: the other adds do not reach it.",
+            self.start
+        ))
     }
 
     /// Starts from the adds that had been acknowledged when `read` began.
