@@ -150,6 +150,7 @@ pub(in crate::verdicts) fn record_evidence(check: &mut Check, recording: &Record
     let answers = recording.answers;
     let examples =
         Vec::from_iter(check.violations.iter().map(|proof| WrongAnswer::of(proof, answers)));
+    let confirmations = Vec::from_iter(check.violations.iter().map(confirmed_until));
     check.annotate_failures(|failure| {
         let violation = failure.violation;
         let of_rule =
@@ -161,7 +162,8 @@ pub(in crate::verdicts) fn record_evidence(check: &mut Check, recording: &Record
                 Some(number) => examples[number],
                 None => answers.iter().find(|answer| completed(answer.operation) == failure.time),
             };
-            let earliest = example.and_then(|example| earliest_alike(example, answers));
+            let from = violation.and_then(|number| confirmations[number]).unwrap_or_default();
+            let earliest = example.and_then(|example| earliest_alike(example, answers, from));
             let is_earlier = |found: &FailureEvidence| Some(found.seen_wrong()) <= failure.time;
             let Some(evidence) = earliest.filter(is_earlier) else { return };
             stored.push(StoredEvidence { violation, evidence: evidence.clone() });
@@ -175,14 +177,23 @@ pub(in crate::verdicts) fn record_evidence(check: &mut Check, recording: &Record
     }
 }
 
-/// Returns the evidence of the earliest of the `answers` that misses a change in the same way as `example`, on its key.
-/// A miss on another key may have another cause, and the proof does not show it.
+/// Returns when the operation ended that the wrong answer of a proof contradicts.
+fn confirmed_until(proof: &Violation) -> Option<Nanos> {
+    let contradicted = proof.explanation.as_ref()?.contradicted?;
+    proof.operations.iter().find(|row| row.operation == contradicted)?.completed
+}
+
+/// Returns the evidence of the earliest of the `answers` that misses a change in the same way as `example`.
+///
+/// A miss on another key, or one that began before the proof confirms the state at `from`, may have another cause.
 fn earliest_alike(
     example: &WrongAnswer<'_>,
     answers: &[WrongAnswer<'_>],
+    from: Nanos,
 ) -> Option<FailureEvidence> {
     let on_key = answers.iter().filter(|answer| answer.operation.key == example.operation.key);
-    let alike = on_key.filter(|answer| discriminant(&answer.kind) == discriminant(&example.kind));
+    let later = on_key.filter(|answer| answer.operation.invoked >= from);
+    let alike = later.filter(|answer| discriminant(&answer.kind) == discriminant(&example.kind));
     let misses = alike.filter_map(|answer| Some((answer.operation, answer.missed?)));
     let (wrong, missed) =
         misses.min_by_key(|(wrong, missed)| (completed(wrong), missed.invoked))?;
@@ -269,7 +280,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_miss_on_another_key_does_not_date_a_failure() {
+    fn only_a_miss_that_belongs_to_the_proof_dates_a_failure() {
         let input = input("kv", "write@a 1; read@a null; write@b 2; read@b null; read@b null", &[]);
         let operations = &input.history.operations;
         let misses = [(1, 0), (3, 2), (4, 2)].map(|(read, write)| WrongAnswer {
@@ -283,7 +294,12 @@ mod tests {
             follows_crash: None,
         });
 
-        let evidence = earliest_alike(&misses[2], &misses).unwrap();
-        assert_eq!(evidence.first_wrong.operation, operations[3].index, "the first miss on key b");
+        for (from, first, why) in [
+            (Nanos(0), 3, "it is the first miss on key b"),
+            (operations[4].invoked, 4, "the state was confirmed after the first miss"),
+        ] {
+            let evidence = earliest_alike(&misses[2], &misses, from).unwrap();
+            assert_eq!(evidence.first_wrong.operation, operations[first].index, "{why}");
+        }
     }
 }

@@ -40,7 +40,7 @@ fn an_add_in_doubt_counts_again_unless_the_read_must_have_counted_it() {
         "counter",
         "1-2 add 7; 3-6 add 5; 4-5 read 12; 7-8 read 17",
         "read → 12; read → 17 ✗",
-        "12 (read by c2), plus nothing, cannot be 17. It would be 17 if an add of 5 counted twice. \
+        "12 (read by c2), plus nothing, cannot be 17. \
          c1's add 5 overlapped that read, but must be part of the 12: the other adds do not reach it.",
     );
     // The read has counted either 3, or 1 and 2.
