@@ -80,7 +80,7 @@ impl Subject {
         }
     }
 
-    /// Returns the index whose copies on all disks are told.
+    /// Returns the log index for which the steps show what each disk holds.
     fn copied_index(self) -> Option<Index> {
         match self {
             Subject::Entry { index, .. } | Subject::MissingEntry { index, .. } => Some(index),

@@ -1,4 +1,4 @@
-//! The story of a failure, told once: what went wrong, the drawing, why it is wrong, the fault and the id.
+//! Prints a failure: its headline, the drawing, the reason, the fault and the id.
 //!
 //! What repeats the drawing, or only counts, is left to `--verbose`.
 

@@ -119,7 +119,8 @@ pub fn find<T: AsRef<str>>(lines: &[T]) -> Option<FatalError> {
         is_rust_panic(lines[report.start]) && shown.cause.functions != error.cause.functions;
     let caller = match shown.cause.functions.first() {
         Some(function) if is_of_helper => Some(format!("called by {function}")),
-        _ => logged_caller(lines[report.first]).filter(|_| all_frames.is_empty()),
+        _ if all_frames.is_empty() => logged_caller(lines[report.first]),
+        _ => None,
     };
     let message = shown.message + &caller.map_or(String::new(), |place| format!(" ({place})"));
     Some(FatalError { message, shown_cause: shown.cause, raiser_lines, ..error })

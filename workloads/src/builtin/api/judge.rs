@@ -308,7 +308,7 @@ fn difference(
         [find(history, readings[0].operation)?, find(history, readings[1].operation)?];
     let baseline = proof.dispute.is_with_baseline().then_some(first);
     let objects = vec![format!("{} {}", object.kind, object.name)];
-    // Any of the requests may be the one whose effect differs, so without a baseline the window spans them all.
+    // Any request may have caused the difference. Without a baseline, the window starts at the first request.
     let last_right = baseline.or(requests.first().copied());
     let evidence = FailureEvidence::new(last_right, find(history, first_sign)?, objects);
     let shown = [&requests[..], &[first, second]].concat();

@@ -6,7 +6,7 @@ use crate::TimedOperation;
 use crate::promise::{failed, precedes};
 use history::Operation;
 
-/// The maximum number of transfers whose combinations are tried.
+/// The search tries every subset of the transfers, so it handles at most this many.
 const TRANSFERS_LIMIT: usize = 10;
 /// The maximum number of changed accounts that a sentence lists.
 const ACCOUNTS_LIMIT: usize = 8;

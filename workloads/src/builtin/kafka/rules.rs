@@ -190,7 +190,9 @@ fn check_sends(log: &LogOperations<'_>) -> Checked {
             && earlier.offset > placement.offset
         {
             let sentence = format!("{}, and later {}.", earlier.text(), placement.text());
-            let (client, from, to) = (placement.by.process, earlier.offset, placement.offset);
+            let client = placement.by.process;
+            let from = earlier.offset;
+            let to = placement.offset;
             let evidence =
                 FailureEvidence::of_change(Some(earlier.by), None, placement.by, earlier.objects());
             return Err(PromiseViolation::new(

@@ -148,7 +148,9 @@ fn judge_with_leases(
         return Ok(WorkloadVerdict::Invalid(all).into());
     }
     let unissued = fencing::unissued_token(&operations);
-    all.extend(unissued.clone().filter(|_| !is_excerpt));
+    if !is_excerpt {
+        all.extend(unissued.clone());
+    }
 
     let mut found = Vec::new();
     if let Some((stale, rest)) = folding::without_stale_answers(&all, &operations) {

@@ -89,7 +89,7 @@ fn turning_point<'a>(
     (None, first_miss)
 }
 
-/// Returns the rows whose last change may be lost, even if it was never acknowledged: a last read lacks it.
+/// Returns the rows for which a last read lacks the last change. That change need not have been acknowledged.
 pub(super) fn rows_in_doubt(table: &Table<'_>) -> BTreeSet<Row> {
     let mut rows = BTreeSet::new();
     for (&(row, writers), reads) in table.rows.iter().zip(last_reads(table)) {

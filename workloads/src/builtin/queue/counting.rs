@@ -86,7 +86,8 @@ impl MessageCounts {
         let sentence =
             format!("{first} acknowledged message {name}, but {last} received it again.");
         let proof = [&message.enqueues[..], &deliveries].concat();
-        let (acknowledged, again) = (deliveries[0], deliveries[deliveries.len() - 1]);
+        let acknowledged = deliveries[0];
+        let again = deliveries[deliveries.len() - 1];
         let evidence =
             FailureEvidence::of_change(Some(acknowledged), None, again, message.objects());
         let found = PromiseViolation::new(Rule::MessageRepeated, &proof, sentence, evidence)

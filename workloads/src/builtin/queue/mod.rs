@@ -171,7 +171,11 @@ impl Queues {
         };
         let ends_in_drain =
             |violation: &Violation| last_answer(violation).is_some_and(|last| last.f == "drain");
-        let broker = self.for_model("exactly-once").filter(|_| !searched.violations.is_empty());
+        if searched.violations.is_empty() {
+            return searched.into();
+        }
+
+        let broker = self.for_model("exactly-once");
         let Some(Ok(counted)) = broker.map(|broker| broker.judge_with_evidence(history, options))
         else {
             return searched.into();

@@ -134,7 +134,11 @@ pub(super) fn broken_rules(
     options: &JudgeOptions<'_>,
 ) -> (Vec<Option<Rule>>, Examination) {
     let mut rules = Vec::from_iter(judgement.violations.iter().map(Rule::of));
-    let broker = workload.for_model("exactly-once").filter(|_| rules.contains(&None));
+    if !rules.contains(&None) {
+        return (rules, Examination::default());
+    }
+
+    let broker = workload.for_model("exactly-once");
     let Some(Ok(counted)) = broker.map(|broker| broker.judge_with_evidence(history, options))
     else {
         return (rules, Examination::default());

@@ -1,8 +1,8 @@
 //! Proves an answer wrong from the last state that clients had confirmed, in the words of the data type.
 //!
 //! The checker's counterexample has every operation that led to the wrong answer. An [`Argument`] begins at an earlier
-//! answer instead, and has only the changes [`Since`] then. It is sound because these are taken generously: a change
-//! that was in flight at the earlier answer, or whose outcome is unknown, may or may not show in the later one.
+//! answer instead, and has only the changes [`Since`] then. The proof is sound because it treats a change as
+//! optional if the change overlaps the earlier answer, or has an unknown outcome.
 //!
 //! `counter`, `set` and `text` say what each type can show on top of a confirmed state. A register needs no such sum,
 //! because its last change decides; see `last_state`. The verdict is the checker's, and nothing here changes it.
@@ -157,8 +157,9 @@ struct Case<'a> {
     failures: Vec<&'a Operation>,
     /// The answers that had come before the culprit began and are not known to be wrong, the latest first.
     earlier_reads: Vec<&'a Operation>,
-    /// The operations of the checker's counterexample, and its answered reads besides the culprit.
+    /// The operations of the checker's counterexample.
     shown: Vec<&'a Operation>,
+    /// The answered reads among `shown`, except the culprit.
     other_reads: Vec<&'a Operation>,
     has_advice: bool,
 }

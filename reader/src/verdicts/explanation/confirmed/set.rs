@@ -30,7 +30,10 @@ pub(super) fn argue<'a>(case: &Case<'a>) -> Option<Argument<'a>> {
     let by_reads = || {
         let mut reads = case.earlier_reads.iter().take(super::CANDIDATES).chain(&case.other_reads);
         reads.find_map(|read| {
-            let sight = Sight::of(read).filter(|_| precedes(read, case.culprit))?;
+            if !precedes(read, case.culprit) {
+                return None;
+            }
+            let sight = Sight::of(read)?;
             let mut differing = elements.iter().filter(|element| element.differs_in(&sight));
             differing.find_map(|element| element.against_read(case, read))
         })

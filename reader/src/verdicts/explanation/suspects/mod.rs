@@ -117,7 +117,7 @@ impl Window {
         self.change.is_some_and(|change| fault.overlaps(change.completed, change.completed))
     }
 
-    /// Returns whether a fault that had ended before the window still told on a node of the failure.
+    /// Returns whether a fault that ended before the window can still affect a node of the failure.
     fn has_left_traces(&self, fault: &Injection) -> bool {
         // Such a fault was over before the lost change was last seen.
         if self.symptom == Symptom::Loss {
