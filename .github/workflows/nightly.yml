@@ -25,7 +25,7 @@ jobs:
         run: |
           steps=$(.ci/run --list | while read -r step; do
             image=
-            if [[ -f examples/servers/$step.toml || $step = @(findings|published) ]]; then image=debian:12; fi
+            if [[ -f examples/servers/$step.toml || $step = @(findings|hashicorp-raft|published) ]]; then image=debian:12; fi
             jq --null-input --arg step "$step" --arg image "$image" '{$step, $image}'
           done | jq --slurp --compact-output .)
           echo "steps=$steps" >> "$GITHUB_OUTPUT"
