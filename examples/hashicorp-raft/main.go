@@ -79,8 +79,8 @@ func startRaft(name, data string, voters raft.Configuration, transport raft.Tran
 	config.ElectionTimeout = 300 * time.Millisecond
 	config.LeaderLeaseTimeout = 300 * time.Millisecond
 	config.SnapshotInterval = time.Second
-	config.SnapshotThreshold = 256
-	config.TrailingLogs = 256
+	config.SnapshotThreshold = 384
+	config.TrailingLogs = 64
 
 	snapshots, err := raft.NewFileSnapshotStore(data, 2, os.Stderr)
 	if err != nil {
