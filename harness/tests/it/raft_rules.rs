@@ -80,7 +80,7 @@ impl TraceReader {
         };
         let call = RaftCall { sent, from, to, term, request };
         self.requests.entry((from, to, term, last_index)).or_insert(call);
-        Some(CallEvent::Request { call, entries })
+        Some(CallEvent::Request { call, entries, leader: None })
     }
 }
 

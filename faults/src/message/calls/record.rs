@@ -3,6 +3,7 @@
 //! **The order of the lines is causal.** A request is recorded before its receiver can read it, and an answer before its
 //! caller can. A request may be recorded long after it was made, and arrive long after it was recorded, or twice.
 
+use super::reading::RaftReading;
 use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +20,8 @@ pub struct CallRecord {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CallEvent {
+    /// How the messages of Raft are read. This is the first record; version 1 lacks it.
+    Reading(RaftReading),
     /// A request for a vote, or an append.
     Request {
         /// The request.
@@ -26,6 +29,10 @@ pub enum CallEvent {
         /// The first entries of an append.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         entries: Vec<SentEntry>,
+        /// A hash of the leader that an append names, if appends have such a field. A follower may pass on the append of its
+        /// leader.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        leader: Option<u32>,
     },
     /// The answer to such a request.
     Answer {
@@ -59,6 +66,11 @@ pub enum CallEvent {
     },
     /// A message of Raft has passed unread: it was compressed, too long or malformed.
     Unread,
+    /// A message suggests that the cluster changes its voters by itself.
+    Reconfiguration {
+        /// What was seen, such as "an entry had the type `CONFIGURATION`".
+        sign: String,
+    },
     /// A fault begins that may take stored data from nodes, or change the members.
     Forgetting {
         /// The class of the fault.
@@ -124,7 +136,7 @@ pub struct SentEntry {
     /// The index, if the entry says.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub index: Option<i64>,
-    /// A hash of the command.
+    /// A hash of the command, or 0 if the entry has none.
     pub command: u32,
 }
 

@@ -95,7 +95,7 @@ impl CallWatch {
         match self.raft.as_ref()?.request(path, message.and_then(payload)) {
             Decoded::Raft(term, request, entries) => {
                 let call = RaftCall { sent: (self.clock)(), from, to, term, request };
-                self.record(CallEvent::Request { call, entries });
+                self.record(CallEvent::Request { call, entries, leader: None });
                 return Some(call);
             }
             Decoded::Other => self.record(CallEvent::Other { from, to }),

@@ -155,8 +155,10 @@ fn vote_for(candidate: u16) -> String {
     let request = RaftRequest::Vote { last: Position { term: 0, index: 0 } };
     let call = RaftCall { sent: time, from: NodeId(candidate), to: NodeId(3), term: 1, request };
     let answer = RaftAnswer { term: 1, is_accepted: true, matched: None, is_withheld: false };
-    let events =
-        [CallEvent::Request { call, entries: Vec::new() }, CallEvent::Answer { call, answer }];
+    let events = [
+        CallEvent::Request { call, entries: Vec::new(), leader: None },
+        CallEvent::Answer { call, answer },
+    ];
     events.map(|event| serde_json::to_string(&CallRecord { time, event }).unwrap() + "\n").concat()
 }
 

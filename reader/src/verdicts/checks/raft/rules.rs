@@ -33,7 +33,7 @@ impl RaftRules {
         let time = record.time;
         let since = || format!("from {:.1} s", time.0 as f64 / 1e9);
         match record.event {
-            CallEvent::Request { call, ref entries } => {
+            CallEvent::Request { call, ref entries, .. } => {
                 self.messages += u64::from(self.results.judges_any());
                 self.on_request(RaftMessage { time, call, answer: None }, entries);
             }
@@ -65,7 +65,9 @@ impl RaftRules {
             CallEvent::Full => {
                 self.results.leave_out(|_| true, &format!("{}, when the record was full", since()));
             }
-            CallEvent::Failure { .. } => {}
+            CallEvent::Failure { .. }
+            | CallEvent::Reading(_)
+            | CallEvent::Reconfiguration { .. } => {}
         }
     }
 
