@@ -27,11 +27,18 @@ pub struct LineFile {
     /// The field of the header that holds the version.
     field: &'static str,
     version: u32,
+    oldest_version: u32,
 }
 
 impl LineFile {
     pub fn new(path: PathBuf, field: &'static str, version: u32) -> Self {
-        Self { path, field, version }
+        Self { path, field, version, oldest_version: version }
+    }
+
+    /// Also reads the versions from `oldest_version` on.
+    #[must_use]
+    pub(crate) fn readable_from(self, oldest_version: u32) -> Self {
+        Self { oldest_version, ..self }
     }
 
     /// Returns a record of a run that has no constant of its own for its version.
@@ -56,7 +63,8 @@ impl LineFile {
 
         // Without a header, the other lines still count if they parse.
         if let Some(header) = reader.parse_next_line::<Value>() {
-            if let Err(why) = check_version(&header, self.field, self.version) {
+            let is_older = (self.oldest_version..self.version).any(|old| header[self.field] == old);
+            if !is_older && let Err(why) = check_version(&header, self.field, self.version) {
                 return Record::Unreadable(why);
             }
             reader.header = Some(reader.lines.line().bytes.clone());

@@ -213,7 +213,7 @@ impl CheckInput {
     fn read_calls(&mut self, folder: &RunFolder, loaded: &mut LoadedRecords) {
         let mut rules = RaftRules::default();
         let mut count = 0;
-        let calls = LineFile::new(folder.calls(), "calls", CallsHeader::FORMAT).open();
+        let calls = CallsHeader::file(folder.calls()).open();
         let header = calls.map(|mut calls| {
             let header = calls.header::<CallsHeader>();
             while let Some(record) = calls.next_value::<CallRecord>() {
