@@ -2,10 +2,11 @@
 //! The call ends with the reply, or earlier if a connection is lost or the whole request is dropped
 //! on purpose.
 
+use super::calls::WatchedCall;
 use super::http2::{self, CallFailure};
 use super::relay_link::RelayLink;
 use super::replies;
-use super::requests::{ReadRequest, RequestEnd, Requests};
+use super::requests::{RequestEnd, Requests};
 use bytes::Bytes;
 use h2::client::SendRequest;
 use h2::server::SendResponse;
@@ -64,11 +65,14 @@ async fn pass_on(
         reset @ CallFailure::Reset(_) => reset,
     };
     let (response, to_target) = opened.map_err(refused)?;
-    let read = ReadRequest::new();
+    let path = head.uri.path();
+    let watched =
+        relay.rules.watch.get().and_then(|watch| WatchedCall::new(watch, relay.link, path));
+    let watched = watched.as_ref();
     let mut requests =
-        Requests::new(&read, Arc::clone(relay), Arc::clone(&head), sender, body, to_target);
+        Requests::new(watched, Arc::clone(relay), Arc::clone(&head), sender, body, to_target);
     let mut request = pin!(requests.pass_on());
-    let mut reply = pin!(replies::pass_on(relay, head.uri.path(), &read, response, respond));
+    let mut reply = pin!(replies::pass_on(relay, path, watched, response, respond));
     let mut is_request_open = true;
     loop {
         tokio::select! {

@@ -1,9 +1,10 @@
 //! Forwards replies from the target to the caller. A reply may begin late, and its messages may be lost.
 
+use super::calls::WatchedCall;
 use super::frame::{Framer, Piece, is_grpc};
 use super::http2::{self, CallFailure};
 use super::relay_link::RelayLink;
-use super::requests::{ReadRequest, RequestEnd};
+use super::requests::RequestEnd;
 use bytes::Bytes;
 use h2::client::ResponseFuture;
 use h2::server::SendResponse;
@@ -19,7 +20,7 @@ const LOST_REPLY_LIMIT: Duration = Duration::from_secs(30);
 pub(super) async fn pass_on(
     relay: &RelayLink,
     path: &str,
-    request: &ReadRequest,
+    watched: Option<&WatchedCall<'_>>,
     response: ResponseFuture,
     respond: &mut SendResponse<Bytes>,
 ) -> Result<RequestEnd, CallFailure> {
@@ -39,7 +40,7 @@ pub(super) async fn pass_on(
     };
     let (head, body) = response.into_parts();
     let framer = Framer::of(&head.headers);
-    let mut reply = Reply { path, request, framer, arrived: 0, lost: 0 };
+    let mut reply = Reply { path, watched, framer, arrived: 0, lost: 0 };
     reply.show_status(relay, &head.headers);
     let has_no_body = body.is_end_stream();
     let mut to_caller = respond.send_response(Response::from_parts(head, ()), has_no_body)?;
@@ -75,7 +76,7 @@ fn reset_reason(reason: Result<Reason, h2::Error>) -> CallFailure {
 
 struct Reply<'a> {
     path: &'a str,
-    request: &'a ReadRequest,
+    watched: Option<&'a WatchedCall<'a>>,
     framer: Framer,
     arrived: u64,
     lost: u64,
@@ -94,10 +95,8 @@ impl Reply<'_> {
             self.framer.push(&data);
             while let Some(piece) = self.framer.next() {
                 let is_lost = piece.message().is_some() && self.loses(relay);
-                if let Some(watch) = relay.rules.watch.get()
-                    && let Some(Some(call)) = self.request.get()
-                {
-                    watch.note_answer(*call, piece.message(), is_lost);
+                if let Some(watched) = self.watched {
+                    watched.note_answer(piece.message(), is_lost);
                 }
                 match piece {
                     _ if is_lost => {
@@ -128,6 +127,11 @@ impl Reply<'_> {
     fn show_status(&self, relay: &RelayLink, headers: &HeaderMap) {
         if let Some(watch) = relay.rules.watch.get() {
             watch.note_status(relay.link.to, self.path, headers);
+        }
+        if let Some(watched) = self.watched
+            && headers.get("grpc-status").is_some_and(|status| status == "0")
+        {
+            watched.note_clean_end();
         }
     }
 

@@ -12,7 +12,7 @@
 //! sent as a separate call.
 
 use super::active::ActiveRule;
-use super::calls::{RaftCall, RaftRequest};
+use super::calls::{RaftRequest, WatchedCall};
 use super::frame::{Framer, Piece};
 use super::http2::{self, CallFailure};
 use super::relay_link::RelayLink;
@@ -22,7 +22,7 @@ use h2::client::SendRequest;
 use h2::{Reason, RecvStream, SendStream};
 use http::request::Parts;
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
@@ -42,12 +42,10 @@ pub(super) enum RequestEnd {
     Dropped,
 }
 
-/// The request of a call, as the watch has read it. Set by its first bytes, to `None` unless it is one of Raft.
-pub(super) type ReadRequest = OnceLock<Option<RaftCall>>;
-
 /// The forwarding state of one call's request.
 pub(super) struct Requests<'a> {
-    read: &'a ReadRequest,
+    /// Set if the system speaks Raft.
+    watched: Option<&'a WatchedCall<'a>>,
     relay: Arc<RelayLink>,
     head: Arc<Parts>,
     sender: SendRequest<Bytes>,
@@ -78,7 +76,7 @@ struct DelayedMessage {
 
 impl<'a> Requests<'a> {
     pub(super) fn new(
-        read: &'a ReadRequest,
+        watched: Option<&'a WatchedCall<'a>>,
         relay: Arc<RelayLink>,
         head: Arc<Parts>,
         sender: SendRequest<Bytes>,
@@ -89,7 +87,7 @@ impl<'a> Requests<'a> {
         let changes = relay.rules.changes();
         let ended = body.is_end_stream();
         Self {
-            read,
+            watched,
             relay,
             head,
             sender,
@@ -159,17 +157,19 @@ impl<'a> Requests<'a> {
         }
     }
 
-    /// Shows the first piece of the request to the watch, and waits while a stop holds it. Returns whether the request is
+    /// Shows a piece of the request to the watch, and waits while a stop holds it. Returns whether the request is
     /// one for a vote that the link's rule keeps.
     async fn watch_or_keep(&mut self, piece: &Piece) -> bool {
-        let Some(watch) = self.relay.rules.watch.get() else { return false };
-        if self.read.get().is_some() {
+        let (Some(watch), Some(watched)) = (self.relay.rules.watch.get(), self.watched) else {
+            return false;
+        };
+        let Some(call) = watched.note_request(piece.message()) else { return false };
+        watch.await_passage(call).await;
+        if !watched.is_unary() {
             return false;
         }
+
         let link = self.relay.link;
-        let read = || watch.note_request(link, self.head.uri.path(), piece.message());
-        let Some(call) = *self.read.get_or_init(read) else { return false };
-        watch.await_passage(call).await;
         let Some(active) = self.relay.rules.of(link) else { return false };
         let (Some(rivals), RaftRequest::Vote { .. }, Piece::Message(message)) =
             (&active.rivals, call.request, piece)
@@ -208,6 +208,10 @@ impl<'a> Requests<'a> {
             self.only_message = Some((message.clone(), Arc::clone(&active)));
         }
         let fate = active.fate(link, number);
+        let disturbs = fate.drop || fate.duplicate || !fate.delay.is_zero();
+        if disturbs && !self.relay.rules.keeps_grpc_promises {
+            self.note_disorder();
+        }
         if fate.drop {
             self.lost += 1;
             active.count(link, |counts| counts.dropped_requests += 1);
@@ -269,9 +273,16 @@ impl<'a> Requests<'a> {
 
     async fn send_old(&mut self, message: Bytes) -> Result<(), CallFailure> {
         let Some(active) = self.relay.rules.of(self.relay.link) else { return Ok(()) };
+        self.note_disorder();
         http2::send(&mut self.to, message).await?;
         active.count(self.relay.link, |counts| counts.replayed += 1);
         Ok(())
+    }
+
+    fn note_disorder(&self) {
+        if let Some(watched) = self.watched {
+            watched.note_disorder();
+        }
     }
 
     /// Makes all delayed messages due at once if no rule is in effect any more.

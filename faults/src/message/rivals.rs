@@ -87,7 +87,7 @@ impl HeldVote {
         loop {
             if let Ok(Ok(answer)) = timeout(ATTEMPT_LIMIT, self.attempt()).await {
                 if let Some(message) = answer {
-                    watch.note_answer(self.call, Some(&message), /* is_withheld */ true);
+                    watch.note_withheld_vote(self.call, &message);
                 }
                 return;
             }

@@ -5,8 +5,8 @@ use crate::echo::{Caller, Echo, LINK};
 use crate::lab::{QUIET, soon};
 use faults::disk::WatchCommand;
 use faults::message::calls::{
-    AnswerFields, AppendFields, CallEvent, CallWatch, EntryFields, Integer, IntegerField, Position,
-    RaftLayout, RaftRequest, VoteFields,
+    AnswerFields, AppendFields, CallEvent, CallWatch, EntryFields, Exchange, Integer, IntegerField,
+    MethodRole, Position, RaftLayout, RaftReading, RaftRequest, SignField, SignValues, VoteFields,
 };
 use faults::message::{MessageRule, Messages, Relays};
 use faults::{Link, Moment};
@@ -22,42 +22,72 @@ const MESSAGE: &[u8] = b"\x08\x07\x10\x01\x1d\x05\0\0\0\x20\x01";
 /// An entry of term 7.
 const ENTRY: &[u8] = b"\x32\x02\x08\x07";
 
-enum Method {
-    Vote,
-    Append,
-}
+const VOTE: MethodRole = MethodRole::Vote(Exchange::Unary);
+const APPEND: MethodRole = MethodRole::Append(Exchange::Unary);
+const STREAM: MethodRole = MethodRole::Append(Exchange::Stream);
 
-fn layout(method: &Method) -> RaftLayout {
-    let field = |number, integer| IntegerField { number, integer };
-    let term = field(1, Integer::Bits64);
-    let index = field(2, Integer::Zigzag);
-    let last_term = field(3, Integer::Bits32);
-    let answer = AnswerFields { term: Some(term), accepted: 4, match_index: None };
-    let path = vec!["/echo/unary".to_owned()];
-    let (vote_paths, append_paths) = match method {
-        Method::Vote => (path, Vec::new()),
-        Method::Append => (Vec::new(), path),
-    };
+/// Returns a layout in which all methods of the target have this role.
+fn layout(role: MethodRole) -> RaftLayout {
+    let field = |path: &[u32], integer| Some(IntegerField { path: path.to_vec(), integer });
+    let term = field(&[1], Integer::Bits64);
+    let index = field(&[2], Integer::Zigzag);
+    let last_term = field(&[3], Integer::Bits32);
+    let answer = AnswerFields { term: term.clone(), accepted: Some(vec![4]), ..Default::default() };
     let vote = VoteFields {
-        paths: vote_paths,
-        term,
-        last_log_index: index,
-        last_log_term: last_term,
-        pre_vote: Some(5),
+        term: term.clone(),
+        last_log_index: index.clone(),
+        last_log_term: last_term.clone(),
+        pre_vote: Some(vec![5]),
         answer: answer.clone(),
     };
+
+    let sign = |number, name: &str, values| SignField {
+        path: vec![number],
+        name: name.to_owned(),
+        values,
+    };
+    let signs = vec![
+        sign(2, "command", SignValues::Text),
+        sign(3, "type", SignValues::Named([(1, "CONFIGURATION".to_owned())].into())),
+        sign(4, "membership", SignValues::Any),
+    ];
     let append = AppendFields {
-        paths: append_paths,
-        unreadable_paths: Vec::new(),
-        term,
+        term: term.clone(),
+        leader_id: Some(vec![8]),
         prev_log_index: index,
         prev_log_term: last_term,
-        entries: 6,
-        leader_commit: field(7, Integer::Bits64),
-        entry: EntryFields { term: Some(term), ..EntryFields::default() },
+        entries: Some(vec![6]),
+        leader_commit: field(&[7, 2], Integer::Bits64),
+        entry: Some(EntryFields { term, index: None, command: vec![vec![2]], signs }),
         answer,
     };
-    RaftLayout { vote, append }
+    let methods = ["unary", "stream", "count"].map(|name| (format!("/echo/{name}"), role)).into();
+    RaftLayout { reading: RaftReading::default(), methods, vote, append }
+}
+
+/// Returns an append with these entries, the first of which has the index `first`.
+fn append_at(first: u8, entries: &[&[u8]]) -> Vec<u8> {
+    let mut message = vec![0x08, 7, 0x10, (first - 1) * 2, 0x20, 1];
+    for entry in entries {
+        message.extend([0x32, u8::try_from(entry.len()).unwrap()]);
+        message.extend(*entry);
+    }
+    message
+}
+
+/// Describes each record, with the last index of an append.
+fn outline(events: &[CallEvent]) -> Vec<String> {
+    let index = |request| match request {
+        RaftRequest::Append { last, .. } | RaftRequest::Vote { last } => last.index,
+    };
+    let describe = |event: &CallEvent| match event {
+        CallEvent::Request { call, .. } => format!("request {}", index(call.request)),
+        CallEvent::Answer { call, .. } => format!("answer {}", index(call.request)),
+        CallEvent::Reconfiguration { sign } => sign.clone(),
+        CallEvent::Other { .. } => "other".to_owned(),
+        other => format!("{other:?}"),
+    };
+    events.iter().map(describe).collect()
 }
 
 struct Watched {
@@ -78,7 +108,9 @@ impl Watched {
         let sink = Box::new(move |record: &faults::message::calls::CallRecord| {
             list.lock().unwrap().push(record.event.clone());
         });
+        let reading = raft.as_ref().map(|layout| CallEvent::Reading(layout.reading.clone()));
         let watch = Arc::new(CallWatch::new(raft, Box::new(|| Nanos(0)), sink));
+        assert_eq!(events.lock().unwrap().pop(), reading, "the first record");
         relays.show_calls_to(Arc::clone(&watch));
         Self { relays, watch, echo, events }
     }
@@ -132,7 +164,7 @@ async fn only_calls_that_fail_are_recorded_for_any_system() {
 
 #[tokio::test]
 async fn votes_are_read_and_told_from_pre_votes_and_from_what_cannot_be_read() {
-    let watched = Watched::start(Some(layout(&Method::Vote))).await;
+    let watched = Watched::start(Some(layout(VOTE))).await;
     let mut caller = watched.caller(LINK).await;
     for message in [MESSAGE, b"\x28\x01", b"\x08", &vec![0; 2 << 20]] {
         caller.unary(message).await.unwrap();
@@ -152,7 +184,7 @@ async fn votes_are_read_and_told_from_pre_votes_and_from_what_cannot_be_read() {
 
 #[tokio::test]
 async fn an_answer_that_a_rule_drops_is_marked() {
-    let watched = Watched::start(Some(layout(&Method::Vote))).await;
+    let watched = Watched::start(Some(layout(VOTE))).await;
     let rule = MessageRule { drop_reply: 1.0, ..MessageRule::default() };
     watched.relays.begin(1, [LINK].into(), rule, 1);
     let _call = watched.call(LINK, MESSAGE.to_vec()).await;
@@ -162,7 +194,7 @@ async fn an_answer_that_a_rule_drops_is_marked() {
 
 #[tokio::test]
 async fn a_held_vote_waits_for_a_rival_and_the_rival_for_the_end_of_the_stop() {
-    let watched = Watched::start(Some(layout(&Method::Vote))).await;
+    let watched = Watched::start(Some(layout(VOTE))).await;
     watched.relays.hold_votes(1, [LINK, RIVAL].into());
     watched.stop_at(LINK.to, Moment::Vote);
     let first = watched.call(LINK, MESSAGE.to_vec()).await;
@@ -189,7 +221,7 @@ async fn a_held_vote_waits_for_a_rival_and_the_rival_for_the_end_of_the_stop() {
 
 #[tokio::test]
 async fn after_the_moment_append_no_further_append_leaves_the_leader() {
-    let watched = Watched::start(Some(layout(&Method::Append))).await;
+    let watched = Watched::start(Some(layout(APPEND))).await;
     watched.stop_at(LINK.from, Moment::Append);
     let mut caller = watched.caller(LINK).await;
     let append = [MESSAGE, ENTRY].concat();
@@ -206,11 +238,121 @@ async fn after_the_moment_append_no_further_append_leaves_the_leader() {
 
 #[tokio::test]
 async fn only_faults_that_can_take_data_or_members_are_recorded() {
-    let watched = Watched::start(Some(layout(&Method::Vote))).await;
+    let watched = Watched::start(Some(layout(VOTE))).await;
     for fault in ["kill", "power-loss", "transfer", "bit-flip", "membership"] {
         watched.watch.note_fault(fault, &[NodeId(1)]);
     }
     let forgetting = |fault: &str, nodes| CallEvent::Forgetting { fault: fault.to_owned(), nodes };
     let expected = [forgetting("bit-flip", vec![NodeId(1)]), forgetting("membership", Vec::new())];
     assert_eq!(watched.await_events(2).await, expected);
+}
+
+#[tokio::test]
+async fn an_append_shows_its_nested_fields_its_leader_and_whether_it_has_commands() {
+    let watched = Watched::start(Some(layout(APPEND))).await;
+    let mut caller = watched.caller(LINK).await;
+    // The commit index is field 2 of field 7. The leader is field 8.
+    for rest in [&b"\x3a\x02\x10\x09\x42\x03n12"[..], b"\x42\x03n21", b"", b"\x3a\x01\x10"] {
+        let append = append_at(5, &[b"\x12\x01a", b"\x12\0", b""]);
+        caller.unary(&[&append, rest].concat()).await.unwrap();
+    }
+
+    let events = watched.await_events(7).await;
+    let mut commits = Vec::new();
+    let mut leaders = std::collections::BTreeSet::new();
+    for event in &events {
+        let CallEvent::Request { call, entries, leader } = event else { continue };
+        let RaftRequest::Append { commit, .. } = call.request else { panic!("{call:?}") };
+        commits.push(commit);
+        leaders.insert(leader.unwrap());
+        let has_command = Vec::from_iter(entries.iter().map(|entry| entry.command != 0));
+        assert_eq!(has_command, [true, false, false], "only the first entry has bytes");
+    }
+    assert_eq!(commits, [9, 0, 0], "an absent message reads as 0");
+    assert!(leaders.len() == 3 && !leaders.contains(&0), "{leaders:?}");
+    assert_eq!(events[6], CallEvent::Unread, "the nested message is cut short");
+}
+
+#[tokio::test]
+async fn the_first_sign_of_new_voters_is_recorded_before_its_append() {
+    for (entry, sign) in [
+        (&b"\x18\x01"[..], "an entry had the type `CONFIGURATION`"),
+        (b"\x22\0", "an entry had `membership`"),
+        (b"\x12\x0bADD_PEER n4", "the command of an entry began with `add peer`"),
+    ] {
+        let watched = Watched::start(Some(layout(APPEND))).await;
+        let mut caller = watched.caller(LINK).await;
+        let founders_and_data = append_at(1, &[entry, b"\x12\x08REMOVE k"]);
+        // The sign comes after the entries that are listed.
+        let long = append_at(3, &[vec![&b""[..]; 39], vec![entry]].concat());
+        for message in [founders_and_data, long, append_at(43, &[entry])] {
+            caller.unary(&message).await.unwrap();
+        }
+        let expected =
+            ["request 2", "answer 2", sign, "request 42", "answer 42", "request 43", "answer 43"];
+        assert_eq!(outline(&watched.await_events(7).await), expected);
+    }
+}
+
+#[tokio::test]
+async fn each_kind_of_method_records_only_what_is_sure() {
+    for (role, expected) in [
+        (MethodRole::Append(Exchange::RequestsOnly), &["request 5", "request 6", "Unread"][..]),
+        (MethodRole::Unreadable, &["Unread"]),
+        (MethodRole::Reconfiguration, &["n1 called `count`", "other"]),
+    ] {
+        let watched = Watched::start(Some(layout(role))).await;
+        let appends = [5, 6].map(|index| append_at(index, &[b""]).into());
+        watched.caller(LINK).await.count(appends.to_vec()).await.unwrap();
+        assert_eq!(outline(&watched.await_events(expected.len()).await), expected);
+    }
+}
+
+#[tokio::test]
+async fn the_answers_of_a_stream_are_matched_in_order() {
+    let watched = Watched::start(Some(layout(STREAM))).await;
+    let (sender, mut answers) = watched.caller(LINK).await.stream().await;
+    for index in 5..8 {
+        sender.send(append_at(index, &[b""]).into()).await.unwrap();
+    }
+    drop(sender);
+    while answers.message().await.unwrap().is_some() {}
+
+    let (requests, others): (Vec<_>, Vec<_>) = outline(&watched.await_events(6).await)
+        .into_iter()
+        .partition(|line| line.starts_with("request"));
+    assert_eq!(requests, ["request 5", "request 6", "request 7"]);
+    assert_eq!(others, ["answer 5", "answer 6", "answer 7"]);
+}
+
+#[tokio::test]
+async fn no_answer_is_matched_after_a_stream_has_lost_a_request() {
+    let watched = Watched::start(Some(layout(STREAM))).await;
+    let (sender, mut answers) = watched.caller(LINK).await.stream().await;
+    let rule = MessageRule { drop_request: 1.0, ..MessageRule::default() };
+    watched.relays.begin(1, [LINK].into(), rule, 1);
+    sender.send(append_at(5, &[b""]).into()).await.unwrap();
+    watched.await_events(1).await;
+    sleep(QUIET).await;
+    watched.relays.end(1);
+
+    for index in [6, 7] {
+        sender.send(append_at(index, &[b""]).into()).await.unwrap();
+        answers.message().await.unwrap();
+    }
+    // By its order, the answer to 6 would acknowledge 5.
+    let expected = ["request 5", "request 6", "Unread", "request 7"];
+    assert_eq!(outline(&watched.await_events(4).await), expected);
+}
+
+#[tokio::test]
+async fn the_votes_of_a_stream_are_read_between_its_pre_votes_and_never_held() {
+    let watched = Watched::start(Some(layout(MethodRole::Vote(Exchange::Stream)))).await;
+    watched.relays.hold_votes(1, [LINK].into());
+    let (sender, mut answers) = watched.caller(LINK).await.stream().await;
+    for message in [b"\x28\x01", MESSAGE] {
+        sender.send(message.into()).await.unwrap();
+        soon("the answer", answers.message()).await.unwrap();
+    }
+    assert_eq!(outline(&watched.await_events(3).await), ["other", "request -1", "answer -1"]);
 }

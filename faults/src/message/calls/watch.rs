@@ -1,6 +1,7 @@
 //! Turns what the relays forward into [`CallRecord`]s.
 
-use super::layout::{Decoded, RaftLayout};
+use super::decode::DecodedRequest;
+use super::layout::RaftLayout;
 use super::record::{CallEvent, CallRecord, Position, RaftAnswer, RaftCall, RaftRequest};
 use super::stops::Stops;
 use crate::classes::{OwnClass, registry};
@@ -13,6 +14,7 @@ use history::{Nanos, NodeId};
 use http::HeaderMap;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::Once;
 
 /// The size limit of a run's records, in bytes. They are estimated by the next two figures.
 const SIZE_LIMIT: usize = 500_000_000;
@@ -35,6 +37,8 @@ pub struct CallWatch {
     size: Mutex<usize>,
     /// The last entry that each node has sent.
     newest: Mutex<BTreeMap<NodeId, Position>>,
+    /// Records the first sign that the voters change.
+    first_sign: Once,
     stops: Stops,
 }
 
@@ -47,8 +51,19 @@ impl std::fmt::Debug for CallWatch {
 impl CallWatch {
     /// Creates a watch that passes each record to `sink`. Without a layout, it records only failed calls.
     pub fn new(raft: Option<RaftLayout>, clock: Clock, sink: Sink) -> Self {
-        let stops = Stops::default();
-        Self { raft, clock, sink, size: Mutex::new(0), newest: Mutex::default(), stops }
+        let watch = Self {
+            raft,
+            clock,
+            sink,
+            size: Mutex::new(0),
+            newest: Mutex::default(),
+            first_sign: Once::new(),
+            stops: Stops::default(),
+        };
+        if let Some(layout) = &watch.raft {
+            watch.record(CallEvent::Reading(layout.reading.clone()));
+        }
+        watch
     }
 
     /// Returns whether the messages are read as those of Raft.
@@ -83,25 +98,32 @@ impl CallWatch {
         self.record_for_raft(CallEvent::Unread);
     }
 
-    /// Records the first message of a request, which is `None` if it is too long to be read. Returns the call if it is a
-    /// request for a vote or an append.
-    pub(in crate::message) fn note_request(
-        &self,
-        link: Link,
-        path: &str,
-        message: Option<&[u8]>,
-    ) -> Option<RaftCall> {
-        let Link { from, to } = link;
-        match self.raft.as_ref()?.request(path, message.and_then(payload)) {
-            Decoded::Raft(term, request, entries) => {
-                let call = RaftCall { sent: (self.clock)(), from, to, term, request };
-                self.record(CallEvent::Request { call, entries, leader: None });
-                return Some(call);
-            }
-            Decoded::Other => self.record(CallEvent::Other { from, to }),
-            Decoded::Unreadable => self.record(CallEvent::Unread),
+    pub(super) fn layout(&self) -> Option<&RaftLayout> {
+        self.raft.as_ref()
+    }
+
+    /// Returns whether no sign of a change of the voters has been recorded yet.
+    pub(super) fn seeks_sign(&self) -> bool {
+        !self.first_sign.is_completed()
+    }
+
+    pub(super) fn note_sign(&self, sign: String) {
+        self.first_sign.call_once(|| self.record(CallEvent::Reconfiguration { sign }));
+    }
+
+    /// Records a request for a vote, or an append.
+    pub(super) fn note_request(&self, link: Link, decoded: DecodedRequest) -> RaftCall {
+        let DecodedRequest { term, request, entries, leader, sign } = decoded;
+        if let Some(sign) = sign {
+            self.note_sign(sign);
         }
-        None
+        let call = RaftCall { sent: (self.clock)(), from: link.from, to: link.to, term, request };
+        self.record(CallEvent::Request { call, entries, leader });
+        call
+    }
+
+    pub(super) fn note_other(&self, link: Link) {
+        self.record(CallEvent::Other { from: link.from, to: link.to });
     }
 
     /// Waits until no stop holds a request. The first append with a new entry is itself a moment, and passes.
@@ -115,16 +137,16 @@ impl CallWatch {
         }
     }
 
-    /// Records the message that answers a call, which is `None` if it is too long to be read.
-    pub(in crate::message) fn note_answer(
-        &self,
-        call: RaftCall,
-        message: Option<&[u8]>,
-        is_withheld: bool,
-    ) {
+    /// Records the answer to a request for a vote that the relay has delivered itself.
+    pub(in crate::message) fn note_withheld_vote(&self, call: RaftCall, message: &[u8]) {
         let Some(layout) = &self.raft else { return };
-        let read = message.and_then(payload).and_then(|bytes| layout.answer(call.request, bytes));
-        let Some(answer) = read else { return self.record(CallEvent::Unread) };
+        match payload(message).and_then(|bytes| layout.vote.answer.read(bytes)) {
+            Some(answer) => self.record_answer(call, answer, /* is_withheld */ true),
+            None => self.record(CallEvent::Unread),
+        }
+    }
+
+    pub(super) fn record_answer(&self, call: RaftCall, answer: RaftAnswer, is_withheld: bool) {
         self.record(CallEvent::Answer { call, answer: RaftAnswer { is_withheld, ..answer } });
         match call.request {
             _ if !answer.is_accepted => {}
