@@ -35,7 +35,7 @@ mod streak;
 pub use functions::{Function, LEAST_EXPLAINED, NULL_IF_IDLE};
 pub use health::{Baseline, Progress};
 pub use lost_time::{Loss, LostTime, Wait, time_between};
-pub use redirect::{error_of_declined, is_redirect, is_refusal};
+pub use redirect::{UNKNOWN_REDIRECT, error_of_declined, is_redirect, is_refusal};
 pub use refusals::Refusals;
 pub use replicas::{Deficit, PROBE_START_DELAY};
 pub use shards::ShardDuty;

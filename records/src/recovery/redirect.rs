@@ -7,6 +7,10 @@ use workloads::{CONFLICT, MISMATCH};
 /// Stands for an `ok` with which a system declined a change that its model allowed.
 pub(super) const DECLINED: &str = "ok, but no change";
 
+/// The error of an `info` whose node is not in charge, but may have begun the operation while it was. The node has
+/// answered, so this counts as a redirect.
+pub const UNKNOWN_REDIRECT: &str = "unknown-redirect";
+
 /// Returns whether a failed operation was refused, as opposed to executed with a negative result.
 pub fn is_refusal(error: &str) -> bool {
     // `txn-conflict` is what Maelstrom calls a conflict.

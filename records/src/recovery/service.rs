@@ -107,7 +107,8 @@ impl ServiceDuties {
         }
     }
 
-    /// Returns whether the attempt's outcome is unknown, or is a refusal that a healthy system would not give.
+    /// Returns whether the attempt's outcome is unknown, or is a refusal that a healthy system would not give. A
+    /// redirect is neither.
     fn shows_outage(
         &self,
         attempt: &Attempt<'_>,
@@ -121,7 +122,7 @@ impl ServiceDuties {
         let is_known_error = streak.is_some_and(|streak| streak.errors.contains_key(attempt.error));
         let must_succeed = only_reads || is_known_error || UNCONDITIONAL.contains(&attempt.f);
         let is_refused = must_succeed && is_refusal(attempt.error) && !is_redirect;
-        attempt.kind == Kind::Info || is_refused
+        (attempt.kind == Kind::Info && !is_redirect) || is_refused
     }
 
     /// Adds an attempt to a streak. With a `limit`, a long pause begins the streak anew.

@@ -1,6 +1,6 @@
 //! The attempts of clients at one duty, up to the first success.
 
-use super::{Claim, Delay, Duty, Wait, is_redirect, is_refusal, time_between};
+use super::{Claim, Delay, Duty, UNKNOWN_REDIRECT, Wait, is_redirect, is_refusal, time_between};
 use history::{Kind, Nanos, NodeId};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -68,7 +68,7 @@ impl Attempt<'_> {
     }
 
     pub(super) fn was_redirected(&self) -> bool {
-        self.kind == Kind::Fail && is_redirect(self.error)
+        (self.kind == Kind::Fail && is_redirect(self.error)) || self.error == UNKNOWN_REDIRECT
     }
 
     /// Returns whether the state may have kept the operation from completing. That of a recovery key never does.

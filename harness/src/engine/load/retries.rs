@@ -77,7 +77,7 @@ async fn retry_through(
         let is_answered = match &completion {
             Completion::Ok(_) => true,
             Completion::Fail { error } => !is_refusal(error) || session.was_redirected(&completion),
-            Completion::Info { .. } => false,
+            Completion::Info { .. } => session.was_redirected(&completion),
         };
         *answered.entry(invocation.f).or_default() |= is_answered;
         // A conflict is an answer, but a function that only ever conflicts does not work.

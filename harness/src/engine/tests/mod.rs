@@ -33,6 +33,7 @@ thread_local! {
 }
 
 /// A scripted client: n1 answers, n2 refuses, n3 never responds, n4 redirects, and n5 serves reads after 15 s.
+/// n6 redirects with an unknown outcome.
 struct Scripted(Option<NodeId>);
 
 impl KvClient for Scripted {
@@ -53,6 +54,11 @@ impl KvClient for Scripted {
                     message: String::new(),
                 }),
                 (Some(NodeId(4)), _) => Err(ClientError::definite("not-leader", "")),
+                (Some(NodeId(6)), _) => Err(ClientError {
+                    class: ErrorClass::Indefinite,
+                    code: records::recovery::UNKNOWN_REDIRECT,
+                    message: String::new(),
+                }),
                 (Some(NodeId(5)), _) if FIRST_CALL.with(|first| first.elapsed() > LIMIT / 2) => {
                     Ok(KvAnswer::Value(None))
                 }
@@ -162,9 +168,13 @@ async fn a_key_whose_last_writes_failed_is_tried_again() {
 
 #[tokio::test(start_paused = true)]
 async fn a_redirect_counts_only_if_the_system_allows_it_and_another_node_serves() {
-    for (may_redirect, nodes, late, asked) in
-        [(true, &[1, 2, 4][..], &[2][..], 2), (true, &[4], &[4], 1), (false, &[1, 4], &[4], 2)]
-    {
+    for (may_redirect, nodes, late, asked) in [
+        (true, &[1, 2, 4][..], &[2][..], 2),
+        (true, &[4], &[4], 1),
+        (false, &[1, 4], &[4], 2),
+        (true, &[1, 6], &[], 1),
+        (true, &[6], &[6], 1),
+    ] {
         let clients = with_reuse(Arc::new(ScriptedClients), may_redirect);
         let context = WorkerContext { clients, ..context() };
         let ids = |numbers: &[u16]| numbers.iter().copied().map(NodeId).collect::<Vec<_>>();

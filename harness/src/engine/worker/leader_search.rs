@@ -8,7 +8,7 @@
 //! too few misses, so its own routing is tested.
 
 use history::NodeId;
-use records::recovery::{is_redirect, is_refusal};
+use records::recovery::{UNKNOWN_REDIRECT, is_redirect, is_refusal};
 use runner::recording::recorder::{Recorder, Service};
 use workloads::{Completion, Object, Workload};
 
@@ -41,9 +41,7 @@ impl LeaderSearch {
         if self.since_miss > OPERATIONS_TO_FORGET {
             self.misses = 0;
         }
-        if let Completion::Fail { error } = completion
-            && is_refusal(error)
-        {
+        if let Some(error) = refusal(completion) {
             self.add_refusal(node, error, &recorder.service());
         }
     }
@@ -75,6 +73,15 @@ impl LeaderSearch {
         }
         self.misses = 0;
         self.leader
+    }
+}
+
+/// Returns the error with which a node has declined to serve an operation, if it has.
+pub(super) fn refusal(completion: &Completion) -> Option<&str> {
+    match completion {
+        Completion::Fail { error } if is_refusal(error) => Some(error),
+        Completion::Info { error } if error == UNKNOWN_REDIRECT => Some(error),
+        _ => None,
     }
 }
 

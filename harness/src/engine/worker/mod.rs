@@ -29,7 +29,6 @@ pub(crate) use reuse::with_reuse;
 pub use role::{ClientRole, makes_single_attempts, roles};
 pub use session::{Session, WorkerContext};
 
-use records::recovery::is_refusal;
 use runner::recording::recorder::RecordError;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -106,7 +105,7 @@ impl Worker {
             let invocation = self.generator().next(&caller);
             let completion = self.pace.under_load(session.perform(&invocation)).await?;
             self.generator().complete(&caller, &invocation, &completion);
-            if matches!(&completion, Completion::Fail { error } if is_refusal(error)) {
+            if leader_search::refusal(&completion).is_some() {
                 let rest = self.rest_after(&session, &completion);
                 tokio::time::sleep(pause.max(rest)).await;
                 pause = (pause * 2).min(LONGEST_PAUSE_AFTER_FAIL);

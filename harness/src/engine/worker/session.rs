@@ -12,7 +12,7 @@ use super::reuse::HeldClient;
 use super::role::ClientRole;
 use history::{Nanos, NodeId, Process};
 use records::recovery::time_between;
-use records::recovery::{is_redirect, is_refusal};
+use records::recovery::{UNKNOWN_REDIRECT, is_redirect, is_refusal};
 use runner::recording::recorder::{RecordError, Recorder};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -143,7 +143,11 @@ impl Session {
 
     /// Returns whether the last operation, which ended with `completion`, was refused because another node is in charge.
     pub(crate) fn was_redirected(&self, completion: &Completion) -> bool {
-        let Completion::Fail { error } = completion else { return false };
+        let error = match completion {
+            Completion::Fail { error } => error,
+            Completion::Info { error } if error == UNKNOWN_REDIRECT => error,
+            _ => return false,
+        };
         let names_other =
             self.node.zip(self.client.node()).is_some_and(|(own, named)| own != named);
         self.context.clients.may_redirect() && (names_other || is_redirect(error))

@@ -528,6 +528,7 @@ fn a_node_must_answer_but_may_refuse() {
     assert_eq!(judge([Kind::Info; 3], "crash"), mute);
     assert_eq!(judge([Kind::Fail; 3], "not-leader"), None);
     assert_eq!(judge([Kind::Info; 3], "unknown-error"), None);
+    assert_eq!(judge([Kind::Info; 3], "unknown-redirect"), None);
     assert_eq!(judge([Kind::Info, Kind::Ok, Kind::Ok], "timeout"), None);
     let no_write = Some("n2 answered no write at the end of the run".to_owned());
     assert_eq!(judge([Kind::Ok, Kind::Info, Kind::Ok], "timeout"), no_write);

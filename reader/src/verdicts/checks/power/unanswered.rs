@@ -12,7 +12,7 @@ use crate::verdicts::evidence::facts::Facts;
 use history::{Nanos, NodeId, Outcome};
 use records::UNKNOWN_ERROR;
 use records::event::Phase;
-use records::recovery::is_redirect;
+use records::recovery::{UNKNOWN_REDIRECT, is_redirect};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The advice for a run with such a node.
@@ -110,7 +110,9 @@ fn is_answer(outcome: &Outcome, is_from_node: bool) -> bool {
             is_redirect(&error) || (may_be_refusal && !has(&NOT_FROM_NODE))
         }
         // Nodes may refuse with error codes of their own, which are indefinite.
-        Outcome::Info { error, .. } => error.as_deref() == Some(UNKNOWN_ERROR),
+        Outcome::Info { error, .. } => {
+            matches!(error.as_deref(), Some(UNKNOWN_ERROR | UNKNOWN_REDIRECT))
+        }
     }
 }
 

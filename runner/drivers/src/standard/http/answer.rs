@@ -15,7 +15,7 @@ use workloads::ClientError;
 
 /// The keys of an operation that describe its answers.
 pub(super) const KEYS: &[&str] =
-    &["ok", "missing", "mismatch", "refused", "redirect", "value", "decode"];
+    &["ok", "missing", "mismatch", "refused", "redirect", "unknown_redirect", "value", "decode"];
 /// The statuses by which a server says that it has understood a request of the workload `api`, and rejects it.
 const REJECTING_STATUSES: [u16; 6] = [400, 404, 405, 409, 412, 422];
 /// The statuses of gRPC that its specification maps to those.
@@ -83,6 +83,9 @@ impl AnswerRules {
             Some(Meaning::Redirect) => {
                 Reply::Redirect { to: self.leader_hint(answer), is_key_moving: false }
             }
+            Some(Meaning::UnknownRedirect) => {
+                Reply::UnknownRedirect { to: self.leader_hint(answer) }
+            }
             Some(Meaning::Mismatch) => Reply::Mismatch,
             Some(Meaning::Missing) if f == "cas" => Reply::Mismatch,
             Some(Meaning::Missing) => Reply::Missing,
@@ -101,6 +104,11 @@ impl AnswerRules {
             return Reply::Mismatch;
         }
         self.reply("write", answer)
+    }
+
+    /// Returns whether the file lists an answer under `unknown_redirect`.
+    pub(super) fn has_unknown_redirect(&self) -> bool {
+        self.listed(Meaning::UnknownRedirect).next().is_some()
     }
 
     /// Returns where the answer to `f` has its value, if it has one.
@@ -147,7 +155,7 @@ impl AnswerRules {
         answer: &ServerAnswer,
     ) -> Option<ClientError> {
         let is_rejection = self.purpose == Purpose::Change && meaning == Meaning::Mismatch;
-        if is_rejection || matches!(meaning, Meaning::Refused | Meaning::Redirect) {
+        if is_rejection || meaning.is_refusal() {
             return None;
         }
         let fields = error_fields::find(answer);

@@ -21,8 +21,10 @@ use systems::{ClientNotes, ClientObservers};
 use workloads::{ClientError, WRONG_ANSWER, api};
 
 /// The keys of a request and of a read, beside those that say what is sent.
-const REQUEST_KEYS: &[&str] = &["args", "keep", "weight", "ok", "rejected", "refused", "redirect"];
-const READ_KEYS: &[&str] = &["value", "sort", "ok", "missing", "refused", "redirect"];
+const REQUEST_KEYS: &[&str] =
+    &["args", "keep", "weight", "ok", "rejected", "refused", "redirect", "unknown_redirect"];
+const READ_KEYS: &[&str] =
+    &["value", "sort", "ok", "missing", "refused", "redirect", "unknown_redirect"];
 /// The placeholder for the name of the object.
 const OBJECT: &str = "object";
 /// The key of a request that names parts of its answer as placeholders.
@@ -92,6 +94,11 @@ impl Api {
             (api::READ, Some(kind)) => kind.reads.iter().any(|(_, read)| has_id(read)),
             _ => self.request(call).is_some_and(has_id),
         }
+    }
+
+    /// Returns whether the request for `call` has an answer under `unknown_redirect`.
+    pub(super) fn has_unknown_redirect(&self, call: &Call<'_>) -> bool {
+        self.request(call).is_some_and(|request| request.rules.has_unknown_redirect())
     }
 
     /// Performs an operation. `Err` means that the connection failed.

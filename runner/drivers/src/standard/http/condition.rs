@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use systems::described::ClientKey;
 
 const KEYS: &[&str] = &["status", "contains", "at", "equals", "equals_at", "has", "lacks"];
-/// The key of a `redirect` that says where the answer names the leader.
+/// The key of a redirect that says where the answer names the leader.
 pub(super) const HINT_KEY: &str = "to";
 
 /// The answers with one status, or those among them with a certain body.
@@ -76,7 +76,8 @@ impl Condition {
             return parse_status(key).map(Self::of_status);
         }
         let mut known = KEYS.to_vec();
-        known.extend((key.name == "redirect").then_some(HINT_KEY));
+        let is_redirect = ["redirect", "unknown_redirect"].contains(&key.name.as_str());
+        known.extend(is_redirect.then_some(HINT_KEY));
         key.allow(&known)?;
         let mut fields = Vec::from_iter(comparison(key, message)?);
         for name in ["has", "lacks"] {

@@ -33,6 +33,7 @@ use probe::{RequestProbe, RoleQuery};
 use records::values::exit::nearest;
 use request::RequestTemplate;
 use rules::Purpose;
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -47,8 +48,17 @@ use versions::{Version, Versions};
 use workloads::{ClientError, ExternalModel, KvClient};
 
 /// The keys of the table `client` that are no operations.
-const GENERAL_KEYS: [&str; 8] =
-    ["protocol", "user", "password", "database", "headers", "refused", "redirect", "tls"];
+const GENERAL_KEYS: [&str; 9] = [
+    "protocol",
+    "user",
+    "password",
+    "database",
+    "headers",
+    "refused",
+    "redirect",
+    "unknown_redirect",
+    "tls",
+];
 /// The operations of the default workloads.
 const KV_OPERATIONS: [&str; 4] = ["read", "write", "cas", "delete"];
 /// How long a proxy gets to close a connection to a node that is down.
@@ -314,6 +324,18 @@ impl Transport for Operations {
 
     fn assigns_client_ids(&self) -> bool {
         self.by_name.contains_key(CLIENT_ID)
+    }
+
+    fn has_unknown_redirect(&self, call: &Call<'_>) -> bool {
+        if call.workload == workloads::api::NAME {
+            return self.api.as_ref().is_some_and(|api| api.has_unknown_redirect(call));
+        }
+        self.by_name.get(call.f).is_some_and(|(_, rules)| rules.has_unknown_redirect())
+    }
+
+    fn can_read_before(&self, call: &Call<'_>) -> bool {
+        call.workload == workloads::api::NAME
+            || self.read_before(&Call { value: &Value::Null, ..*call }).is_some()
     }
 
     fn open_writes(&self) -> Option<&OpenWrites> {

@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use systems::described::ClientKey;
 
 /// The keys of the table `client` that describe the answers to all operations.
-const GENERAL_KEYS: [&str; 6] = ["redirect", "refused", "missing", "mismatch", "rejected", "ok"];
+const GENERAL_KEYS: [&str; 7] =
+    ["unknown_redirect", "redirect", "refused", "missing", "mismatch", "rejected", "ok"];
 /// The default of `ok`. It lacks 202, which only says that a request was received.
 const OK_STATUSES: [u16; 3] = [200, 201, 204];
 /// The operations that cannot find their key missing, because they create it.
@@ -16,11 +17,20 @@ pub(super) const CREATING: [&str; 3] = ["write", "add", "enqueue"];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Meaning {
+    /// Another node is in charge, but the operation may take effect.
+    UnknownRedirect,
     Redirect,
     Refused,
     Missing,
     Mismatch,
     Ok,
+}
+
+impl Meaning {
+    /// Returns whether the node gives no result, and so says nothing about the data.
+    pub(super) fn is_refusal(self) -> bool {
+        matches!(self, Self::UnknownRedirect | Self::Redirect | Self::Refused)
+    }
 }
 
 /// What a request is for.
@@ -64,14 +74,14 @@ impl Rule {
     }
 
     pub(super) fn is_refusal(&self) -> bool {
-        matches!(self.meaning, Meaning::Redirect | Meaning::Refused)
+        self.meaning.is_refusal()
     }
 
     /// Returns whether this result may be meant as an exception to a refusal for all operations, as "error: no key" is
     /// to "error". Released files rely on that, and a refusal in its place would hide lost keys.
     pub(super) fn may_be_exception_to(&self, refusal: &Self) -> bool {
         let is_explicit_refusal =
-            refusal.meaning == Meaning::Redirect || !refusal.condition.is_of_unset_field();
+            refusal.meaning != Meaning::Refused || !refusal.condition.is_of_unset_field();
         if is_explicit_refusal && self.condition.is_of_unset_field() {
             return false;
         }
@@ -112,7 +122,8 @@ pub(super) fn check_outcomes(
 pub(super) fn general_keys(general: &ClientKey) -> impl Iterator<Item = &ClientKey> {
     let keys = GENERAL_KEYS.into_iter().filter_map(move |name| general.get(name));
     keys.filter(|key| {
-        key.get("method").is_none() || ["redirect", "refused"].contains(&key.name.as_str())
+        key.get("method").is_none()
+            || ["unknown_redirect", "redirect", "refused"].contains(&key.name.as_str())
     })
 }
 
@@ -148,11 +159,13 @@ pub(super) fn parse_rules(
     let mut rules: Vec<Rule> = Vec::new();
     let mut has_ok = table.get("ok").is_some();
     for ((key, is_general), meaning) in [
+        (own("unknown_redirect"), Meaning::UnknownRedirect),
         (own("redirect"), Meaning::Redirect),
         (own("refused"), Meaning::Refused),
         (own("missing"), Meaning::Missing),
         (own("mismatch"), Meaning::Mismatch),
         (own("rejected"), Meaning::Mismatch),
+        (inherited("unknown_redirect"), Meaning::UnknownRedirect),
         (inherited("redirect"), Meaning::Redirect),
         (inherited("refused"), Meaning::Refused),
         (inherited("missing"), Meaning::Missing),
@@ -184,7 +197,7 @@ pub(super) fn parse_rules(
 fn applies_to(purpose: Purpose, table: &ClientKey, name: &str) -> bool {
     let is_replaced = table.get(name).is_some();
     match (name, purpose) {
-        ("redirect" | "refused", _) | ("rejected", Purpose::Change) => true,
+        ("unknown_redirect" | "redirect" | "refused", _) | ("rejected", Purpose::Change) => true,
         ("ok", _) | ("missing", Purpose::State) => !is_replaced,
         ("missing" | "mismatch", Purpose::Operation) => {
             !is_replaced && table.name != CLIENT_ID && is_possible(&table.name, name)

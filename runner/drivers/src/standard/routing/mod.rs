@@ -1,14 +1,16 @@
 //! A client for protocols with one answer to each request.
 //!
 //! A pinned client begins each operation at its own node. Another client stays with a node until that one fails.
+//! `leader` has the exception: changes whose outcome a redirect would leave unknown.
 //!
 //! Invariants:
-//! - A request is sent again only after a node has answered with a redirect, which says that nothing happened, or
-//!   if the file claims that the store detects repeats; see `numbered`.
+//! - A request is sent again only after a node has answered with a redirect, and only if that says that nothing
+//!   happened or the request has no effect. The file may also claim that the store detects repeats; see `numbered`.
 //! - An error is definite only if the request was not sent, or if the node said so.
 //! - A connection is used again only after a whole answer, so a late answer is never taken for that of a later request.
 //! - What the client cannot send or read ends the run. Otherwise the server would seem stuck or wrong.
 
+mod leader;
 mod numbered;
 
 pub(super) use numbered::CLIENT_ID;
@@ -109,6 +111,10 @@ pub(super) enum Reply {
         to: Option<String>,
         is_key_moving: bool,
     },
+    /// Another node is in charge, but the operation may take effect. `to` is as in [`Self::Redirect`].
+    UnknownRedirect {
+        to: Option<String>,
+    },
     Error(ClientError),
 }
 
@@ -145,6 +151,16 @@ pub(super) trait Transport: Send + Sync + 'static {
 
     /// Returns whether the store assigns client ids, in answer to the function [`CLIENT_ID`].
     fn assigns_client_ids(&self) -> bool {
+        false
+    }
+
+    /// Returns whether the answer to `call` may be a [`Reply::UnknownRedirect`].
+    fn has_unknown_redirect(&self, _call: &Call<'_>) -> bool {
+        false
+    }
+
+    /// Returns whether a `read` of the key of `call` can be sent, and has no effect.
+    fn can_read_before(&self, _call: &Call<'_>) -> bool {
         false
     }
 
@@ -187,6 +203,10 @@ pub(super) struct RoutingClient<T: Transport> {
     /// The node at which the next operation begins.
     first: Option<NodeId>,
     asked: Option<NodeId>,
+    /// The node of the last request, if it has served that request.
+    serving: Option<NodeId>,
+    /// Where changes go since one of them has ended in an unknown redirect.
+    detour: Option<NodeId>,
     /// The node and the code of the last error in the log.
     logged: Option<(NodeId, &'static str)>,
 }
@@ -213,6 +233,8 @@ impl<T: Transport> RoutingClient<T> {
             lost: BTreeSet::new(),
             first,
             asked: None,
+            serving: None,
+            detour: None,
             logged: None,
         }
     }
@@ -230,6 +252,8 @@ impl<T: Transport> RoutingClient<T> {
         let write = self.begin_write(&call);
         let (node, reply) = if call.f == "cas" && self.transport.compares_versions() {
             self.read_and_swap(&mut call, write.as_deref(), end).await?
+        } else if let Some(unsent) = self.find_leader(&call, end).await? {
+            unsent
         } else {
             self.deliver(&mut call, end).await?
         };
@@ -247,6 +271,7 @@ impl<T: Transport> RoutingClient<T> {
             }
             Reply::Conflict => return Err(ClientError::definite(CONFLICT, "")),
             Reply::Redirect { .. } => Err(redirected()),
+            Reply::UnknownRedirect { .. } => Err(leader::unknown_redirect()),
             Reply::Error(error) => Err(error),
         };
         outcome.inspect_err(|error| self.note_error(node, call.f, error))
@@ -261,6 +286,7 @@ impl<T: Transport> RoutingClient<T> {
             Reply::Error(error) => {
                 error.class == ErrorClass::Indefinite && error.code != SAME_VALUE
             }
+            Reply::UnknownRedirect { .. } => true,
             _ => false,
         };
         if !may_happen_later
@@ -320,15 +346,27 @@ impl<T: Transport> RoutingClient<T> {
         call: &mut Call<'_>,
         end: Instant,
     ) -> Result<(NodeId, Reply), ClientError> {
-        let mut node = self.first.ok_or_else(|| not_sent("no node serves clients".to_owned()))?;
+        let mut node =
+            self.first_for(call).ok_or_else(|| not_sent("no node serves clients".to_owned()))?;
         let mut asked = Vec::new();
         loop {
             asked.push(node);
-            let reply = self.ask(node, call, end).await;
+            let reply = match self.ask(node, call, end).await {
+                Reply::UnknownRedirect { to } if call.is_harmless() => {
+                    Reply::Redirect { to, is_key_moving: false }
+                }
+                Reply::UnknownRedirect { to } => {
+                    self.detour = self.redirect_target(node, to.as_deref(), &[node]);
+                    return Ok((node, Reply::UnknownRedirect { to }));
+                }
+                reply => reply,
+            };
             let Reply::Redirect { to, is_key_moving } = &reply else {
                 self.move_to(node);
                 return Ok((node, reply));
             };
+            // This redirect is newer than the one that began the detour.
+            self.detour = None;
             call.is_key_moving |= *is_key_moving;
             let next = self.redirect_target(node, to.as_deref(), &asked);
             let may_ask_again = asked.len() < self.settings.addresses.len() + SPARE_REQUESTS;
@@ -361,6 +399,7 @@ impl<T: Transport> RoutingClient<T> {
     /// [`RECONNECT_AGE`].
     async fn ask(&mut self, node: NodeId, call: &Call<'_>, end: Instant) -> Reply {
         self.asked = Some(node);
+        self.serving = None;
         let step_deadline = || end.min(Instant::now() + call.limit);
         // The node counts as lost until it has answered.
         let was_lost = !self.lost.insert(node);
@@ -374,7 +413,11 @@ impl<T: Transport> RoutingClient<T> {
         let reply = match sent {
             Ok(Ok(reply)) => {
                 self.lost.remove(&node);
-                let is_served = !matches!(reply, Reply::Redirect { .. } | Reply::Error(_));
+                let is_served = !matches!(
+                    reply,
+                    Reply::Redirect { .. } | Reply::UnknownRedirect { .. } | Reply::Error(_)
+                );
+                self.serving = is_served.then_some(node);
                 if is_served || opened_at.elapsed() < RECONNECT_AGE {
                     self.idle.insert(node, (connection, opened_at));
                 }
@@ -425,7 +468,10 @@ impl<T: Transport> RoutingClient<T> {
     /// Leaves the node, and logs the error unless it repeats the last one. The history has only its code.
     fn note_error(&mut self, node: NodeId, f: &str, error: &ClientError) {
         let next = self.others(node).next();
-        self.move_to(next.unwrap_or(node));
+        if self.detour == Some(node) {
+            self.detour = next;
+        }
+        self.move_to(self.detour.or(next).unwrap_or(node));
         if self.logged.replace((node, error.code)) != Some((node, error.code)) {
             self.notes.log_output(format!("{node}: {f}: {error}\n").as_bytes());
         }

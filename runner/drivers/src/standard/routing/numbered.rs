@@ -1,5 +1,6 @@
 //! Sends the requests that carry an id, as often as the client's repeater says.
 
+use super::leader::unknown_redirect;
 use super::{Call, Reply, RoutingClient, Transport, redirected};
 use history::NodeId;
 use serde_json::{Value, json};
@@ -73,6 +74,7 @@ impl<T: Transport> RoutingClient<T> {
         let error = match reply {
             Reply::Error(error) => error,
             Reply::Redirect { .. } => redirected(),
+            Reply::UnknownRedirect { .. } => unknown_redirect(),
             answer => return Ok((node, answer)),
         };
         self.note_error(node, call.f, &error);

@@ -9,6 +9,7 @@ mod redis;
 mod repeats;
 mod servers;
 mod tls;
+mod unknown_redirects;
 mod versions;
 
 use records::values::exit::Failure;
