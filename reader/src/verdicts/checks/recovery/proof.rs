@@ -5,7 +5,7 @@ use crate::verdicts::causes::errors::ErrorCounts;
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::failures::DistinctFailure;
 use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation, fact};
-use history::NodeId;
+use history::{NodeId, Outcome};
 use records::recovery::{Access, CalmPeriod, Delay, Duty, Refusals, Service, ShardDuty, Wait};
 use records::values::duration::short;
 use records::values::text::{capitalized, label, printable};
@@ -14,6 +14,10 @@ use std::collections::BTreeSet;
 /// The maximum length of the keys in a sentence, in characters.
 const KEYS_LIMIT: usize = 40;
 const CLAIM_HINT: &str = "if the system must recover by itself, state a `recovery_limit` in its file; such a run is then invalid";
+const REDIRECT_HINT: &str = "if the node's answer means \"not the leader\", list it under `redirect` in the system file, \
+    or under `unknown_redirect` if a write may take effect after that answer";
+/// How the errors begin that stand for an answer of HTTP or gRPC.
+const STATUS_PREFIX: &str = "status-";
 
 /// Judges a calm period by its most convincing delay. Returns `None` if there are no delays.
 ///
@@ -54,6 +58,9 @@ pub(super) fn judge(
     let mut check =
         Check::of(CheckName::Recovery, verdict, message + excuse).with(fact::PERIOD_SECONDS, span);
     check.set_reason(Some(reason));
+    if may_be_unlisted_redirect(facts, delay) {
+        check.hints.push(REDIRECT_HINT.to_owned());
+    }
     if verdict != Verdict::Invalid {
         check.warnings = evidence;
         if !facts.recovery_claimed && is_convincing(facts, delay) {
@@ -65,6 +72,24 @@ pub(super) fn judge(
     let violation = violation(facts, period, delay, evidence);
     check.add_violation_at(delay.wait.from, violation);
     Some(check.at_nodes(&delayed_nodes(delays)))
+}
+
+/// Returns whether one node mostly gave the same answer of HTTP or gRPC, and another node served meanwhile.
+fn may_be_unlisted_redirect(facts: &Facts<'_>, delay: &Delay) -> bool {
+    let (Duty::Serve(service) | Duty::KeepServing(service)) = delay.duty else { return false };
+    let (Some(node), Some(streak)) = (service.node(), &delay.attempts) else { return false };
+
+    let failures: u64 = streak.errors.values().sum();
+    let has_usual_answer = streak
+        .errors
+        .iter()
+        .any(|(error, count)| error.starts_with(STATUS_PREFIX) && count * 2 > failures);
+    let mut later =
+        facts.history.operations.iter().filter(|operation| operation.invoked >= delay.wait.from);
+    has_usual_answer
+        && later.any(|operation| {
+            matches!(operation.outcome, Outcome::Ok { .. }) && operation.node != Some(node)
+        })
 }
 
 /// Says why a delay on a starved machine proves nothing, as the end of a sentence.

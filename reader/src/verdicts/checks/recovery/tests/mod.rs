@@ -1,5 +1,7 @@
 //! Tests the state machine through the check. Each run has one node, a limit of 10 s, and a fault that ends at 9 s.
 
+mod redirects;
+
 use super::{claim, recovery_of, replay::replay};
 use crate::verdicts::causes::advice::drop_useless_time;
 use crate::verdicts::checks::coverage::coverage;
@@ -45,6 +47,7 @@ fn late_timers() -> Observed {
 
 struct Run {
     /// Each operation with its second, as `function key type detail`. The detail is an error, or the answer of an `ok`.
+    /// A fifth word names another node than n1.
     operations: Vec<(u64, &'static str)>,
     injections: Vec<Injection>,
     observations: Vec<Observation>,
@@ -96,7 +99,7 @@ impl Run {
                     error => (input.clone(), error),
                 };
                 let event = json!({"index": 0, "time": at(*second).0 + late, "process": process, "type": kind,
-                    "f": words[0], "key": words[1], "value": value, "node": "n1", "error": error});
+                    "f": words[0], "key": words[1], "value": value, "node": words.get(4).unwrap_or(&"n1"), "error": error});
                 events.push(serde_json::from_value(event).unwrap());
             }
         }
