@@ -5,6 +5,7 @@ use faults::message::calls::{
     Exchange, FieldSource, Integer, MethodRole, RaftField, RaftLayout, SignValues, StatedVoters,
 };
 use history::NodeId;
+use systems::Setting;
 
 const PROTO: &str = "syntax = 'proto3'; package p;
     service Peers { rpc RequestVote(Ask) returns (Ballot); rpc AppendEntries(Append) returns (Reply); }
@@ -122,6 +123,12 @@ fn what_is_not_understood_is_missing_and_the_rest_is_read() {
             Command,
             "missing: `Item` has no command",
         ),
+        (
+            "bool is_success = 2; }",
+            "Item rejected_by = 2; }",
+            Success,
+            "missing: `Reply` has no success",
+        ),
         ("repeated Item", "repeated bytes", Index, "missing: the items of `entries` have no"),
     ] {
         assert_source(old, new, field, expected);
@@ -237,6 +244,19 @@ fn a_file_names_voters_and_witnesses() {
     let named = layout_of(PROTO, "raft.voters = ['n1', 'n3']\nraft.witnesses = ['n3']").unwrap();
     assert_eq!(named.reading.voters, Some(StatedVoters::Named(vec![NodeId(1), NodeId(3)])));
     assert_eq!(named.reading.witnesses, [NodeId(3)]);
+}
+
+#[test]
+fn a_named_voter_must_be_among_the_nodes() {
+    let file = tempfile::Builder::new().suffix(".proto").tempfile().unwrap();
+    std::fs::write(&file, PROTO).unwrap();
+    for key in ["voters", "witnesses"] {
+        let table = format!("raft.proto = {:?}\nraft.{key} = ['n1', 'n4']", file.path());
+        let system = load(&format!("client = 'c'\ngrpc_peers = true\n{table}"), &[]).unwrap();
+        assert!(system.check(Setting::Nodes(4)).is_ok(), "{key}");
+        let message = system.check(Setting::Nodes(3)).unwrap_err().message;
+        assert!(message.contains("with `--nodes 3` there is no n4"), "{message}");
+    }
 }
 
 #[test]

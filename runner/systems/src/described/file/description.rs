@@ -202,6 +202,20 @@ impl Description {
         self.commands().filter_map(Command::service).filter(|name| *name != OWN_CONTAINER)
     }
 
+    /// Checks that the voters and witnesses under `raft` exist. A voter too many would raise the majority.
+    fn check_voters(&self, nodes: u16) -> Result<(), String> {
+        let keys =
+            ["voters", "witnesses"].into_iter().filter_map(|key| self.raft.as_ref()?.get(key));
+        for item in keys.flat_map(client::ClientKey::items) {
+            if let Some(Ok(node)) = item.value.as_str().map(str::parse::<NodeId>)
+                && node.0 > nodes
+            {
+                return Err(item.wrong(&format!("with `--nodes {nodes}` there is no {node}")));
+            }
+        }
+        Ok(())
+    }
+
     /// Checks everything in the file that depends on the number of nodes.
     ///
     /// # Errors
@@ -218,6 +232,7 @@ impl Description {
                 "line {line}: `{word}`: `{{address:{node}}}` refers to a node that does not exist; with `--nodes {nodes}` {there}"
             ));
         }
+        self.check_voters(nodes)?;
         if self.kinds.len() > 1 {
             return self.check_kinds(nodes);
         }

@@ -9,8 +9,10 @@ use systems::described::ClientKey;
 
 /// How many fields a hint lists.
 const HINTED_FIELDS: usize = 4;
-/// A field with one of these words is not offered in a hint. It names a node, or says the opposite of success.
-const UNLIKELY: &str = "id port version conflict reject rejected fail failed error";
+/// A field with one of these words in its own name is not offered in a hint, because it is about a node.
+const IDENTITIES: &str = "id port version";
+/// Nor is a field with one of these words in its path, because it is only set in a refusal.
+const REFUSALS: &str = "conflict reject rejected fail failed error";
 /// A nested message with one of these words in its name holds fields of the message around it.
 const HEADERS: &str =
     "header head meta metadata base common context ctx request args response reply";
@@ -121,13 +123,11 @@ impl<'a> Search<'a> {
             Found::Recognized(field) => FieldSource::Recognized { name: field.dotted() },
             Found::Guessed(field) => {
                 let (name, message) = (field.dotted(), self.message.name());
-                let remedy = if key == "term" {
-                    "if a term has at most one leader, confirm that with `raft.term = \"{}\"`"
-                        .replace("{}", &name)
-                } else {
-                    format!(
-                        "confirm that with `raft.{key} = \"{name}\"`, or write `raft.{key} = false`"
-                    )
+                let confirmation = format!("confirm that with `raft.{key} = \"{name}\"`");
+                let remedy = match key {
+                    "term" if field.around.is_empty() => confirmation,
+                    "term" => format!("if a term has at most one leader, {confirmation}"),
+                    _ => format!("{confirmation}, or write `raft.{key} = false`"),
                 };
                 FieldSource::Guessed {
                     guess: format!("`{name}` in `{message}` was taken for {key}; {remedy}"),
@@ -140,8 +140,10 @@ impl<'a> Search<'a> {
 
     pub(super) fn why_absent(&self, key: &str, fits: fn(&Field) -> bool) -> String {
         let message = self.message.name();
-        let offered =
-            self.left_over().filter(|field| fits(field) && !has_any(&field.words(), UNLIKELY));
+        let is_unlikely = |field: &Field| {
+            has_any(&field.words(), IDENTITIES) || has_any(&words(&field.dotted()), REFUSALS)
+        };
+        let offered = self.left_over().filter(|field| fits(field) && !is_unlikely(field));
         let names = Vec::from_iter(offered.take(HINTED_FIELDS).map(Field::dotted));
         let remedy = match &names[..] {
             [] => return format!("`{message}` has no {key}"),
