@@ -10,6 +10,7 @@ use super::style::Style;
 use super::{levels, log, wrap};
 use crate::output::drawing::LONGEST_RUN_NANOS;
 use crate::output::next_steps;
+use crate::verdicts::checks::raft;
 use crate::verdicts::explanation::ShownChecks;
 use crate::verdicts::failures::{DistinctFailure, failures};
 use crate::verdicts::judging::model_flag;
@@ -181,7 +182,8 @@ fn left_out(check: &Check, style: &Style, is_verbose: bool) -> Vec<String> {
     let unsupported =
         unsupported.map(|names| names.join(", ") + ": the system does not support it");
     let mut lines = Vec::new();
-    for text in unsupported.into_iter().chain(check.untested_durability()) {
+    let unjudged_rules = check.get(raft::UNJUDGED).into_iter().flatten();
+    for text in unsupported.into_iter().chain(check.untested_durability()).chain(unjudged_rules) {
         lines.push(style.labelled("Not tested", &printable(&text)));
     }
     for text in check.unreached(is_verbose) {
@@ -199,7 +201,7 @@ fn is_about_the_test(check: &Check) -> bool {
 fn has_news(check: &Check) -> bool {
     let has_any = |key| check.get::<u64>(key).is_some_and(|count| count > 0);
     let is_news = match check.known_name() {
-        Some(CheckName::Planted | CheckName::Messages) => true,
+        Some(CheckName::Planted | CheckName::Messages | CheckName::Raft) => true,
         // Servers started on crash states, but none of their data was read.
         Some(CheckName::States) => !has_any(fact::READ),
         Some(CheckName::Protocol) => has_any(fact::KILLED_LIVES) || has_any(fact::DROPPED),

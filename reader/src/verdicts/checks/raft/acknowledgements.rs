@@ -3,15 +3,23 @@
 //! A later leader may replace these entries, by an append or by a snapshot that the harness cannot read. So an
 //! acknowledgement counts only until any later leader has called the node, whether or not the call arrived.
 
+use super::assumptions::Guess;
+use super::bases::Base;
 use super::proof::{RaftMessage, entry};
-use super::results::RuleResults;
+use super::results::{RuleResults, Violation};
 use crate::verdicts::RaftRule::{ForgottenEntries, KeptTail, VoteForOutdatedLog};
-use faults::message::calls::{Position, RaftAnswer, RaftCall, RaftRequest};
+use faults::message::calls::{Position, RaftAnswer, RaftCall, RaftField, RaftRequest};
 use history::NodeId;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
-pub(super) struct Acknowledgements(BTreeMap<NodeId, Following>);
+pub(super) struct Acknowledgements {
+    followers: BTreeMap<NodeId, Following>,
+    /// Whether any answer has said how far its log matches. If so, one that does not say acknowledges nothing.
+    has_match_indexes: bool,
+    /// The base of lastLogIndex.
+    pub(super) base: Base,
+}
 
 /// A node's relation to the latest leader that has called it.
 #[derive(Debug)]
@@ -27,21 +35,21 @@ impl Acknowledgements {
     /// Notes that a node that may lead `term` has called `follower`.
     pub(super) fn on_contact(&mut self, follower: NodeId, term: i64, leader: NodeId) {
         let new = Following { term, leader: Some(leader), acknowledged: None };
-        match self.0.get(&follower) {
+        match self.followers.get(&follower) {
             Some(known) if known.term > term => {}
             Some(known) if known.term == term && known.leader == new.leader => {}
             Some(known) if known.term == term => {
-                self.0.insert(follower, Following { leader: None, ..new });
+                self.followers.insert(follower, Following { leader: None, ..new });
             }
             _ => {
-                self.0.insert(follower, new);
+                self.followers.insert(follower, new);
             }
         }
     }
 
-    /// Forgets what a node has acknowledged to a leader that sends entries to the wrong place.
+    /// Forgets what a node has acknowledged to a leader whose appends may not show its log.
     pub(super) fn distrust(&mut self, follower: NodeId) {
-        if let Some(following) = self.0.get_mut(&follower) {
+        if let Some(following) = self.followers.get_mut(&follower) {
             following.leader = None;
             following.acknowledged = None;
         }
@@ -54,30 +62,54 @@ impl Acknowledgements {
         results: &mut RuleResults,
     ) {
         let RaftCall { from, to, term, request, .. } = message.call;
-        match request {
-            _ if !answer.is_accepted => {}
-            RaftRequest::Vote { last } => self.judge_vote(message, last, results),
-            // A heartbeat may skip the comparison of logs, and systems disagree on the index before the first entry.
-            RaftRequest::Append {
-                count: 1.., previous: Position { index: 1.., .. }, last, ..
-            } => {
-                let is_whole = answer.matched.is_none_or(|matched| matched >= last.index);
-                if let Some(following) = self.0.get_mut(&to)
-                    && (following.term, following.leader) == (term, Some(from))
-                    && following.acknowledged.is_none_or(|(known, _)| known < last)
-                    && is_whole
-                    && last.term > 0
-                {
-                    following.acknowledged = Some((last, message));
-                }
-            }
-            RaftRequest::Append { .. } => {}
+        let (previous, count, last) = match request {
+            _ if !answer.is_accepted => return,
+            RaftRequest::Vote { last } => return self.judge_vote(message, last, results),
+            RaftRequest::Append { previous, count, last, .. } => (previous, count, last),
+        };
+        if answer.matched.is_some() && !std::mem::replace(&mut self.has_match_indexes, true) {
+            self.followers.values_mut().for_each(|following| following.acknowledged = None);
+        }
+        // A heartbeat may skip the comparison of logs, and systems disagree on the index before the first entry.
+        if count == 0 || previous.index < 1 {
+            return;
+        }
+
+        let acknowledged = match answer.matched {
+            None if !self.has_match_indexes => last,
+            Some(matched) if matched >= last.index => last,
+            Some(matched) if matched >= previous.index => previous,
+            _ => return,
+        };
+        if let Some(following) = self.followers.get_mut(&to)
+            && (following.term, following.leader) == (term, Some(from))
+            && following.acknowledged.is_none_or(|(known, _)| known < acknowledged)
+            && acknowledged.term > 0
+        {
+            following.acknowledged = Some((acknowledged, message));
+        }
+    }
+
+    /// Learns the base of lastLogIndex from a new leader. Its candidacy and its first append show the same log.
+    pub(super) fn compare_bases(
+        &mut self,
+        last: Position,
+        previous: Position,
+        results: &mut RuleResults,
+    ) {
+        if last.term != previous.term {
+            return;
+        }
+        if last.index == previous.index && last.index >= 1 {
+            self.base.note_match(last.index);
+        } else if last.index.checked_add(1) == Some(previous.index) && self.base.note_shift() {
+            results.refute(Guess::Base(RaftField::LastLogIndex));
         }
     }
 
     /// Judges a request for a vote. `last` is the last entry of the candidate's log.
     pub(super) fn judge_candidacy(
-        &self,
+        &mut self,
         message: RaftMessage,
         last: Position,
         results: &mut RuleResults,
@@ -86,26 +118,28 @@ impl Acknowledgements {
         let Some((least, acknowledgement)) = self.before(node, term) else { return };
         let judges_tail = results.judges(KeptTail, node);
         let judges_loss = results.judges(ForgottenEntries, node);
-        let rule = match last.index >= least.index {
-            _ if last >= least => return,
+        let Some(guesses) = self.find_lag(last, least) else { return };
+        let rule = match last.index.saturating_add(self.base.shift()) >= least.index {
             true if judges_tail => KeptTail,
             false if judges_loss => ForgottenEntries,
             _ => return,
         };
+
         let and = results.and(node, &acknowledgement, &message);
         let headline = format!(
             "{node} acknowledged {}{and} stood for term {term} with a log that ends at {}",
             entry(least),
             entry(last)
         );
-        results.accuse(rule, node, headline, &[acknowledgement, message]);
+        let messages = vec![acknowledgement, message];
+        results.accuse(Violation { rule, node, headline, messages, guesses });
     }
 
-    fn judge_vote(&self, message: RaftMessage, last: Position, results: &mut RuleResults) {
+    fn judge_vote(&mut self, message: RaftMessage, last: Position, results: &mut RuleResults) {
         let RaftCall { from: candidate, to: node, term, .. } = message.call;
         if let Some((least, acknowledgement)) = self.before(node, term)
             && results.judges(VoteForOutdatedLog, node)
-            && last < least
+            && let Some(guesses) = self.find_lag(last, least)
         {
             let and = results.and(node, &acknowledgement, &message);
             let headline = format!(
@@ -113,12 +147,43 @@ impl Acknowledgements {
                 entry(least),
                 entry(last)
             );
-            results.accuse(VoteForOutdatedLog, node, headline, &[acknowledgement, message]);
+            let messages = vec![acknowledgement, message];
+            results.accuse(Violation {
+                rule: VoteForOutdatedLog,
+                node,
+                headline,
+                messages,
+                guesses,
+            });
         }
+    }
+
+    /// Compares the last entry of a candidate with an acknowledged one. If it is behind, returns the guesses for that.
+    fn find_lag(&mut self, last: Position, least: Position) -> Option<Vec<Guess>> {
+        let index = last.index.saturating_add(self.base.shift());
+        // The term of a log that is not empty is 0 only if the request leaves it out.
+        if last.term == 0 && last.index >= 1 {
+            return None;
+        }
+        let shown = Position { index, ..last };
+        if shown == least {
+            self.base.note_match(index);
+        }
+        if shown >= least {
+            return None;
+        }
+
+        let is_off_by_one = shown.term == least.term && index.saturating_add(1) == least.index;
+        let guess = if is_off_by_one {
+            self.base.note_difference(RaftField::LastLogIndex, index)
+        } else {
+            None
+        };
+        Some(Vec::from_iter(guess))
     }
 
     /// Returns an entry that a node still had when it entered `term`, with its acknowledgement.
     fn before(&self, node: NodeId, term: i64) -> Option<(Position, RaftMessage)> {
-        self.0.get(&node).filter(|following| following.term < term)?.acknowledged
+        self.followers.get(&node).filter(|following| following.term < term)?.acknowledged
     }
 }

@@ -1,11 +1,13 @@
 //! The rules of votes, leaders and terms (§5.1 and §5.2).
 
+use super::assumptions::Guess;
 use super::proof::RaftMessage;
-use super::results::{RuleResults, forget_oldest};
+use super::results::{RuleResults, Violation, forget_oldest};
+use super::voters::{VoterCount, Voters};
 use crate::verdicts::RaftRule::{DoubleVote, TermWentBack, UnelectedLeader};
-use faults::message::calls::{RaftAnswer, RaftCall, RaftRequest};
+use faults::message::calls::{RaftAnswer, RaftCall, RaftField, RaftRequest};
 use history::NodeId;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// How many terms are remembered.
 pub(super) const TERM_LIMIT: usize = 1024;
@@ -14,12 +16,6 @@ const OWN_TERM_LIMIT: usize = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct Elections {
-    /// The nodes that have stood or granted a vote, so no learners. There may be more voters, so a majority of these is never
-    /// more than a true one.
-    voters: BTreeSet<NodeId>,
-    /// The term and the name of the first leader, and whether it has asked for votes. If not, it has founded the cluster
-    /// alone, and adds the other members while it leads.
-    first_leader: Option<((i64, NodeId), bool)>,
     /// The last term that each node may have won.
     last_leads: BTreeMap<NodeId, i64>,
     terms: BTreeMap<i64, Election>,
@@ -39,16 +35,14 @@ struct Election {
     candidacies: BTreeMap<NodeId, RaftMessage>,
     /// The first append of each node.
     leaders: BTreeMap<NodeId, RaftMessage>,
+    /// The leader that the first append of the term names.
+    named_leader: Option<u32>,
+    /// A node that may have led without a majority, with its voters. A second leader would prove that.
+    suspect: Option<(RaftMessage, VoterCount)>,
     has_double_vote: bool,
 }
 
 impl Elections {
-    /// Returns how many voters the cluster has at least, while `leader` leads `term`.
-    pub(super) fn voters(&self, term: i64, leader: NodeId) -> usize {
-        let is_founder = self.first_leader == Some(((term, leader), false));
-        if is_founder { 1 } else { self.voters.len() }
-    }
-
     pub(super) fn candidacy(&self, term: i64, node: NodeId) -> Option<&RaftMessage> {
         self.terms.get(&term)?.candidacies.get(&node)
     }
@@ -63,28 +57,49 @@ impl Elections {
         *last = term.max(*last);
     }
 
-    pub(super) fn on_request(&mut self, message: RaftMessage, results: &mut RuleResults) {
-        let RaftCall { from, term, request, .. } = message.call;
-        if let RaftRequest::Vote { last } = request {
-            self.voters.insert(from);
-            let Some(election) = self.election(term) else { return };
-            let known = election.candidacies.entry(from).or_insert(message);
-            if matches!(known.call.request, RaftRequest::Vote { last: earlier } if earlier.index < last.index)
-            {
-                *known = message;
-            }
-            return;
+    /// Returns whether the sender of a call has sent an append in this term before.
+    pub(super) fn has_appended(&self, call: RaftCall) -> bool {
+        self.terms.get(&call.term).is_some_and(|election| election.leaders.contains_key(&call.from))
+    }
+
+    /// Returns whether an append that names this leader comes from a follower, which passes it on.
+    pub(super) fn is_passed_on(&self, call: RaftCall, leader: Option<u32>) -> bool {
+        let named = self.terms.get(&call.term).and_then(|election| election.named_leader);
+        named.is_some() && named == leader && !self.has_appended(call)
+    }
+
+    /// Notes a request for a vote. `last_index` is that of the candidate's log.
+    pub(super) fn on_candidacy(&mut self, message: RaftMessage, last_index: i64) {
+        let Some(election) = self.election(message.call.term) else { return };
+        let known = election.candidacies.entry(message.call.from).or_insert(message);
+        if matches!(known.call.request, RaftRequest::Vote { last } if last.index < last_index) {
+            *known = message;
         }
+    }
+
+    /// Judges an append that names this leader.
+    pub(super) fn on_append(
+        &mut self,
+        message: RaftMessage,
+        named_leader: Option<u32>,
+        voters: &Voters,
+        results: &mut RuleResults,
+    ) {
+        let RaftCall { from, term, .. } = message.call;
         self.note_term(message);
         self.note_possible_lead(from, term);
-        let has_stood = self.candidacy(term, from).is_some();
-        self.first_leader.get_or_insert(((term, from), has_stood));
-        let voters = self.voters(term, from);
         let Some(election) = self.election(term) else { return };
-        if !election.leaders.contains_key(&from) {
-            election.judge_leader(message, voters, results);
-            election.leaders.insert(from, message);
+        if election.leaders.contains_key(&from) {
+            return;
         }
+
+        election.named_leader = election.named_leader.or(named_leader);
+        election.leaders.insert(from, message);
+        if let Some((suspect, count)) = election.suspect.take() {
+            election.judge_leader(suspect, count, false, results);
+        }
+        let count = voters.count(term, from, election.candidacies.contains_key(&from));
+        election.judge_leader(message, count, voters.had_other_call(from, message.time), results);
     }
 
     pub(super) fn on_answer(
@@ -103,7 +118,6 @@ impl Elections {
         self.note_term(message);
         let RaftCall { from, to, term, request, .. } = message.call;
         let RaftRequest::Vote { .. } = request else { return };
-        self.voters.insert(to);
         self.note_possible_lead(from, term);
         if let Some(election) = self.election(term) {
             election.judge_vote(message, results);
@@ -155,7 +169,14 @@ impl Elections {
             let action = if is_binding { "accepted a request of" } else { "answered in" };
             let headline =
                 format!("{node} was in term {shown_term}{and} then {action} term {term}");
-            results.accuse(TermWentBack, node, headline, &[*shown, message]);
+            let messages = vec![*shown, message];
+            results.accuse(Violation {
+                rule: TermWentBack,
+                node,
+                headline,
+                messages,
+                guesses: vec![],
+            });
         }
     }
 }
@@ -174,34 +195,65 @@ impl Election {
             };
             let and = results.and(voter, &first, &message);
             let headline = format!("{voter} {}{and} {}", action(first), action(message));
-            results.accuse(DoubleVote, voter, headline, &[first, message]);
+            let messages = vec![first, message];
+            results.accuse(Violation {
+                rule: DoubleVote,
+                node: voter,
+                headline,
+                messages,
+                guesses: vec![],
+            });
         }
     }
 
-    /// Judges the first append of a node in this term.
-    fn judge_leader(&mut self, message: RaftMessage, voters: usize, results: &mut RuleResults) {
+    /// Judges the first append of a node in this term. `had_other_call` says that it may have got votes by another method.
+    fn judge_leader(
+        &mut self,
+        message: RaftMessage,
+        voters: VoterCount,
+        had_other_call: bool,
+        results: &mut RuleResults,
+    ) {
         let RaftCall { from: leader, term, .. } = message.call;
         let received = Vec::from_iter(self.received.get(&leader).into_iter().flatten());
         let votes = received.len() + 1;
-        if 2 * votes > voters {
+        if 2 * votes > voters.likely {
             results.judges(UnelectedLeader, leader);
             return self.judge_vote(message, results);
         }
         if self.has_double_vote || !results.judges(UnelectedLeader, leader) {
             return;
         }
+
+        // Under no count of voters may a node lead beside another, or after it has voted for another.
+        let rival = self.leaders.values().find(|append| append.call.from != leader);
+        let has_voted_for_other =
+            self.votes.get(&leader).is_some_and(|vote| vote.call.from != leader);
+        let mut guesses = Vec::new();
+        if rival.is_none() && !has_voted_for_other {
+            guesses.extend((2 * votes > voters.fewest).then_some(Guess::Voters));
+            guesses.extend(had_other_call.then_some(Guess::OnlyMethod(RaftField::RequestVote)));
+        }
+
         let mut messages = Vec::from_iter(self.candidacies.get(&leader).copied());
         messages.extend(received.iter().map(|(_, vote)| **vote));
-        let rival = self.leaders.values().next();
         messages.extend(rival);
         messages.push(message);
         let support = match (self.candidacies.contains_key(&leader), votes) {
             (false, _) => "without asking for votes in it".to_owned(),
             (true, 1) => "with no vote of that term but its own".to_owned(),
-            (true, _) => format!("with {votes} of {voters} votes of that term"),
+            (true, _) => format!("with {votes} of {} votes of that term", voters.likely),
         };
         let beside = rival.map(|rival| format!(", beside {}", rival.call.from)).unwrap_or_default();
         let headline = format!("{leader} led term {term} {support}{beside}");
-        results.accuse(UnelectedLeader, leader, headline, &messages);
+
+        self.suspect = (!guesses.is_empty()).then_some((message, voters));
+        results.accuse(Violation {
+            rule: UnelectedLeader,
+            node: leader,
+            headline,
+            messages,
+            guesses,
+        });
     }
 }

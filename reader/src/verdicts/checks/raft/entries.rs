@@ -1,10 +1,11 @@
 //! The rules about the logs that leaders show in their appends (§5.3, §5.4).
 
+use super::assumptions::Guess;
 use super::commits::Commits;
 use super::proof::{RaftMessage, entry};
-use super::results::{RuleResults, forget_oldest};
-use crate::verdicts::RaftRule::{CommittedEntryLost, KeptTail, LogMismatch, MisplacedEntry};
-use faults::message::calls::{Position, RaftCall, SentEntry};
+use super::results::{RuleResults, Violation, forget_oldest};
+use crate::verdicts::RaftRule::{CommittedEntryLost, KeptTail, LogMismatch};
+use faults::message::calls::{Position, RaftCall, RaftField, SentEntry};
 use history::NodeId;
 use std::collections::BTreeMap;
 
@@ -20,39 +21,9 @@ pub(super) struct ShownEntries(BTreeMap<(i64, i64, NodeId), ShownEntry>);
 #[derive(Clone, Copy, Debug)]
 struct ShownEntry {
     position: Position,
-    /// `None` for the previous entry of an append.
+    /// `None` for the previous entry of an append, and for an entry that is sent without its command.
     command: Option<u32>,
     message: RaftMessage,
-}
-
-/// Judges the indexes that the entries of an append carry. Returns whether they follow `previous`.
-pub(super) fn judge_places(
-    message: RaftMessage,
-    previous: Position,
-    entries: &[SentEntry],
-    results: &mut RuleResults,
-) -> bool {
-    let RaftCall { from: leader, term, .. } = message.call;
-    let first_misfit = |base: i64| {
-        let indexes =
-            entries.iter().zip(1..).filter_map(|(sent, offset)| Some((sent.index?, offset)));
-        indexes.into_iter().find(|(index, offset)| *index != base.saturating_add(*offset))
-    };
-    // Systems write an empty log as 0 or as -1, whichever index their first entry has.
-    let is_at_start = matches!(previous.index, -1 | 0);
-    let fits_start = is_at_start && (first_misfit(-1).is_none() || first_misfit(0).is_none());
-    let misfit = if fits_start { None } else { first_misfit(previous.index) };
-    let has_indexes = entries.iter().any(|sent| sent.index.is_some());
-    if has_indexes
-        && results.judges(MisplacedEntry, leader)
-        && let Some((index, offset)) = misfit
-    {
-        let before = previous.index.saturating_add(offset - 1);
-        let headline =
-            format!("{leader} sent entry {index} to follow entry {before}, in term {term}");
-        results.accuse(MisplacedEntry, leader, headline, &[message]);
-    }
-    misfit.is_none()
 }
 
 impl ShownEntries {
@@ -62,6 +33,7 @@ impl ShownEntries {
         message: RaftMessage,
         previous: Position,
         entries: &[SentEntry],
+        is_to_witness: bool,
         commits: &Commits,
         results: &mut RuleResults,
     ) {
@@ -70,9 +42,11 @@ impl ShownEntries {
         for (sent, offset) in entries.iter().zip(1..) {
             let position =
                 Position { term: sent.term, index: previous.index.saturating_add(offset) };
-            shown.push(ShownEntry { position, command: Some(sent.command), message });
+            let command = Some(sent.command).filter(|hash| *hash != 0 && !is_to_witness);
+            shown.push(ShownEntry { position, command, message });
         }
         shown.retain(|shown_entry| shown_entry.position.term > 0);
+
         if let Some([before, after]) =
             shown.windows(2).find(|pair| pair[1].position < pair[0].position)
             && results.judges(KeptTail, leader)
@@ -81,11 +55,20 @@ impl ShownEntries {
             let after = entry(after.position);
             let headline =
                 format!("{leader} had {after} behind {before}, while it led term {term}");
-            results.accuse(KeptTail, leader, headline, &[message]);
+            let messages = vec![message];
+            results.accuse(Violation {
+                rule: KeptTail,
+                node: leader,
+                headline,
+                messages,
+                guesses: vec![],
+            });
         }
+
         let pairs = Vec::from_iter(shown.iter().flat_map(|new| self.at_index_of(new)));
         judge_matching(&pairs, leader, results);
         judge_completeness(&pairs, leader, commits, results);
+
         for new in shown {
             let known = self.0.entry((new.position.index, term, leader)).or_insert(new);
             if known.command.is_none() {
@@ -108,20 +91,41 @@ fn judge_matching(pairs: &[(ShownEntry, ShownEntry)], leader: NodeId, results: &
     if pairs.is_empty() || !results.judges(LogMismatch, leader) {
         return;
     }
-    for (known, new) in pairs {
-        let RaftCall { from: first, term, .. } = known.message.call;
-        let has_other_command = known.command.zip(new.command).is_some_and(|(a, b)| a != b);
-        let has_same_leader = (first, term) == (leader, new.message.call.term);
-        let earlier = entry(known.position);
-        let headline = if known.position == new.position && has_other_command {
-            format!("{first} sent {earlier}, and {leader} sent it with another command")
-        } else if known.position != new.position && has_same_leader {
-            format!("{leader} sent {earlier} and {}, while it led term {term}", entry(new.position))
-        } else {
-            continue;
-        };
-        return results.accuse(LogMismatch, leader, headline, &[known.message, new.message]);
-    }
+
+    // Other terms prove more than other bytes, so they are sought first.
+    let has_changed = |(known, new): &&(ShownEntry, ShownEntry)| {
+        let has_same_leader =
+            (known.message.call.from, known.message.call.term) == (leader, new.message.call.term);
+        known.position != new.position && has_same_leader
+    };
+    let has_other_command = |(known, new): &&(ShownEntry, ShownEntry)| {
+        known.position == new.position
+            && known.command.zip(new.command).is_some_and(|(a, b)| a != b)
+    };
+    let Some((known, new)) =
+        pairs.iter().find(has_changed).or_else(|| pairs.iter().find(has_other_command))
+    else {
+        return;
+    };
+
+    let RaftCall { from: first, term, .. } = known.message.call;
+    let earlier = entry(known.position);
+    let (headline, guesses) = if known.position == new.position {
+        (
+            format!("{first} sent {earlier}, and {leader} sent it with another command"),
+            vec![Guess::Encoding],
+        )
+    } else {
+        (
+            format!(
+                "{leader} sent {earlier} and {}, while it led term {term}",
+                entry(new.position)
+            ),
+            vec![],
+        )
+    };
+    let messages = vec![known.message, new.message];
+    results.accuse(Violation { rule: LogMismatch, node: leader, headline, messages, guesses });
 }
 
 /// Checks that this leader has not replaced an entry that an earlier leader has committed.
@@ -144,8 +148,18 @@ fn judge_completeness(
                 entry(known.position),
                 entry(new.position)
             );
-            let messages = [known.message, announcement, new.message];
-            return results.accuse(CommittedEntryLost, leader, headline, &messages);
+            let messages = vec![known.message, announcement, new.message];
+            let is_off_by_one = known.position.index == commit;
+            let guesses = Vec::from_iter(
+                commits.base.guess(RaftField::LeaderCommit).filter(|_| is_off_by_one),
+            );
+            return results.accuse(Violation {
+                rule: CommittedEntryLost,
+                node: leader,
+                headline,
+                messages,
+                guesses,
+            });
         }
     }
 }

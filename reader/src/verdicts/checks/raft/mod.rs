@@ -1,22 +1,31 @@
 //! The check `raft`: the messages between the nodes keep the rules of Raft.
 //!
-//! Read `rule` first, then `rules`, which passes each message to `elections`, `acknowledgements`, `entries` and `commits`.
-//! These report to `results`, with a `proof`. Reads and the applied state do not show in messages, and are not judged.
+//! Read `rule` first, then `rules`, which passes each message to `elections`, `acknowledgements`, `places`, `entries` and
+//! `commits`. These report to `results`, with a `proof`. Reads and the applied state do not show in messages, and are not judged.
 //!
 //! **No rule may accuse a correct Raft.** So each allows the safe variants that we know, and a request never proves
-//! that its sender *still* has a term or a log. Only the latest terms and entries are remembered, which bounds the memory
-//! and the time for each message. A message about earlier ones is not judged.
+//! that its sender *still* has a term or a log. `voters`, `later_terms` and `bases` track what messages leave open, and
+//! `assumptions` lists the guesses that make a violation a mere suspicion. `gaps` explains the rules that had nothing to judge.
+//!
+//! Only the latest terms and entries are remembered, which bounds the memory and the time for each message. A message about
+//! earlier ones is not judged.
 
 mod acknowledgements;
+mod assumptions;
+mod bases;
 mod commits;
 mod elections;
 mod entries;
+mod gaps;
+mod later_terms;
+mod places;
 mod proof;
 mod results;
 mod rule;
 mod rules;
 #[cfg(test)]
 mod tests;
+mod voters;
 
 pub(crate) use proof::RaftProof;
 pub use rules::RaftRules;
@@ -34,34 +43,68 @@ use std::collections::BTreeMap;
 pub(crate) const PROOFS: FactKey<Vec<RaftProof>> = FactKey::new("proofs");
 /// How far each rule was judged.
 pub(crate) const RULES: FactKey<BTreeMap<RaftRule, RuleCoverage>> = FactKey::new("rules");
+/// The first violation of each rule that rests on a guess.
+pub(crate) const SUSPICIONS: FactKey<Vec<RaftProof>> = FactKey::new("suspicions");
+/// The rules that had no message to judge, with the reason and its remedy. One sentence for each reason.
+pub(crate) const UNJUDGED: FactKey<Vec<String>> = FactKey::new("unjudged");
 
 impl RaftRules {
     /// Returns the result for the records so far.
     pub fn check(&self) -> Check {
-        let proofs = &self.results.proofs;
         let mut rules = self.results.coverage.clone();
         for rule in RaftRule::ALL {
             rules.entry(rule).or_default();
         }
+
         let is_any_judged = rules.values().any(|coverage| coverage.messages > 0);
-        let mut check = match proofs.first() {
-            Some(first) => Check::of(CheckName::Raft, Verdict::Invalid, &first.headline),
-            None if !is_any_judged => self.undecided(),
-            None => Check::of(CheckName::Raft, Verdict::Valid, self.summary(&rules)),
+        let mut check = match (self.results.proofs.first(), self.results.suspicions.first()) {
+            (Some(first), _) => self.invalid(first),
+            (None, Some((_, first))) => self.suspected(first),
+            (None, None) if !is_any_judged => self.undecided(),
+            (None, None) => Check::of(CheckName::Raft, Verdict::Valid, self.summary(&rules)),
         };
-        if proofs.is_empty() {
-            check.warnings = omissions(&rules);
+        if self.results.proofs.is_empty() {
+            check.warnings = self.omissions(&rules);
+            check.set(UNJUDGED, self.unjudged(&rules));
         }
-        if let Some(first) = proofs.first() {
-            check.set_moment(first.steps.last().map(|step| step.time).unwrap_or_default());
-            check.set_failures(proofs.iter().map(failure));
-            check.set_broken_rule(first.rule.promise());
-            check = check.at_nodes(&[first.node]).with(PROOFS, proofs.clone());
-        }
-        let untested =
-            rules.iter().filter(|(_, rule)| rule.messages == 0 || rule.left_out.is_some());
+
+        let is_suspected =
+            |rule| self.results.suspicions.iter().any(|(_, proof)| proof.rule == rule);
+        let untested = rules.iter().filter(|(rule, coverage)| {
+            coverage.messages == 0 || coverage.left_out.is_some() || is_suspected(**rule)
+        });
         check.set(UNTESTED_KINDS, untested.map(|(rule, _)| FailureKind::Raft(*rule)).collect());
         check.with(RULES, rules).fact("messages", self.messages)
+    }
+
+    fn invalid(&self, first: &RaftProof) -> Check {
+        let mut check = Check::of(CheckName::Raft, Verdict::Invalid, &first.headline);
+        check.set_moment(first.time().unwrap_or_default());
+        check.set_failures(self.results.proofs.iter().map(failure));
+        check.set_broken_rule(first.rule.promise());
+        check.at_nodes(&[first.node]).with(PROOFS, self.results.proofs.clone())
+    }
+
+    fn suspected(&self, first: &RaftProof) -> Check {
+        let mut hints = Vec::new();
+        let mut suspicions = Vec::<RaftProof>::new();
+        for (guess, proof) in &self.results.suspicions {
+            let hint = self.results.assumptions.explain(*guess);
+            if !hints.contains(&hint) {
+                hints.push(hint);
+            }
+            if suspicions.iter().all(|known| known.rule != proof.rule) {
+                suspicions.push(proof.clone());
+            }
+        }
+
+        let message = format!(
+            "{} may be broken, but that rests on a guess: {}",
+            first.rule.code(),
+            first.headline
+        );
+        Check { hints, ..Check::of(CheckName::Raft, Verdict::Unknown, message) }
+            .with(SUSPICIONS, suspicions)
     }
 
     fn summary(&self, rules: &BTreeMap<RaftRule, RuleCoverage>) -> String {
@@ -98,28 +141,48 @@ impl RaftRules {
             ..Check::of(CheckName::Raft, Verdict::Unknown, message)
         }
     }
+
+    /// Returns one warning for each event after which rules were left out.
+    fn omissions(&self, rules: &BTreeMap<RaftRule, RuleCoverage>) -> Vec<String> {
+        let readable =
+            rules.iter().filter(|(rule, _)| self.results.assumptions.missing_for(**rule).is_none());
+        let reasons =
+            readable.filter_map(|(rule, coverage)| Some((*rule, coverage.left_out.clone()?)));
+        let warning = |(why, codes): (String, Vec<String>)| match codes.len() == rules.len() {
+            true => format!("no rule of Raft was judged {why}"),
+            false => format!("some rules of Raft were not judged {why}: {}", codes.join(", ")),
+        };
+        by_reason(reasons).into_iter().map(warning).collect()
+    }
+
+    /// Returns one sentence for each reason for which rules never had a message.
+    fn unjudged(&self, rules: &BTreeMap<RaftRule, RuleCoverage>) -> Vec<String> {
+        let assumptions = &self.results.assumptions;
+        let reasons =
+            rules.iter().filter_map(|(rule, coverage)| match assumptions.missing_for(*rule) {
+                Some(why) => Some((*rule, why.to_owned())),
+                None if coverage.messages > 0 || coverage.left_out.is_some() => None,
+                None => Some((*rule, self.filled.why_unjudged(*rule, assumptions))),
+            });
+        let sentence = |(why, codes): (String, Vec<String>)| format!("{}: {why}", codes.join(", "));
+        by_reason(reasons).into_iter().map(sentence).collect()
+    }
 }
 
-/// Returns one warning for each reason for which rules were left out.
-fn omissions(rules: &BTreeMap<RaftRule, RuleCoverage>) -> Vec<String> {
-    let mut by_reason = BTreeMap::<_, Vec<String>>::new();
-    for (rule, coverage) in rules {
-        if let Some(why) = &coverage.left_out {
-            by_reason.entry(why).or_default().push(rule.code());
-        }
+/// Returns the codes of the rules that have each reason.
+fn by_reason(reasons: impl Iterator<Item = (RaftRule, String)>) -> BTreeMap<String, Vec<String>> {
+    let mut codes = BTreeMap::<_, Vec<_>>::new();
+    for (rule, why) in reasons {
+        codes.entry(why).or_default().push(rule.code());
     }
-    let warning = |(why, codes): (&String, Vec<String>)| match codes.len() == rules.len() {
-        true => format!("no rule of Raft was judged {why}"),
-        false => format!("some rules of Raft were not judged {why}: {}", codes.join(", ")),
-    };
-    by_reason.into_iter().map(warning).collect()
+    codes
 }
 
 fn failure(proof: &RaftProof) -> DistinctFailure {
     let signature = Signature::new(FailureKind::Raft(proof.rule), "");
     DistinctFailure {
         headline: proof.headline.clone(),
-        time: proof.steps.last().map(|step| step.time),
+        time: proof.time(),
         seen_right: proof.steps.first().map(|step| step.time),
         ..DistinctFailure::new(signature, Gravity::WrongAnswer, proof.rule.title())
     }

@@ -35,6 +35,13 @@ pub(crate) struct ProofStep {
     pub(crate) text: String,
 }
 
+impl RaftProof {
+    /// Returns when the rule was broken.
+    pub(super) fn time(&self) -> Option<Nanos> {
+        self.steps.last().map(|step| step.time)
+    }
+}
+
 impl fmt::Display for ProofStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.to {

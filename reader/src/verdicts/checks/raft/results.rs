@@ -1,5 +1,6 @@
 //! What the rules have found so far, and which of them can still be judged.
 
+use super::assumptions::{Assumptions, Guess};
 use super::proof::{ProofStep, RaftMessage, RaftProof};
 use crate::verdicts::RaftRule;
 use history::{Nanos, NodeId};
@@ -16,9 +17,25 @@ pub(crate) struct RuleCoverage {
     pub(crate) left_out: Option<String>,
 }
 
+/// Messages that break a rule.
+pub(super) struct Violation {
+    pub(super) rule: RaftRule,
+    pub(super) node: NodeId,
+    pub(super) headline: String,
+    pub(super) messages: Vec<RaftMessage>,
+    /// What the violation rests on, apart from the names of fields.
+    pub(super) guesses: Vec<Guess>,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct RuleResults {
+    pub(super) assumptions: Assumptions,
+    /// The earliest first.
     pub(super) proofs: Vec<RaftProof>,
+    /// The first violation of each rule that rests on each guess.
+    pub(super) suspicions: Vec<(Guess, RaftProof)>,
+    /// How many of the judged messages have not obeyed each rule.
+    violations: BTreeMap<RaftRule, u64>,
     pub(super) coverage: BTreeMap<RaftRule, RuleCoverage>,
     /// The rules that are broken, or can no longer be judged.
     closed: BTreeSet<RaftRule>,
@@ -40,22 +57,62 @@ impl RuleResults {
         self.closed.len() < RaftRule::ALL.len()
     }
 
-    /// Records that `node` has broken a rule. Later violations of it may be consequences, so they are not sought.
-    pub(super) fn accuse(
-        &mut self,
-        rule: RaftRule,
-        node: NodeId,
-        headline: String,
-        messages: &[RaftMessage],
-    ) {
+    /// Records a violation in a message that was [judged](Self::judges): as a proof, or as a suspicion if it rests on a guess.
+    pub(super) fn accuse(&mut self, violation: Violation) {
+        let Violation { rule, node, headline, messages, mut guesses } = violation;
+        *self.violations.entry(rule).or_default() += 1;
+
+        guesses.splice(..0, self.assumptions.guessed_name(rule, &messages));
+        if !self.was_obeyed(rule) {
+            guesses.push(Guess::Meaning(rule.main_field()));
+        }
+        let guess = guesses.into_iter().find(|guess| !self.assumptions.confirms(*guess));
+        if self.suspicions.iter().any(|(known, proof)| (Some(*known), proof.rule) == (guess, rule))
+        {
+            return;
+        }
+
         let mut steps = Vec::from_iter(messages.iter().map(RaftMessage::step));
-        if let [first, .., last] = messages
+        if let [first, .., last] = &messages[..]
             && let Some(time) = self.exit_between(node, first, last)
         {
             steps.push(ProofStep { time, from: node, to: None, text: "restarts".to_owned() });
         }
         steps.sort_by_key(|step| step.time);
-        self.proofs.push(RaftProof { rule, node, headline, steps });
+
+        let proof = RaftProof { rule, node, headline, steps };
+        match guess {
+            Some(guess) => self.suspicions.push((guess, proof)),
+            None => self.prove(proof),
+        }
+    }
+
+    /// Makes a proof of each suspicion that only waited for a message that obeys its rule.
+    pub(super) fn review_suspicions(&mut self) {
+        while let Some(place) = self.suspicions.iter().position(|(guess, proof)| {
+            matches!(guess, Guess::Meaning(_)) && self.was_obeyed(proof.rule)
+        }) {
+            let (_, proof) = self.suspicions.remove(place);
+            self.prove(proof);
+        }
+    }
+
+    /// Drops the suspicions that rest on a guess that the messages have refuted.
+    pub(super) fn refute(&mut self, wrong: Guess) {
+        self.suspicions.retain(|(guess, _)| *guess != wrong);
+    }
+
+    fn was_obeyed(&self, rule: RaftRule) -> bool {
+        let judged = self.coverage.get(&rule).map_or(0, |coverage| coverage.messages);
+        judged > self.violations.get(&rule).copied().unwrap_or(0)
+    }
+
+    /// Later violations of a broken rule may be consequences, so they are not sought.
+    fn prove(&mut self, proof: RaftProof) {
+        let rule = proof.rule;
+        self.proofs.push(proof);
+        self.proofs.sort_by_key(RaftProof::time);
+        self.suspicions.retain(|(_, suspicion)| suspicion.rule != rule);
         self.closed.insert(rule);
         self.leave_out(|other| other.rests_on(rule), &format!("after {}", rule.title()));
     }

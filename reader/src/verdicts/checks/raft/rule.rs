@@ -1,6 +1,7 @@
 //! The rules of Raft that messages can break, and what each needs in order to be judged.
 
 use crate::verdicts::RaftRule::{self, *};
+use faults::message::calls::RaftField::{self, *};
 
 impl RaftRule {
     pub(super) const ALL: [Self; 11] = [
@@ -58,6 +59,58 @@ impl RaftRule {
                 "a leader committed an entry of an earlier term by counting replicas"
             }
             CommittedEntryLost => "a leader lacked a committed entry",
+        }
+    }
+
+    /// Returns the methods and the fields that the rule reads, besides terms.
+    pub(super) fn fields(self) -> &'static [RaftField] {
+        match self {
+            DoubleVote => &[RequestVote, VoteGranted],
+            UnelectedLeader => &[RequestVote, AppendEntries, VoteGranted],
+            TermWentBack => &[],
+            VoteForOutdatedLog | ForgottenEntries | KeptTail => &[
+                RequestVote,
+                AppendEntries,
+                VoteGranted,
+                LastLogIndex,
+                LastLogTerm,
+                Entries,
+                PrevLogIndex,
+                PrevLogTerm,
+                EntryTerm,
+                Success,
+            ],
+            MisplacedEntry => &[AppendEntries, Entries, PrevLogIndex, Index],
+            LogMismatch => &[AppendEntries, Entries, PrevLogIndex, PrevLogTerm, EntryTerm],
+            CommitWithoutMajority => {
+                &[RequestVote, AppendEntries, Entries, PrevLogIndex, LeaderCommit, Success]
+            }
+            CommitOfOldTerm => &[
+                RequestVote,
+                AppendEntries,
+                Entries,
+                PrevLogIndex,
+                PrevLogTerm,
+                EntryTerm,
+                LeaderCommit,
+                Success,
+            ],
+            CommittedEntryLost => {
+                &[RequestVote, AppendEntries, LastLogIndex, PrevLogIndex, LeaderCommit]
+            }
+        }
+    }
+
+    /// Returns the field that is most likely misread if no message obeys the rule.
+    pub(super) fn main_field(self) -> RaftField {
+        match self {
+            DoubleVote | UnelectedLeader => VoteGranted,
+            TermWentBack => Term,
+            VoteForOutdatedLog | ForgottenEntries | CommittedEntryLost => LastLogIndex,
+            KeptTail => LastLogTerm,
+            MisplacedEntry => Index,
+            LogMismatch => PrevLogIndex,
+            CommitWithoutMajority | CommitOfOldTerm => LeaderCommit,
         }
     }
 

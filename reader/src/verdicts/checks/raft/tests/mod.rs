@@ -4,10 +4,15 @@
 //! - `1>2 append 3 5@2 [3a,3b] 4 yes`: n1 sends two entries of term 3 after 5@2, with the commit index 4. An entry may
 //!   have an index, as in `3a#6`.
 //! - The answer is `yes`, `no`, `no:TERM`, `withheld`, `upto:INDEX`, or `-` if there is none.
+//! - `as 1` after an append names its leader. The command `_` is absent.
+//! - Calls are 10 ms apart, and `wait` lets a second pass.
+
+mod guesses;
 
 use super::*;
 use faults::message::calls::{
-    CallEvent, CallRecord, Position, RaftAnswer, RaftCall, RaftRequest, SentEntry,
+    CallEvent, CallRecord, FieldSource, Position, RaftAnswer, RaftCall, RaftField, RaftReading,
+    RaftRequest, SentEntry, StatedVoters,
 };
 use history::{Nanos, NodeId};
 
@@ -31,7 +36,8 @@ fn position(word: &str) -> Position {
 fn sent_entry(word: &str) -> SentEntry {
     let (entry, index) = word.split_once('#').map_or((word, None), |(e, i)| (e, Some(number(i))));
     let (term, command) = entry.split_at(entry.len() - 1);
-    SentEntry { term: number(term), index, command: command.as_bytes()[0].into() }
+    let command = if command == "_" { 0 } else { command.as_bytes()[0].into() };
+    SentEntry { term: number(term), index, command }
 }
 
 fn answer(word: &str, term: i64) -> Option<RaftAnswer> {
@@ -47,9 +53,17 @@ fn answer(word: &str, term: i64) -> Option<RaftAnswer> {
 }
 
 fn events(line: &str, sent: Nanos) -> Vec<CallEvent> {
+    let (line, leader) = match line.split_once(" as ") {
+        Some((line, leader)) => (line, Some(leader.trim().parse().unwrap())),
+        None => (line, None),
+    };
     let words = Vec::from_iter(line.split_whitespace());
     let (request, entries) = match words[..] {
         ["exit", one] => return vec![CallEvent::Exit { node: node(one) }],
+        ["wait"] => return Vec::new(),
+        ["reconfiguration"] => {
+            return vec![CallEvent::Reconfiguration { sign: "a node joined".to_owned() }];
+        }
         ["unread"] => return vec![CallEvent::Unread],
         ["other", from, to] => return vec![CallEvent::Other { from: node(from), to: node(to) }],
         ["fault", fault, ref nodes @ ..] => {
@@ -73,15 +87,17 @@ fn events(line: &str, sent: Nanos) -> Vec<CallEvent> {
     let (from, to) = words[0].split_once('>').unwrap();
     let call = RaftCall { sent, from: node(from), to: node(to), term: number(words[2]), request };
     let answer = answer(words[words.len() - 1], call.term);
-    let mut events = vec![CallEvent::Request { call, entries }];
+    let mut events = vec![CallEvent::Request { call, entries, leader }];
     events.extend(answer.map(|answer| CallEvent::Answer { call, answer }));
     events
 }
 
-fn judge(script: &str) -> Check {
+fn judge_with(reading: RaftReading, script: &str) -> Check {
     let mut rules = RaftRules::default();
-    for (line, second) in script.split(';').zip(1..) {
-        let sent = Nanos(second * 1_000_000_000);
+    rules.push(&CallRecord { time: Nanos(0), event: CallEvent::Reading(reading) });
+    let mut sent = Nanos(0);
+    for line in script.split(';') {
+        sent.0 += if line.trim() == "wait" { 1_000_000_000 } else { 10_000_000 };
         for (event, offset) in events(line, sent).into_iter().zip(0..) {
             rules.push(&CallRecord { time: Nanos(sent.0 + offset), event });
         }
@@ -89,9 +105,25 @@ fn judge(script: &str) -> Check {
     rules.check()
 }
 
-/// Returns the kind and the headline of each failure, after [`START`] and these calls.
+fn judge(script: &str) -> Check {
+    judge_with(RaftReading::default(), script)
+}
+
+/// Returns the reading of a system file that names these fields.
+fn stating(fields: &[RaftField]) -> RaftReading {
+    let fields = fields.iter().map(|field| (*field, FieldSource::Stated)).collect();
+    RaftReading { fields, ..RaftReading::default() }
+}
+
+/// Returns the kind and the headline of each failure, after [`START`] and these calls. The system file names the fields, so
+/// that short scripts need not show what they mean.
 fn failures(script: &str) -> Vec<String> {
-    let failures = judge(&format!("{START}; {script}")).failures();
+    use RaftField::{Command, Index, LastLogIndex, LastLogTerm, LeaderCommit, Term};
+    let reading = RaftReading {
+        voters: Some(StatedVoters::Named(vec![NodeId(1), NodeId(2), NodeId(3)])),
+        ..stating(&[Term, LastLogIndex, LastLogTerm, LeaderCommit, Index, Command])
+    };
+    let failures = judge_with(reading, &format!("{START}; {script}")).failures();
     let describe =
         |failure: &DistinctFailure| format!("{}: {}", failure.signature.kind, failure.headline);
     failures.iter().map(describe).collect()
@@ -192,9 +224,25 @@ fn safe_variants_are_not_accused() {
         "1>4 append 1 2@1 [] 0 yes; 2>4 vote 2 2@1 no; 2>5 vote 2 2@1 no; 2>3 vote 2 2@1 yes; 2>3 append 2 2@1 [] 0 -",
         // The first entry follows -1 or 0, whether it has the index 0 or 1.
         "1>2 append 1 -1@0 [1a#1,1b#2] 0 yes; 1>2 append 1 0@0 [1a,1b#1] 0 yes",
+        // A deposed leader builds a late append from its old term, and its present log and commit index.
+        "2>3 vote 2 2@1 yes; 2>3 append 2 2@1 [2c] 2 yes; 2>1 append 2 2@1 [2c] 3 yes; 1>3 append 1 3@2 [] 3 no:2",
+        "1>3 append 1 2@1 [1x] 2 -; 2>3 vote 2 2@1 yes; 2>1 append 2 2@1 [2c] 2 yes; 1>3 append 1 2@1 [2c] 2 no:2",
+        // A witness gets entries without their commands.
+        "1>2 append 1 2@1 [1c] 2 yes; 1>3 append 1 2@1 [1_] 2 yes",
+        // A follower passes on the append of its leader.
+        "2>3 vote 2 2@1 yes; 2>3 append 2 2@1 [2c] 2 yes as 2; 3>1 append 2 2@1 [2c] 2 yes as 2",
+        // Of three nodes, a follower knows that an entry is committed as soon as it has it.
+        "1>2 append 1 2@1 [1c] 2 -; 2>3 vote 2 3@1 yes; 2>3 append 2 3@1 [] 3 no",
+        // A follower acknowledges at once, and says later what it has stored.
+        "1>3 append 1 2@1 [1c] 2 upto:2; 1>3 append 1 3@1 [1d] 2 yes; exit 3; 3>2 vote 2 2@1 -",
+        // A follower fetches entries from a later leader.
+        "1>3 append 1 2@1 [1c,1d] 0 withheld; 2>1 vote 2 2@1 yes; other 3 2; 3>2 vote 3 2@1 -",
     ] {
-        assert_eq!(failures(script), [""; 0], "{script}");
+        assert_eq!(failures(script), [""; 0], "with a file that names its fields: {script}");
+        let check = judge(&format!("{START}; {script}"));
+        assert_eq!(check.verdict, Verdict::Valid, "{script}: {}", check.message);
     }
+
     let bootstrap =
         judge("2>3 vote 1 0@0 yes; 1>2 append 1 5@1 [] 5 no; 1>2 append 1 5@1 [1a] 9 yes");
     assert_eq!(bootstrap.verdict, Verdict::Valid);
@@ -215,7 +263,7 @@ fn a_rule_that_cannot_be_decided_is_left_out_and_named() {
     }
     let check = judge(&format!("{START}; unread"));
     assert_eq!(check.verdict, Verdict::Valid);
-    let start = "some rules of Raft were not judged from 6.0 s, when a message could not be read: raft-unelected-leader, ";
+    let start = "some rules of Raft were not judged from 0.1 s, when a message could not be read: raft-unelected-leader, ";
     assert!(check.warnings[0].starts_with(start), "{:?}", check.warnings);
     let untested = check.get(UNTESTED_KINDS).unwrap();
     let is_untested = |rule: RaftRule| untested.contains(&FailureKind::Raft(rule));

@@ -1,0 +1,63 @@
+//! Finds out whether lastLogIndex and leaderCommit count from the same index as prevLogIndex.
+//!
+//! A correct store may send a length in one field, and a position in another. Then every such message is off by one.
+
+use super::assumptions::Guess;
+use faults::message::calls::RaftField;
+
+/// How many exact matches it takes, for each difference of one, to show that the difference is no convention. A shifted
+/// index matches by chance when the node is one entry further than its messages show.
+const MATCHES_PER_DIFFERENCE: u64 = 3;
+
+/// What the messages show about the base of one field.
+#[derive(Debug, Default)]
+pub(super) struct Base {
+    matches: IndexCount,
+    differences: IndexCount,
+    is_shifted: bool,
+}
+
+/// Counts indexes. One that is repeated, as in the requests to several nodes, counts once.
+#[derive(Debug, Default)]
+struct IndexCount {
+    count: u64,
+    last: Option<i64>,
+}
+
+impl IndexCount {
+    fn add(&mut self, index: i64) {
+        self.count += u64::from(self.last.replace(index) != Some(index));
+    }
+}
+
+impl Base {
+    /// Returns by how much the field is known to differ from prevLogIndex: 0 or 1.
+    pub(super) fn shift(&self) -> i64 {
+        self.is_shifted.into()
+    }
+
+    /// Notes that the field had exactly the index that the appends call for.
+    pub(super) fn note_match(&mut self, index: i64) {
+        self.matches.add(index);
+    }
+
+    /// Notes a message that only a shift explains. Returns whether the shift is taken for a convention.
+    pub(super) fn note_shift(&mut self) -> bool {
+        self.is_shifted |= !self.is_known();
+        self.is_shifted
+    }
+
+    /// Notes that the field was off by one at `index`. Returns the guess on which a violation would rest.
+    pub(super) fn note_difference(&mut self, field: RaftField, index: i64) -> Option<Guess> {
+        self.differences.add(index);
+        self.guess(field)
+    }
+
+    pub(super) fn guess(&self, field: RaftField) -> Option<Guess> {
+        (!self.is_known()).then_some(Guess::Base(field))
+    }
+
+    fn is_known(&self) -> bool {
+        self.matches.count >= MATCHES_PER_DIFFERENCE * self.differences.count.max(1)
+    }
+}
