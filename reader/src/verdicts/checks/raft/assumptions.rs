@@ -19,7 +19,7 @@ pub(super) enum Guess {
     OnlyMethod(RaftField),
     /// A command has the same bytes whenever it is sent.
     Encoding,
-    /// Every node that grants a vote is a voter, and the cluster drops no silent voter.
+    /// Every node that grants a vote is a voter, the cluster drops no silent voter, and every quorum is a majority.
     Voters,
 }
 
@@ -102,8 +102,8 @@ impl Assumptions {
             Guess::Encoding => {
                 settle(RaftField::Command, "may give one command different bytes when it is sent again")
             }
-            Guess::Voters => "the cluster may have learners, or may have dropped a silent voter. If its voters never change, \
-                write `raft.voters = \"all\"` or list them; if they do, write `raft.leaderCommit = false` and `raft.voteGranted = false`"
+            Guess::Voters => "the cluster may have learners or other quorums, or may have dropped a silent voter. If it always needs a majority \
+                of the same voters, write `raft.voters = \"all\"` or list them; if not, `raft.leaderCommit = false` and `raft.voteGranted = false`"
                 .to_owned(),
         }
     }

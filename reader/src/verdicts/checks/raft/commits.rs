@@ -44,15 +44,6 @@ struct Leadership {
     announced: Option<(i64, RaftMessage)>,
 }
 
-/// Returns how many followers must have an entry. Half of four or more voters suffice, because they meet every majority.
-fn needed_followers(voters: usize) -> usize {
-    match voters {
-        0 | 1 => 0,
-        2 => 1,
-        _ => (voters - 1) / 2,
-    }
-}
-
 /// Returns the highest index that so many followers have.
 fn reach(indexes: impl Iterator<Item = i64>, followers: usize) -> i64 {
     let Some(place) = followers.checked_sub(1) else { return i64::MAX };
@@ -77,18 +68,17 @@ fn last_index(request: RaftRequest) -> i64 {
 }
 
 impl Leadership {
-    /// Returns the highest index that the acknowledgements allow this leader to commit, among so many voters.
-    fn acknowledged(&self, voters: usize) -> i64 {
-        let by_majority = reach(self.own_matches.values().copied(), needed_followers(voters));
+    /// Returns the highest index that the acknowledgements allow this leader to commit, if it needs so many followers.
+    fn acknowledged(&self, followers: usize, voters: usize) -> i64 {
+        let by_quorum = reach(self.own_matches.values().copied(), followers);
         let by_all =
             reach(self.matches.values().map(|(index, _)| *index), voters.saturating_sub(1));
-        by_majority.max(by_all)
+        by_quorum.max(by_all)
     }
 
     /// Returns the highest index that a later leader may know to be committed in this term.
-    fn inheritable(&self, voters: usize) -> i64 {
-        let by_majority = reach(self.held.values().copied(), needed_followers(voters));
-        self.may_commit.max(self.acknowledged(voters)).max(by_majority)
+    fn inheritable(&self, followers: usize) -> i64 {
+        self.may_commit.max(reach(self.held.values().copied(), followers))
     }
 }
 
@@ -195,17 +185,20 @@ impl Commits {
             leadership.matches.insert(follower, (index, message));
         }
 
-        let voters = voters.count(term, leader, false).likely.max(2);
-        leadership.may_commit = leadership.may_commit.max(leadership.acknowledged(voters));
+        let voters = voters.count(term, leader, false);
+        let acknowledged =
+            leadership.acknowledged(voters.likely_followers().max(1), voters.likely.max(2));
+        leadership.may_commit = leadership.may_commit.max(acknowledged);
     }
 
-    /// Returns whether the leader of an append may announce `commit`, among so many voters.
-    fn allows(&self, call: RaftCall, commit: i64, voters: usize) -> bool {
+    /// Returns whether the leader of an append may announce `commit`, if it needs so many followers.
+    fn allows(&self, call: RaftCall, commit: i64, followers: usize) -> bool {
         let own = &self.leaderships[&(call.term, call.from)];
         let earlier = self.leaderships.range(..=(call.term, NodeId(u16::MAX))).rev();
         let mut others = earlier.filter(|(key, _)| **key != (call.term, call.from));
-        commit <= own.may_commit.max(own.acknowledged(voters)).max(self.inherited)
-            || others.any(|(_, other)| commit <= other.inheritable(voters))
+        commit <= own.may_commit.max(self.inherited)
+            || commit <= reach(own.own_matches.values().copied(), followers)
+            || others.any(|(_, other)| commit <= other.inheritable(followers))
     }
 
     /// `had_other_call` says that the leader may have got an acknowledgement by another method.
@@ -220,17 +213,18 @@ impl Commits {
         let call @ RaftCall { from: leader, term, .. } = message.call;
         let judges_majority = results.judges(CommitWithoutMajority, leader);
         let judges_term = self.knows_terms && results.judges(CommitOfOldTerm, leader);
+        let followers = voters.likely_followers();
         let leadership = &self.leaderships[&(term, leader)];
-        if commit == leadership.acknowledged(voters.likely) {
+        if commit == leadership.acknowledged(followers, voters.likely) {
             self.base.note_match(commit);
         }
-        if self.allows(call, commit, voters.likely) {
+        if self.allows(call, commit, followers) {
             return;
         }
 
         let mut matches = Vec::from_iter(leadership.matches.values().copied());
         matches.sort_by_key(|(index, _)| std::cmp::Reverse(*index));
-        let backing = matches.get(needed_followers(voters.likely) - 1).copied();
+        let backing = matches.get(followers - 1).copied();
         let (rule, objection) = match backing {
             Some((index, _)) if index >= commit => {
                 (CommitOfOldTerm, "before a majority had any entry of that term".to_owned())
@@ -247,10 +241,10 @@ impl Commits {
         }
 
         let mut guesses = Vec::new();
-        if self.allows(call, commit - 1, voters.likely) {
+        if self.allows(call, commit - 1, followers) {
             guesses.extend(self.base.note_difference(RaftField::LeaderCommit, commit));
         }
-        if self.allows(call, commit, voters.fewest) {
+        if self.allows(call, commit, voters.fewest_followers()) {
             guesses.push(Guess::Voters);
         }
         if rule == CommitWithoutMajority && had_other_call {

@@ -82,7 +82,7 @@ impl Elections {
         &mut self,
         message: RaftMessage,
         named_leader: Option<u32>,
-        voters: &Voters,
+        voters: &mut Voters,
         results: &mut RuleResults,
     ) {
         let RaftCall { from, term, .. } = message.call;
@@ -97,6 +97,9 @@ impl Elections {
         election.leaders.insert(from, message);
         if let Some((suspect, count)) = election.suspect.take() {
             election.judge_leader(suspect, count, false, results);
+        }
+        if let Some(received) = election.received.get(&from) {
+            voters.note_election(received.len() + 1);
         }
         let count = voters.count(term, from, election.candidacies.contains_key(&from));
         election.judge_leader(message, count, voters.had_other_call(from, message.time), results);

@@ -1,7 +1,7 @@
 //! Counts the voters, which messages never list.
 //!
-//! A learner may be asked for its vote, and a leader may drop a silent voter by an entry that looks like any other. So
-//! there are two counts. A violation is certain only if it holds for the lower one.
+//! A learner may be asked for its vote, and a leader may drop a silent voter by an entry that looks like any other. A
+//! cluster whose elections need more than a majority may commit with less. So there are two counts. A violation is certain only if it holds for the lower one.
 
 use super::proof::RaftMessage;
 use faults::message::calls::{RaftCall, RaftReading, RaftRequest, StatedVoters};
@@ -29,6 +29,8 @@ pub(super) struct Voters {
     /// The term and the name of the first leader, and whether it has asked for votes. If not, it has founded the cluster
     /// alone, and adds the other members while it leads.
     first_leader: Option<((i64, NodeId), bool)>,
+    /// The fewest votes with which a candidate has begun to lead.
+    fewest_votes: Option<usize>,
     /// When each node last made or got a call of another method, which may carry a vote or an acknowledgement.
     other_calls: BTreeMap<NodeId, Nanos>,
 }
@@ -48,6 +50,30 @@ pub(super) struct VoterCount {
     pub(super) likely: usize,
     /// The nodes that have stood, and cannot have been dropped.
     pub(super) fewest: usize,
+    /// The most votes that an election may need, unless the system file says that it needs a majority.
+    election_quorum: Option<usize>,
+}
+
+impl VoterCount {
+    /// Returns how many followers must have an entry before it is committed.
+    pub(super) fn likely_followers(self) -> usize {
+        needed_followers(self.likely)
+    }
+
+    /// Returns how many followers must have an entry, whatever the voters and the quorums are.
+    pub(super) fn fewest_followers(self) -> usize {
+        let beside_election = self.election_quorum.map(|votes| self.likely.saturating_sub(votes));
+        needed_followers(self.fewest).min(beside_election.unwrap_or(usize::MAX))
+    }
+}
+
+/// Half of four or more voters suffice for a commit, because they meet every majority.
+fn needed_followers(voters: usize) -> usize {
+    match voters {
+        0 | 1 => 0,
+        2 => 1,
+        _ => (voters - 1) / 2,
+    }
 }
 
 impl Voters {
@@ -64,6 +90,10 @@ impl Voters {
     pub(super) fn note_change(&mut self) -> bool {
         self.has_changed = self.stated.is_none();
         self.has_changed
+    }
+
+    pub(super) fn note_election(&mut self, votes: usize) {
+        self.fewest_votes = Some(self.fewest_votes.map_or(votes, |known| known.min(votes)));
     }
 
     pub(super) fn note_other_call(&mut self, from: NodeId, to: NodeId, time: Nanos) {
@@ -110,7 +140,7 @@ impl Voters {
     /// Counts the voters while `leader` leads `term`. `needs_others` says that it has asked for votes in this term, and
     /// cannot have changed the voters since.
     pub(super) fn count(&self, term: i64, leader: NodeId, needs_others: bool) -> VoterCount {
-        let exactly = |count| VoterCount { likely: count, fewest: count };
+        let exactly = |count| VoterCount { likely: count, fewest: count, election_quorum: None };
         if self.first_leader == Some(((term, leader), false)) {
             return exactly(1);
         }
@@ -128,6 +158,10 @@ impl Voters {
         let mut lasting = BTreeSet::from_iter(self.candidates.difference(&self.droppable));
         lasting.insert(&leader);
         let likely = self.candidates.union(&self.granters).count();
-        VoterCount { likely, fewest: lasting.len().max(floor).min(likely) }
+        VoterCount {
+            likely,
+            fewest: lasting.len().max(floor).min(likely),
+            election_quorum: self.fewest_votes,
+        }
     }
 }

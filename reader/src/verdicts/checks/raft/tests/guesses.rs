@@ -60,8 +60,16 @@ fn a_violation_that_rests_on_a_guess_is_unknown_until_the_file_confirms_it() {
         (
             "the leader has not dropped its silent voters",
             format!("{SEASONED}; wait; 1>2 append 4 5@4 [4f] 5 -; 1>2 append 4 5@4 [4f] 6 -"),
-            voters,
+            voters.clone(),
             "raft.voters",
+        ),
+        (
+            "a cluster whose every election was unanimous commits by a majority",
+            format!(
+                "{START}; 2>1 vote 2 2@1 yes; 2>3 vote 2 2@1 yes; 2>1 append 2 2@1 [2c] 2 yes; 2>1 append 2 3@2 [2d,2e] 5 -"
+            ),
+            voters.clone(),
+            "other quorums",
         ),
         (
             "no other method carries acknowledgements",
