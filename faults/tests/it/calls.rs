@@ -299,7 +299,7 @@ async fn each_kind_of_method_records_only_what_is_sure() {
     for (role, expected) in [
         (MethodRole::Append(Exchange::RequestsOnly), &["request 5", "request 6", "Unread"][..]),
         (MethodRole::Unreadable, &["Unread"]),
-        (MethodRole::Reconfiguration, &["n1 called `count`", "other"]),
+        (MethodRole::Reconfiguration, &["n1 called `count`", "other", "other"]),
     ] {
         let watched = Watched::start(Some(layout(role))).await;
         let appends = [5, 6].map(|index| append_at(index, &[b""]).into());
@@ -355,4 +355,22 @@ async fn the_votes_of_a_stream_are_read_between_its_pre_votes_and_never_held() {
         soon("the answer", answers.message()).await.unwrap();
     }
     assert_eq!(outline(&watched.await_events(3).await), ["other", "request -1", "answer -1"]);
+}
+
+#[tokio::test]
+async fn a_stream_of_an_unknown_method_is_recorded_for_as_long_as_it_is_used() {
+    let watched = Watched::start(Some(RaftLayout::default())).await;
+    let (sender, mut answers) = watched.caller(LINK).await.stream().await;
+    let mut send = async |count| {
+        for _ in 0..count {
+            sender.send(MESSAGE.into()).await.unwrap();
+            answers.message().await.unwrap();
+        }
+        watched.events.lock().unwrap().len()
+    };
+    assert_eq!(send(1).await, 1, "one message and its answer look like any call");
+    let after_burst = send(50).await;
+    assert!((2..50).contains(&after_burst), "a burst is thinned out, but gave {after_burst}");
+    sleep(Duration::from_millis(250)).await;
+    assert!(send(1).await > after_burst, "the interval of 200 ms has passed");
 }

@@ -75,20 +75,16 @@ impl Pairing {
         }
         let mut later = self.waiting.iter().flatten();
         let Some(first) = first else { return later.next().is_some() };
-        let RaftRequest::Append { last, .. } = first.request else {
+        if matches!(first.request, RaftRequest::Vote { .. }) {
             return answer.term != first.term;
-        };
-        if answer.term != first.term && later.clone().any(|call| call.term == answer.term) {
+        }
+        if answer.term != first.term && later.any(|call| call.term == answer.term) {
             return true;
         }
 
-        let Some(matched) = answer.matched else { return has_reference };
-        later.any(|call| match call.request {
-            RaftRequest::Append { last: other, .. } if other.index != last.index => {
-                matched == other.index || matched > last.index
-            }
-            _ => false,
-        })
+        // The rules credit a leader with the matched index of an answer, so a shift within one term hides nothing. An index
+        // beyond the request is no cause for doubt either: it may be the end of a longer log.
+        answer.matched.is_none() && has_reference
     }
 }
 
@@ -130,7 +126,7 @@ mod tests {
             (&two[..1], accepted(1, None), true, true, "there is no other request"),
             (&two, accepted(1, Some(5)), true, true, "the index is that of the first"),
             (&two, accepted(1, Some(4)), false, true, "the index is that before the append"),
-            (&two, accepted(1, Some(6)), false, false, "one answer acknowledges both"),
+            (&two, accepted(1, Some(6)), false, true, "the index itself acknowledges both"),
             (&two, refusal, true, true, "a refusal acknowledges nothing"),
             (&[append(1, 5), append(2, 5)], accepted(2, None), false, false, "the later term"),
             (&[vote(1), vote(2)], accepted(1, None), false, true, "the term of the first vote"),

@@ -8,6 +8,10 @@ use super::watch::CallWatch;
 use crate::message::frame::payload;
 use crate::network::link::Link;
 use parking_lot::Mutex;
+use std::time::{Duration, Instant};
+
+/// How often a stream that is not read is recorded at most.
+const OTHER_INTERVAL: Duration = Duration::from_millis(200);
 
 /// One call of a system that speaks Raft. Its request and its reply share this state.
 #[derive(Debug)]
@@ -22,6 +26,9 @@ pub(in crate::message) struct WatchedCall<'a> {
 #[derive(Debug, Default)]
 struct CallState {
     has_request: bool,
+    has_answer: bool,
+    /// When a later message of a stream that is not read was last recorded.
+    last_other: Option<Instant>,
     has_noted_unread: bool,
     pairing: Pairing,
 }
@@ -44,6 +51,7 @@ impl<'a> WatchedCall<'a> {
         let mut state = self.state.lock();
         let is_first = !std::mem::replace(&mut state.has_request, true);
         if !is_first && matches!(self.exchange(), None | Some(Exchange::Unary)) {
+            self.note_unknown_stream(&mut state);
             return None;
         }
 
@@ -79,13 +87,15 @@ impl<'a> WatchedCall<'a> {
     /// Records a message of the reply, which is `None` if it is too long to be read.
     pub(in crate::message) fn note_answer(&self, message: Option<&[u8]>, is_withheld: bool) {
         let Some(layout) = self.watch.layout() else { return };
+        let mut state = self.state.lock();
+        let is_first = !std::mem::replace(&mut state.has_answer, true);
         let (fields, exchange) = match self.role {
             Some(MethodRole::Vote(exchange)) => (&layout.vote.answer, exchange),
             Some(MethodRole::Append(exchange)) => (&layout.append.answer, exchange),
-            _ => return,
+            _ if is_first => return,
+            _ => return self.note_unknown_stream(&mut state),
         };
 
-        let mut state = self.state.lock();
         let payload = message.and_then(payload).filter(|_| exchange != Exchange::RequestsOnly);
         let Some((payload, answer)) = payload.and_then(|bytes| Some((bytes, fields.read(bytes)?)))
         else {
@@ -127,6 +137,15 @@ impl<'a> WatchedCall<'a> {
             self.watch.note_sign(format!("{} called `{name}`", self.link.from));
         }
         self.watch.note_other(self.link);
+    }
+
+    /// Records that a call goes on after its first message. A stream that the `.proto` file lacks may carry appends.
+    fn note_unknown_stream(&self, state: &mut CallState) {
+        let is_due = state.last_other.is_none_or(|last| last.elapsed() >= OTHER_INTERVAL);
+        if is_due && matches!(self.role, None | Some(MethodRole::Reconfiguration)) {
+            state.last_other = Some(Instant::now());
+            self.watch.note_other(self.link);
+        }
     }
 
     /// One record for each call is enough. After an unread message, its answers cannot be matched any more.

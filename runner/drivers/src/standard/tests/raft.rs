@@ -82,8 +82,13 @@ fn a_name_that_may_mean_something_else_is_a_guess() {
         ("granted", "success", VoteGranted, "recognized: success"),
         ("granted = 2;", "success = 2; bool busy = 3;", VoteGranted, "guessed: `success` in"),
         ("granted", "ok", VoteGranted, "guessed: `ok` in `Ballot` was taken for voteGranted"),
-        ("is_success", "result", Success, "guessed: `result` in `Reply`"),
+        ("is_success", "result", Success, "recognized: result"),
+        ("int64 term = 1; bool is_success", "bool result", Success, "guessed: `result` in `Reply`"),
         ("Reply {", "Reply { bool ok = 9;", Success, "recognized: is_success"),
+        ("Ballot {", "Ballot { int32 voted_for = 9;", VoteGranted, "guessed: `voted_for` in"),
+        ("Ballot {", "Ballot { int32 voter_id = 9;", VoteGranted, "recognized: granted"),
+        ("Reply {", "Reply { int64 upto = 9;", Success, "guessed: `upto` in `Reply` may change"),
+        ("Reply {", "Reply { int64 last_received = 9; int64 XTerm = 8;", Success, "recognized"),
         ("Item { int64 term", "Item { int64 log_term", EntryTerm, "recognized: log_term"),
         ("Ask {", "Ask { bool trial = 9;", PreVote, "guessed: `trial` in `Ask`"),
         ("Ask {", "Ask { enum E { A = 0; } E round = 9;", PreVote, "guessed: `round`"),
@@ -99,6 +104,7 @@ fn a_name_that_may_mean_something_else_is_a_guess() {
 fn the_key_that_a_guess_or_a_gap_names_settles_it() {
     for (old, new, field, key) in [
         ("granted", "ok", RaftField::VoteGranted, "raft.voteGranted = \"ok\""),
+        ("Reply {", "Reply { int64 upto = 9;", RaftField::Success, "raft.success = \"is_success\""),
         ("prev_idx", "base", RaftField::PrevLogIndex, "raft.prevLogIndex = \"base\""),
         ("Item { int64 term", "Item { int64 era", RaftField::EntryTerm, "raft.term = \"era\""),
         ("Ask {", "Ask { bool trial = 9;", RaftField::PreVote, "raft.preVote = \"trial\""),

@@ -18,6 +18,11 @@ const TRANSFERS: [&str; 4] = ["transfer", "force", "disrupt", "timeoutnow"];
 const KINDS: &str = "type kind phase mode stage pre prevote preelection";
 /// A field of an answer with one of these words in its name does not say which request is answered.
 const NO_REFERENCES: &str = "term node follower peer server member leader from to version";
+/// A number with one of these words in its name is about the sender, the request or the time. It leaves an outcome as it is.
+const BYSTANDERS: &str = "id from to node peer voter follower sender server responder source src port seq sequence \
+    request time timestamp nanos seconds ms duration version";
+/// In the answer to an append, these words mark a hint for a retry, or the progress of the state machine.
+const HINTS: &str = "conflict conflicting next retry hint x xterm xindex xlen first length len commit committed applied";
 
 /// Reads the messages of the two methods, and notes how each field was found.
 pub(super) struct Messages<'a> {
@@ -118,11 +123,21 @@ impl<'a> Messages<'a> {
 
         let has_one_flag = answer.fields.iter().filter(|field| field.is_flag()).count() == 1;
         let is_success = |flag: &Field| rank(spellings::SUCCESS.clear, &flag.flat_name()).is_some();
+        // An answer with only a term and a `result` is that of the paper, which calls both its results.
+        let has_two_fields = answer.fields.len() == 2 && term.field().is_some();
+        let is_result = |flag: &Field| has_two_fields && flag.flat_name() == "result";
         let mut accepted = match answer.find(spelling)? {
+            Found::Guessed(flag) if is_result(&flag) => Found::Recognized(flag),
             Found::Guessed(flag) if has_one_flag && is_success(&flag) => Found::Recognized(flag),
             found => found,
         };
         self.note(field, &answer, spelling, &accepted);
+
+        if let Found::Recognized(flag) = &accepted
+            && let Some(guess) = guess_of_plain_outcome(call, &answer, spelling.key, flag)
+        {
+            self.sources.insert(field, guess);
+        }
 
         // If the outcome travels in a call of its own, a flag in the answer only says that the request has arrived.
         if let Some(reply) = self.methods.reply_to(call, method)
@@ -242,6 +257,35 @@ fn guess_of_no_pre_vote(request: &Search<'_>) -> Option<FieldSource> {
     );
     if field.is_flag() {
         guess = format!("{guess}, or write `raft.preVote = \"{name}\"`");
+    }
+    Some(FieldSource::Guessed { guess })
+}
+
+/// Returns a guess if an answer has a number that is not understood. It may qualify the `flag`, as in "accepted up to here".
+fn guess_of_plain_outcome(
+    call: PaperCall,
+    answer: &Search<'_>,
+    key: &str,
+    flag: &Field,
+) -> Option<FieldSource> {
+    let is_append = call == PaperCall::Append;
+    let may_qualify = |field: &&Field| {
+        let is_progress = has_any(&words(&field.dotted()), HINTS)
+            || rank(spellings::MATCH_INDEX.clear, &field.flat_name()).is_some();
+        // `voted_for_id` names a node, but not the sender.
+        let is_bystander =
+            has_any(&field.words(), BYSTANDERS) && !has_any(&field.words(), "voted candidate log");
+        (field.is_integer() || field.is_enum()) && !is_bystander && !(is_append && is_progress)
+    };
+    let field = answer.left_over().find(may_qualify)?;
+
+    let (name, message, flag) = (field.dotted(), answer.message.name(), flag.dotted());
+    let mut guess = format!(
+        "`{name}` in `{message}` may change what `{flag}` means; if it does not, write `raft.{key} = \"{flag}\"`"
+    );
+    if is_append && field.is_integer() {
+        guess =
+            format!("{guess}; if it says how far the log matches, `raft.matchIndex = \"{name}\"`");
     }
     Some(FieldSource::Guessed { guess })
 }

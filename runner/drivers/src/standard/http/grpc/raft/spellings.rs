@@ -58,8 +58,8 @@ pub(super) const SUCCESS: Spelling =
 pub(super) const MATCH_INDEX: Spelling = integer(
     "matchIndex",
     "durableindex durableidx persistedindex persistedidx syncedindex syncedidx flushedindex flushedidx \
-     storedindex storedidx ackedindex ackedidx ackindex durable persisted synced flushed stored acked \
-     matchindex matchidx matchedindex matched lastlogindex lastindex lastlog index",
+     storedindex storedidx ackedindex ackedidx ackindex ackedlength ack durable persisted synced flushed stored acked \
+     matchindex matchidx matchedindex matched lastreceived lastlogindex lastindex lastlog index",
     "",
 );
 pub(super) const ENTRY_TERM: Spelling = integer(
