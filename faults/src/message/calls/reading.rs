@@ -9,6 +9,9 @@ use std::collections::BTreeMap;
 pub struct RaftReading {
     /// How each field was found. One that is not listed counts as recognized.
     pub fields: BTreeMap<RaftField, FieldSource>,
+    /// The methods and the fields that the system file declares to be used exactly as in the paper.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub confirmed: Vec<RaftField>,
     /// The voters, if the system file names them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub voters: Option<StatedVoters>,
@@ -82,7 +85,7 @@ impl RaftField {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FieldSource {
-    /// The system file names it, and so confirms that it means what the paper says.
+    /// The system file names it.
     Stated,
     /// It has the name of the paper, or a spelling that can mean nothing else.
     Recognized {

@@ -31,6 +31,11 @@ struct Following {
     acknowledged: Option<(Position, RaftMessage)>,
 }
 
+/// The last term of a log that is not empty is 0 only if the request leaves it out.
+fn has_term(last: Position) -> bool {
+    last.term != 0 || last.index < 1
+}
+
 impl Acknowledgements {
     /// Notes that a node that may lead `term` has called `follower`.
     pub(super) fn on_contact(&mut self, follower: NodeId, term: i64, leader: NodeId) {
@@ -47,9 +52,11 @@ impl Acknowledgements {
         }
     }
 
-    /// Forgets what a node has acknowledged to a leader whose appends may not show its log.
-    pub(super) fn distrust(&mut self, follower: NodeId) {
-        if let Some(following) = self.followers.get_mut(&follower) {
+    /// Forgets what a node has acknowledged in `term`, whose appends may not show their leader's log.
+    pub(super) fn distrust(&mut self, follower: NodeId, term: i64) {
+        if let Some(following) = self.followers.get_mut(&follower)
+            && following.term == term
+        {
             following.leader = None;
             following.acknowledged = None;
         }
@@ -102,8 +109,8 @@ impl Acknowledgements {
         }
         if last.index == previous.index && last.index >= 1 {
             self.base.note_match(last.index);
-        } else if last.index.checked_add(1) == Some(previous.index) && self.base.note_shift() {
-            results.refute(Guess::Base(RaftField::LastLogIndex));
+        } else if last.index.checked_add(1) == Some(previous.index) {
+            self.base.note_shift(RaftField::LastLogIndex, results);
         }
     }
 
@@ -115,7 +122,10 @@ impl Acknowledgements {
         results: &mut RuleResults,
     ) {
         let RaftCall { from: node, term, .. } = message.call;
-        let Some((least, acknowledgement)) = self.before(node, term) else { return };
+        let Some((least, acknowledgement)) = self.before(node, term).filter(|_| has_term(last))
+        else {
+            return;
+        };
         let judges_tail = results.judges(KeptTail, node);
         let judges_loss = results.judges(ForgottenEntries, node);
         let Some(guesses) = self.find_lag(last, least) else { return };
@@ -138,6 +148,7 @@ impl Acknowledgements {
     fn judge_vote(&mut self, message: RaftMessage, last: Position, results: &mut RuleResults) {
         let RaftCall { from: candidate, to: node, term, .. } = message.call;
         if let Some((least, acknowledgement)) = self.before(node, term)
+            && has_term(last)
             && results.judges(VoteForOutdatedLog, node)
             && let Some(guesses) = self.find_lag(last, least)
         {
@@ -161,10 +172,6 @@ impl Acknowledgements {
     /// Compares the last entry of a candidate with an acknowledged one. If it is behind, returns the guesses for that.
     fn find_lag(&mut self, last: Position, least: Position) -> Option<Vec<Guess>> {
         let index = last.index.saturating_add(self.base.shift());
-        // The term of a log that is not empty is 0 only if the request leaves it out.
-        if last.term == 0 && last.index >= 1 {
-            return None;
-        }
         let shown = Position { index, ..last };
         if shown == least {
             self.base.note_match(index);

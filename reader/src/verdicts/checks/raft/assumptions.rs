@@ -67,7 +67,7 @@ impl Assumptions {
             | Guess::Meaning(field)
             | Guess::OnlyMethod(field) => field,
         };
-        self.0.fields.get(&field) == Some(&FieldSource::Stated)
+        self.0.confirmed.contains(&field)
     }
 
     /// Returns the name that a field has in the `.proto` file, or else in the paper.
@@ -78,12 +78,25 @@ impl Assumptions {
         }
     }
 
+    /// Returns a warning that a field is taken to count from another base.
+    pub(super) fn explain_shift(&self, field: RaftField) -> String {
+        let (name, key) = (self.name(field), field.key());
+        format!(
+            "`{name}` differs by one from prevLogIndex, which is taken for a convention; if it is none, add \"{key}\" to the list `raft.confirm`"
+        )
+    }
+
     /// Returns the guess as a sentence, with the keys that settle it.
     pub(super) fn explain(&self, guess: Guess) -> String {
         let settle = |field: RaftField, doubt: &str| {
             let (name, key) = (self.name(field), field.key());
+            // Without terms, nothing could be read.
+            let correction = match field {
+                RaftField::Term => "name the right field as `raft.term`".to_owned(),
+                _ => format!("write `raft.{key} = false`"),
+            };
             format!(
-                "`{name}` {doubt}. If it does not, write `raft.{key} = \"{name}\"`; if it does, `raft.{key} = false`"
+                "`{name}` {doubt}. To rule that out, add \"{key}\" to the list `raft.confirm`; if it is so, {correction}. Then run again"
             )
         };
         match guess {

@@ -3,6 +3,7 @@
 //! A correct store may send a length in one field, and a position in another. Then every such message is off by one.
 
 use super::assumptions::Guess;
+use super::results::RuleResults;
 use faults::message::calls::RaftField;
 
 /// How many exact matches it takes, for each difference of one, to show that the difference is no convention. A shifted
@@ -41,10 +42,13 @@ impl Base {
         self.matches.add(index);
     }
 
-    /// Notes a message that only a shift explains. Returns whether the shift is taken for a convention.
-    pub(super) fn note_shift(&mut self) -> bool {
-        self.is_shifted |= !self.is_known();
-        self.is_shifted
+    /// Notes a message that only a shift explains. That is a convention, unless the file or earlier messages say otherwise.
+    pub(super) fn note_shift(&mut self, field: RaftField, results: &mut RuleResults) {
+        if !self.is_shifted && !self.is_known() && !results.assumptions.confirms(Guess::Base(field))
+        {
+            self.is_shifted = true;
+            results.adopt_shift(field);
+        }
     }
 
     /// Notes that the field was off by one at `index`. Returns the guess on which a violation would rest.

@@ -127,8 +127,8 @@ impl Commits {
         let is_length = leadership.may_commit >= highest_sent
             && !leadership.own_matches.is_empty()
             && highest_sent.checked_add(1) == Some(commit);
-        if is_length && self.base.note_shift() {
-            results.refute(Guess::Base(RaftField::LeaderCommit));
+        if is_length {
+            self.base.note_shift(RaftField::LeaderCommit, results);
         }
 
         let commit = commit.saturating_sub(self.base.shift());

@@ -19,6 +19,8 @@ pub(super) struct Elections {
     /// The last term that each node may have won.
     last_leads: BTreeMap<NodeId, i64>,
     terms: BTreeMap<i64, Election>,
+    /// The leader that each node has named in its own appends.
+    own_names: BTreeMap<NodeId, u32>,
     /// The highest term that was dropped from `terms`.
     forgotten_term: Option<i64>,
     /// For each node, the first message by which it has committed itself to each of its latest terms.
@@ -65,7 +67,9 @@ impl Elections {
     /// Returns whether an append that names this leader comes from a follower, which passes it on.
     pub(super) fn is_passed_on(&self, call: RaftCall, leader: Option<u32>) -> bool {
         let named = self.terms.get(&call.term).and_then(|election| election.named_leader);
-        named.is_some() && named == leader && !self.has_appended(call)
+        // A field that is never filled has one value for all nodes.
+        let is_ambiguous = self.own_names.values().filter(|name| Some(**name) == named).count() > 1;
+        named.is_some() && named == leader && !is_ambiguous && !self.has_appended(call)
     }
 
     /// Notes a request for a vote. `last_index` is that of the candidate's log.
@@ -88,6 +92,7 @@ impl Elections {
         let RaftCall { from, term, .. } = message.call;
         self.note_term(message);
         self.note_possible_lead(from, term);
+        self.own_names.extend(named_leader.map(|name| (from, name)));
         let Some(election) = self.election(term) else { return };
         if election.leaders.contains_key(&from) {
             return;

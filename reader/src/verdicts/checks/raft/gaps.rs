@@ -16,7 +16,9 @@ impl FilledFields {
         let is_accepted = message.answer.is_some_and(|answer| answer.is_accepted);
         let mut note = |field, is_filled: bool| self.0.extend(is_filled.then_some(field));
         match message.call.request {
-            RaftRequest::Vote { .. } => {
+            RaftRequest::Vote { last } => {
+                note(LastLogIndex, last.index > 0);
+                note(LastLogTerm, last.term > 0);
                 note(RequestVote, true);
                 note(VoteGranted, is_accepted);
             }
@@ -34,10 +36,12 @@ impl FilledFields {
 
     /// Returns why a rule that was not left out has judged no message.
     pub(super) fn why_unjudged(&self, rule: RaftRule, assumptions: &Assumptions) -> String {
-        // These are rightly 0 in a run with one election.
-        let may_be_empty = [LastLogIndex, LastLogTerm, PrevLogTerm, PreVote];
-        let is_empty =
-            |field: &&RaftField| !self.0.contains(field) && !may_be_empty.contains(field);
+        let is_empty = |field: &&RaftField| match field {
+            // These are rightly 0 in a run with one election.
+            LastLogIndex | PrevLogTerm => false,
+            LastLogTerm if !self.0.contains(&LastLogIndex) => false,
+            _ => !self.0.contains(field),
+        };
         let Some(&field) = rule.fields().iter().find(is_empty) else {
             return "too few elections; faults such as `partition` and `kill` bring more"
                 .to_owned();

@@ -65,6 +65,10 @@ impl RaftRules {
         };
         if self.results.proofs.is_empty() {
             check.warnings = self.omissions(&rules);
+            let shifts = self.results.shifted.iter();
+            check
+                .warnings
+                .extend(shifts.map(|field| self.results.assumptions.explain_shift(*field)));
             check.set(UNJUDGED, self.unjudged(&rules));
         }
 

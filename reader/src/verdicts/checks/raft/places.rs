@@ -9,7 +9,7 @@ use faults::message::calls::{Position, RaftCall, SentEntry};
 
 #[derive(Debug, Default)]
 pub(super) struct Places {
-    /// Whether an append has had both a previous entry and an entry with an index.
+    /// Whether an append has shown the base of the entries' indexes.
     has_compared: bool,
 }
 
@@ -39,7 +39,7 @@ impl Places {
         let misfit = if fits_start { None } else { first_misfit(previous.index) };
 
         // Either the two fields count from different indexes, or an append repeats its previous entry. We cannot tell which.
-        let is_first = !is_at_start && !std::mem::replace(&mut self.has_compared, true);
+        let is_first = !fits_start && !std::mem::replace(&mut self.has_compared, true);
         let is_shifted = [-1, 1]
             .iter()
             .any(|shift| first_misfit(previous.index.saturating_add(*shift)).is_none());

@@ -3,6 +3,7 @@
 use super::assumptions::{Assumptions, Guess};
 use super::proof::{ProofStep, RaftMessage, RaftProof};
 use crate::verdicts::RaftRule;
+use faults::message::calls::RaftField;
 use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +35,8 @@ pub(super) struct RuleResults {
     pub(super) proofs: Vec<RaftProof>,
     /// The first violation of each rule that rests on each guess.
     pub(super) suspicions: Vec<(Guess, RaftProof)>,
+    /// The fields that count from another base than prevLogIndex.
+    pub(super) shifted: Vec<RaftField>,
     /// How many of the judged messages have not obeyed each rule.
     violations: BTreeMap<RaftRule, u64>,
     pub(super) coverage: BTreeMap<RaftRule, RuleCoverage>,
@@ -97,9 +100,10 @@ impl RuleResults {
         }
     }
 
-    /// Drops the suspicions that rest on a guess that the messages have refuted.
-    pub(super) fn refute(&mut self, wrong: Guess) {
-        self.suspicions.retain(|(guess, _)| *guess != wrong);
+    /// Notes that a field counts from another base, and drops the suspicions that this explains.
+    pub(super) fn adopt_shift(&mut self, field: RaftField) {
+        self.shifted.push(field);
+        self.suspicions.retain(|(guess, _)| *guess != Guess::Base(field));
     }
 
     fn was_obeyed(&self, rule: RaftRule) -> bool {

@@ -122,6 +122,10 @@ impl RaftRule {
         )
     }
 
+    pub(super) fn counts_majority(self) -> bool {
+        matches!(self, UnelectedLeader | CommitWithoutMajority | CommitOfOldTerm)
+    }
+
     /// Returns whether a node must keep the rule even if other nodes have forgotten their state.
     pub(super) fn is_local(self) -> bool {
         matches!(self, DoubleVote | TermWentBack | MisplacedEntry)

@@ -56,17 +56,14 @@ impl RaftRules {
                 self.on_answer(message, answer);
             }
             CallEvent::Other { from, to } => self.on_other_call(from, to, time),
+            // The system file overrules such a sign.
+            CallEvent::Reconfiguration { .. } if self.voters.are_stated() => {}
             CallEvent::Reconfiguration { ref sign } => {
-                if self.voters.note_change() {
-                    let why = format!(
-                        "{}, when {sign}; if the voters never change, say so with `raft.voters`",
-                        since()
-                    );
-                    let counts_majority = |rule| {
-                        matches!(rule, RaftRule::UnelectedLeader | RaftRule::CommitWithoutMajority)
-                    };
-                    self.results.leave_out(counts_majority, &why);
-                }
+                let why = format!(
+                    "{}, when {sign}; if the voters never change, say so with `raft.voters`",
+                    since()
+                );
+                self.results.leave_out(RaftRule::counts_majority, &why);
             }
             CallEvent::Exit { node } => self.results.note_exit(node, time),
             CallEvent::Unread => {
@@ -123,12 +120,20 @@ impl RaftRules {
 
         acknowledgements.on_contact(to, term, from);
         if elections.is_passed_on(message.call, named_leader) {
-            return acknowledgements.distrust(to);
+            return acknowledgements.distrust(to, term);
         }
         let is_first = !elections.has_appended(message.call);
         elections.on_append(message, named_leader, voters, results);
-        if self.later_terms.is_outdated(message.call) {
-            return acknowledgements.distrust(to);
+
+        // Even a late append must agree with itself.
+        let is_to_witness = voters.is_witness(to);
+        let is_in_place = self.places.judge(message, previous, entries, is_to_witness, results);
+        let is_outdated = self.later_terms.is_outdated(message.call);
+        if is_outdated || !is_in_place || is_to_witness {
+            acknowledgements.distrust(to, term);
+        }
+        if is_outdated {
+            return;
         }
 
         let candidacy = elections.candidacy(term, from).copied();
@@ -138,11 +143,6 @@ impl RaftRules {
         {
             acknowledgements.compare_bases(last, previous, results);
             commits.judge_new_leader(candidacy, message, &acknowledgements.base, results);
-        }
-        let is_to_witness = voters.is_witness(to);
-        let is_in_place = self.places.judge(message, previous, entries, is_to_witness, results);
-        if !is_in_place || is_to_witness {
-            acknowledgements.distrust(to);
         }
         if is_in_place && previous.index >= 1 && !entries.is_empty() {
             self.entries.on_append(message, previous, entries, is_to_witness, commits, results);

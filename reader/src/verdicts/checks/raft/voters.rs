@@ -23,8 +23,6 @@ pub(super) struct Voters {
     granters: BTreeSet<NodeId>,
     /// The nodes that were silent while a leader sent entries, one of which may have dropped them.
     droppable: BTreeSet<NodeId>,
-    /// Whether the messages suggest that the voters have changed.
-    has_changed: bool,
     latest: Option<Silences>,
     /// The term and the name of the first leader, and whether it has asked for votes. If not, it has founded the cluster
     /// alone, and adds the other members while it leads.
@@ -86,10 +84,8 @@ impl Voters {
         self.witnesses.contains(&node)
     }
 
-    /// Notes a sign that the voters change. Returns whether it is believed; the system file overrules it.
-    pub(super) fn note_change(&mut self) -> bool {
-        self.has_changed = self.stated.is_none();
-        self.has_changed
+    pub(super) fn are_stated(&self) -> bool {
+        self.stated.is_some()
     }
 
     pub(super) fn note_election(&mut self, votes: usize) {
@@ -152,9 +148,6 @@ impl Voters {
 
         // A sole voter may ask its learners for votes, but then no other node ever stands.
         let floor = if needs_others && self.candidates.len() > 1 { 2 } else { 1 };
-        if self.has_changed {
-            return exactly(floor);
-        }
         let mut lasting = BTreeSet::from_iter(self.candidates.difference(&self.droppable));
         lasting.insert(&leader);
         let likely = self.candidates.union(&self.granters).count();

@@ -244,6 +244,13 @@ fn only_names_about_members_are_signs_of_a_change() {
 }
 
 #[test]
+fn a_file_confirms_fields_by_their_names_in_the_paper() {
+    let reading =
+        layout_of(PROTO, "raft.confirm = ['leaderCommit', 'RequestVote']").unwrap().reading;
+    assert_eq!(reading.confirmed, [RaftField::LeaderCommit, RaftField::RequestVote]);
+}
+
+#[test]
 fn a_file_names_voters_and_witnesses() {
     let all = layout_of(PROTO, "raft.voters = 'all'").unwrap().reading;
     assert_eq!(all.voters, Some(StatedVoters::All));
@@ -274,6 +281,12 @@ fn groups_wrong_keys_and_files_without_a_readable_method_are_refused() {
         ("p;", "p;", "raft.RequestVote = 'Elect'", "unknown method `Elect`"),
         ("p;", "p;", "raft.command = 'kye'", "`Item` has no field of that name"),
         ("p;", "p;", "raft.prevlogIndex = 'a'", "did you mean `prevLogIndex`"),
+        (
+            "p;",
+            "p;",
+            "raft.confirm = ['leader_commit']",
+            "`leader_commit` is not a name of the paper",
+        ),
         ("p;", "p;", "raft.voters = []", "expected \"all\", or a list of nodes"),
         ("p;", "p;", "raft.voters = ['node1']", "`node1` is not a node name such as `n3`"),
         ("p;", "p;", "raft.voters = ['n1', 'n1']", "n1 is listed twice"),

@@ -26,6 +26,10 @@ fn a_difference_from_the_first_message_is_a_convention() {
             "1>2 vote 1 0@0 yes; 1>2 append 1 0@0 [1a] 0 yes; 1>2 append 1 1@1 [1b#1] 1 yes; 1>2 append 1 2@1 [1c#2] 2 yes",
         ),
         (
+            "entries count from 1, and prevLogIndex from 0",
+            "1>2 vote 1 -1@0 yes; 1>2 append 1 -1@0 [1a#1] 0 yes; 1>2 append 1 0@1 [1b#2] 0 yes",
+        ),
+        (
             "all logs begin with committed entries, and a bare heartbeat comes first",
             "1>2 vote 2 3@1 yes; 1>3 vote 2 3@1 yes; 1>2 append 2 0@0 [] 0 yes; 1>2 append 2 3@1 [2a] 3 yes",
         ),
@@ -36,25 +40,36 @@ fn a_difference_from_the_first_message_is_a_convention() {
 }
 
 #[test]
+fn a_shifted_index_causes_a_warning_unless_the_file_rules_it_out() {
+    let script = "1>2 vote 1 0@0 yes; 1>2 append 1 0@0 [1a] 0 yes; 2>1 vote 1 0@0 no; 1>2 append 1 1@1 [] 2 yes";
+    let warnings = judge(script).warnings;
+    assert!(warnings[0].starts_with("`leaderCommit` differs by one"), "{warnings:?}");
+
+    let reading =
+        RaftReading { voters: Some(StatedVoters::All), ..confirming(&[RaftField::LeaderCommit]) };
+    assert_eq!(judge_with(reading, script).verdict, Verdict::Invalid, "entry 2 was sent to nobody");
+}
+
+#[test]
 fn a_violation_that_rests_on_a_guess_is_unknown_until_the_file_confirms_it() {
     let voters = RaftReading { voters: Some(StatedVoters::All), ..RaftReading::default() };
     for (guess, script, confirmation, key) in [
         (
             "equal commands have equal bytes",
             format!("{SEASONED}; 1>2 append 4 4@3 [4x] 5 yes"),
-            stating(&[RaftField::Command]),
+            confirming(&[RaftField::Command]),
             "raft.command",
         ),
         (
             "the first candidacy that is short by one is no convention",
             format!("{START}; 3>2 vote 2 1@1 no"),
-            stating(&[RaftField::LastLogIndex]),
+            confirming(&[RaftField::LastLogIndex]),
             "raft.lastLogIndex",
         ),
         (
             "a field that never has the right value means what the paper says",
             format!("{START}; 3>2 vote 2 0@0 no; 3>2 vote 3 0@0 no"),
-            stating(&[RaftField::LastLogIndex]),
+            confirming(&[RaftField::LastLogIndex]),
             "no message has obeyed",
         ),
         (
@@ -74,13 +89,13 @@ fn a_violation_that_rests_on_a_guess_is_unknown_until_the_file_confirms_it() {
         (
             "no other method carries acknowledgements",
             format!("{SEASONED}; 1>2 append 4 5@4 [4f] 5 -; other 2 1; 1>2 append 4 6@4 [] 6 -"),
-            stating(&[RaftField::AppendEntries]),
+            confirming(&[RaftField::AppendEntries]),
             "raft.AppendEntries",
         ),
         (
             "no other method carries votes",
             format!("{SEASONED}; other 1 2; 2>3 append 5 5@4 [] 5 yes"),
-            stating(&[RaftField::RequestVote]),
+            confirming(&[RaftField::RequestVote]),
             "raft.RequestVote",
         ),
     ] {
@@ -150,7 +165,9 @@ fn a_sign_of_other_voters_leaves_out_the_majorities_unless_the_file_names_the_vo
     let check = judge(&script);
     assert_eq!(check.verdict, Verdict::Valid, "{}", check.message);
     assert!(
-        check.warnings[0].ends_with(": raft-unelected-leader, raft-commit-without-majority"),
+        check.warnings[0].ends_with(
+            ": raft-unelected-leader, raft-commit-without-majority, raft-commit-of-old-term"
+        ),
         "{:?}",
         check.warnings
     );
@@ -170,7 +187,7 @@ fn a_witness_is_not_held_to_the_entries_that_it_gets() {
     );
     assert_eq!(judge(&script).verdict, Verdict::Invalid, "n3 votes for an outdated log");
 
-    let reading = RaftReading { witnesses: vec![NodeId(3)], ..stating(&[RaftField::Command]) };
+    let reading = RaftReading { witnesses: vec![NodeId(3)], ..confirming(&[RaftField::Command]) };
     let kinds = judge_with(reading, &script).failures();
     assert!(
         kinds
@@ -196,6 +213,11 @@ fn a_rule_without_messages_names_what_would_add_it() {
             "appends use another method",
             "1>2 vote 1 0@0 yes; other 1 2",
             "`AppendEntries` was never called",
+        ),
+        (
+            "requests for votes leave their last term out",
+            &format!("{START}; 2>3 vote 2 2@0 yes"),
+            "`lastLogTerm` was empty in every message",
         ),
         (
             "the commit index is in another field",

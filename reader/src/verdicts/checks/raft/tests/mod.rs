@@ -109,19 +109,18 @@ fn judge(script: &str) -> Check {
     judge_with(RaftReading::default(), script)
 }
 
-/// Returns the reading of a system file that names these fields.
-fn stating(fields: &[RaftField]) -> RaftReading {
-    let fields = fields.iter().map(|field| (*field, FieldSource::Stated)).collect();
-    RaftReading { fields, ..RaftReading::default() }
+/// Returns the reading of a system file that confirms these fields.
+fn confirming(fields: &[RaftField]) -> RaftReading {
+    RaftReading { confirmed: fields.to_vec(), ..RaftReading::default() }
 }
 
-/// Returns the kind and the headline of each failure, after [`START`] and these calls. The system file names the fields, so
+/// Returns the kind and the headline of each failure, after [`START`] and these calls. The system file confirms the fields, so
 /// that short scripts need not show what they mean.
 fn failures(script: &str) -> Vec<String> {
     use RaftField::{Command, Index, LastLogIndex, LastLogTerm, LeaderCommit, Term};
     let reading = RaftReading {
         voters: Some(StatedVoters::Named(vec![NodeId(1), NodeId(2), NodeId(3)])),
-        ..stating(&[Term, LastLogIndex, LastLogTerm, LeaderCommit, Index, Command])
+        ..confirming(&[Term, LastLogIndex, LastLogTerm, LeaderCommit, Index, Command])
     };
     let failures = judge_with(reading, &format!("{START}; {script}")).failures();
     let describe =
@@ -175,6 +174,20 @@ fn each_mistake_is_one_failure_in_the_words_of_the_paper() {
         (
             "1>2 append 1 0@0 [1c#44] 0 yes; 2>3 vote 2 1@1 no",
             "misplaced-entry: n1 sent entry 44 to follow entry 0, in term 1",
+        ),
+        // The late append of a deposed leader does not end the trust in the present one.
+        (
+            "2>1 vote 2 2@1 yes; 2>3 append 2 2@1 [] 0 yes; 1>3 append 1 2@1 [] 0 no:2; 2>3 append 2 2@1 [2c] 0 yes; 3>1 vote 3 2@1 no",
+            "forgotten-entries: n3 acknowledged entry 3 of term 2, and stood for term 3 with a log that ends at entry 2 of term 1",
+        ),
+        // Both nodes have sent the same name before, so it does not show that n1 passes an append on.
+        (
+            "1>2 append 1 2@1 [] 0 yes as 7; 2>3 vote 2 2@1 yes; 2>3 append 2 2@1 [] 0 yes as 7; 1>3 append 2 2@1 [] 0 - as 7",
+            "unelected-leader: n1 led term 2 without asking for votes in it, beside n2",
+        ),
+        (
+            "2>1 vote 2 2@1 -; 1>2 append 1 -2@0 [1b#2] 0 -",
+            "misplaced-entry: n1 sent entry 2 to follow entry -2, in term 1",
         ),
         (
             "2>3 vote 2 2@1 yes; 2>1 append 2 1@1 [1x] 0 -",
@@ -238,7 +251,7 @@ fn safe_variants_are_not_accused() {
         // A follower fetches entries from a later leader.
         "1>3 append 1 2@1 [1c,1d] 0 withheld; 2>1 vote 2 2@1 yes; other 3 2; 3>2 vote 3 2@1 -",
     ] {
-        assert_eq!(failures(script), [""; 0], "with a file that names its fields: {script}");
+        assert_eq!(failures(script), [""; 0], "with a file that confirms its fields: {script}");
         let check = judge(&format!("{START}; {script}"));
         assert_eq!(check.verdict, Verdict::Valid, "{script}: {}", check.message);
     }

@@ -18,10 +18,11 @@ use faults::message::calls::{FieldSource, RaftField, RaftLayout, RaftReading};
 use messages::Messages;
 use methods::{Methods, PaperCall};
 use std::collections::BTreeMap;
+use systems::described::ClientKey;
 use systems::described::protocol::ProtocolSettings;
 
 const KEYS: &str = "proto include RequestVote AppendEntries term lastLogIndex lastLogTerm preVote voteGranted \
-    prevLogIndex prevLogTerm entries leaderCommit success matchIndex index command voters witnesses";
+    prevLogIndex prevLogTerm entries leaderCommit success matchIndex index command confirm voters witnesses";
 const VOTE_FIELDS: [RaftField; 3] =
     [RaftField::LastLogIndex, RaftField::LastLogTerm, RaftField::VoteGranted];
 const APPEND_FIELDS: [RaftField; 8] = [
@@ -73,6 +74,28 @@ pub(crate) fn raft_layout(settings: &ProtocolSettings<'_>) -> Result<RaftLayout,
     fields.insert(RaftField::RequestVote, vote_source);
     fields.insert(RaftField::AppendEntries, append_source);
     layout.methods = methods.roles(vote.as_ref(), append.as_ref(), entry.as_ref());
-    layout.reading = RaftReading { fields, voters, witnesses };
+    layout.reading =
+        RaftReading { confirmed: confirmed(table, &fields)?, fields, voters, witnesses };
     Ok(layout)
+}
+
+/// Reads `raft.confirm`, which lists some of the keys of `fields`.
+fn confirmed(
+    table: &ClientKey,
+    fields: &BTreeMap<RaftField, FieldSource>,
+) -> Result<Vec<RaftField>, String> {
+    let Some(key) = table.get("confirm") else { return Ok(Vec::new()) };
+    let mut confirmed = Vec::new();
+    for item in key.items() {
+        let name = item.text()?;
+        let known = fields.keys().copied().chain([RaftField::Term]);
+        let named = Vec::from_iter(known.filter(|field| field.key() == name));
+        if named.is_empty() {
+            return Err(item.wrong(&format!(
+                "`{name}` is not a name of the paper, such as `lastLogIndex` or `AppendEntries`"
+            )));
+        }
+        confirmed.extend(named);
+    }
+    Ok(confirmed)
 }

@@ -73,7 +73,7 @@ pub(super) const INDEX: Spelling = integer("index", "index idx logindex entryind
 pub(super) const COMMAND: &str =
     "command commandbytes cmd data appdata payload op operation key value";
 /// The field by which an append names its leader.
-pub(super) const LEADER_ID: &str = "leaderid leader leadername leaderaddr leaderaddress leaderport";
+pub(super) const LEADER_ID: &str = "leaderid leader leadername leaderaddr leaderaddress";
 
 /// Returns the place of a folded name in a list.
 pub(super) fn rank(list: &str, name: &str) -> Option<usize> {
