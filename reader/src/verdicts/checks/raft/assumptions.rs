@@ -19,6 +19,8 @@ pub(super) enum Guess {
     OnlyMethod(RaftField),
     /// A command has the same bytes whenever it is sent.
     Encoding,
+    /// The log is not cleaned, which would leave gaps among its committed entries.
+    NoCleaning,
     /// Every node that grants a vote is a voter, the cluster drops no silent voter, and every quorum is a majority.
     Voters,
 }
@@ -62,6 +64,7 @@ impl Assumptions {
         let field = match guess {
             Guess::Voters => return self.0.voters.is_some(),
             Guess::Encoding => RaftField::Command,
+            Guess::NoCleaning => RaftField::Index,
             Guess::Name(field)
             | Guess::Base(field)
             | Guess::Meaning(field)
@@ -115,6 +118,7 @@ impl Assumptions {
             Guess::Encoding => {
                 settle(RaftField::Command, "may give one command different bytes when it is sent again")
             }
+            Guess::NoCleaning => settle(RaftField::Index, "may skip committed entries that were cleaned from the log"),
             Guess::Voters => "the cluster may have learners or other quorums, or may have dropped a silent voter. If it always needs a majority \
                 of the same voters, write `raft.voters = \"all\"` or list them; if not, `raft.leaderCommit = false` and `raft.voteGranted = false`"
                 .to_owned(),

@@ -1,11 +1,12 @@
 //! The rule that the entries of an append follow its previous index (§5.3).
 
+use super::assumptions::Guess;
 use super::proof::RaftMessage;
 use super::results::{RuleResults, Violation};
 use crate::verdicts::RaftRule::{
     ForgottenEntries, KeptTail, LogMismatch, MisplacedEntry, VoteForOutdatedLog,
 };
-use faults::message::calls::{Position, RaftCall, SentEntry};
+use faults::message::calls::{Position, RaftCall, RaftRequest, SentEntry};
 
 #[derive(Debug, Default)]
 pub(super) struct Places {
@@ -55,7 +56,7 @@ impl Places {
             results.leave_out(needs_places, why);
         }
 
-        let RaftCall { from: leader, term, .. } = message.call;
+        let RaftCall { from: leader, term, request, .. } = message.call;
         if !is_to_witness
             && results.judges(MisplacedEntry, leader)
             && let Some((index, offset)) = misfit
@@ -63,13 +64,15 @@ impl Places {
             let before = previous.index.saturating_add(offset - 1);
             let headline =
                 format!("{leader} sent entry {index} to follow entry {before}, in term {term}");
+            let skips_committed = matches!(request, RaftRequest::Append { commit, .. } if (-1..index).contains(&before) && index - 1 <= commit);
+            let guesses = Vec::from_iter(skips_committed.then_some(Guess::NoCleaning));
             let messages = vec![message];
             results.accuse(Violation {
                 rule: MisplacedEntry,
                 node: leader,
                 headline,
                 messages,
-                guesses: vec![],
+                guesses,
             });
         }
         misfit.is_none()

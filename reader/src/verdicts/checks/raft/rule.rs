@@ -95,8 +95,9 @@ impl RaftRule {
                 LeaderCommit,
                 Success,
             ],
+            // A vote may bring the entries that the candidate lacks.
             CommittedEntryLost => {
-                &[RequestVote, AppendEntries, LastLogIndex, PrevLogIndex, LeaderCommit]
+                &[RequestVote, AppendEntries, VoteGranted, LastLogIndex, PrevLogIndex, LeaderCommit]
             }
         }
     }

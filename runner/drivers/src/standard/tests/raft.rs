@@ -86,6 +86,7 @@ fn a_name_that_may_mean_something_else_is_a_guess() {
         ("int64 term = 1; bool is_success", "bool result", Success, "guessed: `result` in `Reply`"),
         ("Reply {", "Reply { bool ok = 9;", Success, "recognized: is_success"),
         ("Ballot {", "Ballot { int32 voted_for = 9;", VoteGranted, "guessed: `voted_for` in"),
+        ("Ballot {", "Ballot { repeated Item missed = 9;", VoteGranted, "guessed: `missed` in"),
         ("Ballot {", "Ballot { int32 voter_id = 9;", VoteGranted, "recognized: granted"),
         ("Reply {", "Reply { int64 upto = 9;", Success, "guessed: `upto` in `Reply` may change"),
         ("Reply {", "Reply { int64 last_received = 9; int64 XTerm = 8;", Success, "recognized"),

@@ -87,6 +87,12 @@ fn a_violation_that_rests_on_a_guess_is_unknown_until_the_file_confirms_it() {
             "other quorums",
         ),
         (
+            "committed entries are not cleaned from the log",
+            format!("{SEASONED}; 1>2 append 4 4@3 [4e#5] 5 yes; 1>3 append 4 1@1 [4e#5] 5 yes"),
+            confirming(&[RaftField::Index]),
+            "cleaned",
+        ),
+        (
             "no other method carries acknowledgements",
             format!("{SEASONED}; 1>2 append 4 5@4 [4f] 5 -; other 2 1; 1>2 append 4 6@4 [] 6 -"),
             confirming(&[RaftField::AppendEntries]),
@@ -109,6 +115,11 @@ fn a_violation_that_rests_on_a_guess_is_unknown_until_the_file_confirms_it() {
 #[test]
 fn a_violation_needs_no_key_once_messages_have_shown_what_the_fields_mean() {
     for (mistake, calls, kind) in [
+        (
+            "no entry has the index -2",
+            "1>2 append 4 4@3 [4e#5] 5 -; 1>2 append 4 -2@0 [4e#5] 5 -",
+            "raft-misplaced-entry",
+        ),
         ("one entry is lost", "exit 3; 3>2 vote 5 4@4 no", "raft-forgotten-entries"),
         ("a commit is one too early", "1>2 append 4 5@4 [4f] 6 -", "raft-commit-without-majority"),
         (

@@ -261,7 +261,7 @@ fn guess_of_no_pre_vote(request: &Search<'_>) -> Option<FieldSource> {
     Some(FieldSource::Guessed { guess })
 }
 
-/// Returns a guess if an answer has a number that is not understood. It may qualify the `flag`, as in "accepted up to here".
+/// Returns a guess if an answer has a number or a list that is not understood. It may qualify the `flag`, as in "accepted up to here".
 fn guess_of_plain_outcome(
     call: PaperCall,
     answer: &Search<'_>,
@@ -275,7 +275,8 @@ fn guess_of_plain_outcome(
         // `voted_for_id` names a node, but not the sender.
         let is_bystander =
             has_any(&field.words(), BYSTANDERS) && !has_any(&field.words(), "voted candidate log");
-        (field.is_integer() || field.is_enum()) && !is_bystander && !(is_append && is_progress)
+        let has_meaning = field.is_integer() || field.is_enum() || field.is_entry_list();
+        has_meaning && !is_bystander && !(is_append && is_progress)
     };
     let field = answer.left_over().find(may_qualify)?;
 
