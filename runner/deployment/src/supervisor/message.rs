@@ -122,6 +122,13 @@ pub(super) enum Request {
         /// The files.
         files: Vec<PathBuf>,
     },
+    /// Like `RemoveAtEnd`, for a folder with all that it holds.
+    RemoveFolderAtEnd {
+        /// The ID of the request.
+        id: u64,
+        /// The folder.
+        folder: PathBuf,
+    },
     /// Run a command of the harness at the end of the run, in place of an earlier such command.
     RunAtEnd {
         /// The ID of the request.

@@ -370,6 +370,12 @@ impl Supervisor {
         self.request(|id| Request::RemoveAtEnd { id, files }).map(drop)
     }
 
+    /// Like [`remove_at_end`](Self::remove_at_end), for a folder with all that it holds.
+    #[doc(hidden)]
+    pub fn remove_folder_at_end(&self, folder: PathBuf) -> Result<(), SupervisorError> {
+        self.request(|id| Request::RemoveFolderAtEnd { id, folder }).map(drop)
+    }
+
     /// Sets the command of the harness that runs after every descendant of the supervisor has ended, however the run
     /// ends. If the command fails, so does [`close`](Self::close).
     pub(crate) fn run_at_end(&self, args: Vec<String>) -> Result<(), SupervisorError> {

@@ -66,6 +66,7 @@ pub(super) fn serve(socket: UnixStream, disks: Option<OwnedFd>) -> bool {
         disks: None,
         disks_socket: disks,
         files_to_remove: Vec::new(),
+        folders_to_remove: Vec::new(),
         last_command: None,
         secrets: Vec::new(),
     };
@@ -99,6 +100,8 @@ struct SupervisorProcess {
     disks_socket: Option<OwnedFd>,
     /// The files to remove at the end.
     files_to_remove: Vec<PathBuf>,
+    /// The folders to remove at the end.
+    folders_to_remove: Vec<PathBuf>,
     /// The arguments of the command to run at the end.
     last_command: Option<Vec<String>>,
     /// What is masked in the logs of new children.
@@ -274,6 +277,10 @@ impl SupervisorProcess {
                 self.files_to_remove.extend(files);
                 Notice::Done { id, pid: 0 }
             }
+            Request::RemoveFolderAtEnd { id, folder } => {
+                self.folders_to_remove.push(folder);
+                Notice::Done { id, pid: 0 }
+            }
             Request::RunAtEnd { id, args } => {
                 self.last_command = Some(args);
                 Notice::Done { id, pid: 0 }
@@ -383,11 +390,12 @@ impl SupervisorProcess {
         schedules.map(|schedule| schedule.left_ms(now)).chain(looks).fold(TICK_MS, u16::min)
     }
 
-    /// Removes the registered files. Errors are ignored: a file may already be gone, and there is
+    /// Removes the registered files and folders. Errors are ignored: a file may already be gone, and there is
     /// nobody to report to.
     fn remove_files(&self) {
-        for file in self.files_to_remove.iter().filter(|file| !file.is_dir()) {
-            let _ = faults::disk::Confined::entry(file).remove();
+        let files = self.files_to_remove.iter().filter(|file| !file.is_dir());
+        for path in files.chain(&self.folders_to_remove) {
+            let _ = faults::disk::Confined::entry(path).remove();
         }
     }
 
