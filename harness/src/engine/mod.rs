@@ -35,6 +35,7 @@
 mod context;
 pub(crate) mod crash_states;
 mod inquiry;
+pub(crate) mod live_view;
 mod load;
 mod monitors;
 mod nemesis;

@@ -246,6 +246,12 @@ impl Deployment {
         self.inner.process_log.lock().live()
     }
 
+    /// Returns whether the node has a process that has become ready. It may be paused.
+    #[doc(hidden)]
+    pub fn is_ready(&self, node: NodeId) -> bool {
+        self.inner.process_log.lock().addresses(node).is_some()
+    }
+
     /// Returns the events of all nodes, starting with event number `from`. The numbers are
     /// consecutive for the whole run, so a caller that polls misses nothing.
     #[must_use]

@@ -20,7 +20,7 @@ use runner::deployment::RunObserver;
 use runner::recording::recorder::{JsonLines, Recorder};
 use serde_json::Value;
 use signs::{Takeover, TakeoverWatch};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
@@ -77,6 +77,8 @@ pub(super) struct NemesisHooks {
 struct HookState {
     /// The class and the nodes of each fault that has started and not ended, by id.
     active: BTreeMap<u64, (String, String)>,
+    /// The links that each of these faults holds throughout, by id.
+    held_links: BTreeMap<u64, Vec<(NodeId, NodeId)>>,
     has_unhealed: bool,
     failure: Option<String>,
     /// In a run with rounds, the earliest time of the next heal notification.
@@ -152,6 +154,11 @@ impl NemesisHooks {
             .values()
             .map(|(fault, detail)| format!("{fault} {detail}"))
             .collect()
+    }
+
+    /// Returns the links that the faults in effect hold, each from its sender to its receiver.
+    pub(super) fn held_links(&self) -> BTreeSet<(NodeId, NodeId)> {
+        self.state.lock().held_links.values().flatten().copied().collect()
     }
 
     /// Returns the id of the fault in effect, if there is exactly one.
@@ -355,6 +362,10 @@ impl NemesisHooks {
         let name = value["form"].as_str().unwrap_or(fault);
         let detail = detail(&nodes, &cut, value["shape"].as_str().unwrap_or_default());
         self.state.lock().active.insert(id, (name.to_owned(), detail.clone()));
+        // A flapping link delivers part of the time.
+        if fault != "flap" {
+            self.state.lock().held_links.insert(id, cut);
+        }
         let injected = Input::Injected { id, is_handover: is_handover(fault) };
         self.recorder.recovery().step(self.recorder.now(), injected);
         self.emit(id, Event::Injected { fault: name.to_owned(), detail });
@@ -364,6 +375,7 @@ impl NemesisHooks {
     /// Notes and shows that a fault has ended, with or without a heal.
     fn end(&self, receipt: &Receipt) {
         let mut state = self.state.lock();
+        state.held_links.remove(&receipt.id);
         let Some((fault, detail)) = state.active.remove(&receipt.id) else { return };
         if let Some(time) = receipt.healed {
             self.recorder.recovery().step(time, Input::Healed { id: receipt.id });

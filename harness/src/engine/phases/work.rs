@@ -4,6 +4,7 @@ use super::{extension, overload};
 use crate::engine::EndReason;
 use crate::engine::context::{PROGRESS_INTERVAL, RunContext};
 use crate::engine::crash_states;
+use crate::engine::live_view;
 use crate::engine::monitors::fail_fast::{self, WatchResult};
 use crate::engine::monitors::standstill::DeadClusterWatch;
 use crate::engine::nemesis::Activity;
@@ -301,7 +302,7 @@ async fn await_end(
                 }
             },
             Some(ended) = workers.join_next() => check(ended)?,
-            _ = progress.tick() => run.emit(run.load.progress(run, start.elapsed())),
+            _ = progress.tick() => live_view::show(run, run.load.progress(run, start.elapsed())),
             _ = checks.tick() => {
                 // No further fault is injected into a stuck cluster. The next phase decides whether it is a violation.
                 if let Some(why) = standstill.check(run) {

@@ -1,7 +1,7 @@
 //! The log that `--verbose` shows: the `tracing` events of this workspace, one line each on stderr.
 
+use super::output;
 use super::style::{Style, escaped};
-use super::{Terminal, output};
 use records::values::secrets::masked;
 use std::fmt::{Debug, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -37,16 +37,14 @@ pub(super) fn is_verbose() -> bool {
 /// Shows the log and all details from now on. The times of the log count from this call.
 pub fn show_log() {
     IS_VERBOSE.store(true, Ordering::Relaxed);
-    let Terminal { style, live, .. } = Terminal::new(false);
+    let style = Style::stderr();
     // This fails only if a program that embeds the harness has a subscriber, which then gets the events.
-    let _ = tracing::subscriber::set_global_default(Log { start: Instant::now(), style, live });
+    let _ = tracing::subscriber::set_global_default(Log { start: Instant::now(), style });
 }
 
 struct Log {
     start: Instant,
     style: Style,
-    /// Whether stderr may show a live line.
-    live: bool,
 }
 
 impl Subscriber for Log {
@@ -66,8 +64,7 @@ impl Subscriber for Log {
         let origin =
             format!("[{:8.3}s {}]", self.start.elapsed().as_secs_f64(), event.metadata().target());
         let line = self.style.dim(&origin) + &escaped(&masked(&text)) + "\n";
-        // The line replaces the live line, which its next redraw puts below.
-        if self.live { output::overwrite_line(&line) } else { output::to_stderr(&line) }
+        output::to_stderr(&line);
     }
 
     // Spans are never enabled.
@@ -86,7 +83,7 @@ mod tests {
 
     #[test]
     fn the_crates_of_the_program_are_logged_and_libraries_are_not() {
-        let log = Log { start: Instant::now(), style: Style::default(), live: false };
+        let log = Log { start: Instant::now(), style: Style::default() };
         tracing::subscriber::with_default(log, || {
             assert!(tracing::event_enabled!(target: "records::folder", tracing::Level::DEBUG));
             assert!(tracing::event_enabled!(target: "drivers::etcd", tracing::Level::DEBUG));

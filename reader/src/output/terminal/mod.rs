@@ -1,9 +1,9 @@
 //! All output to the terminal. No other module prints.
 //!
 //! Progress and errors go to stderr. The summary, or the verdict document with `--json`, goes to stdout. On a terminal,
-//! the live line is redrawn in place at most ten times a second. Elsewhere, a progress line sums up the faults at
-//! intervals. With `--verbose`, each phase and fault gets a line of its own.
-//! The output can be understood without colour. Pure functions ([`status`],
+//! the live line is redrawn in place at most ten times a second; while clients work, it grows into a `view` of the
+//! nodes. Elsewhere, a progress line sums up the faults at intervals.
+//! With `--verbose`, each phase and fault gets a line of its own. The output can be understood without colour. Pure functions ([`status`],
 //! [`summary`]) create the text, so tests can check it as a value. A closed pipe is not an error, but any other failure
 //! to write the result is. All text leaves through `output`, which escapes what a terminal or a CI runner would execute.
 
@@ -21,13 +21,15 @@ pub mod status;
 pub mod style;
 pub mod summary;
 pub(crate) mod timeline;
+#[doc(hidden)]
+pub mod view;
 mod wrap;
 
 #[cfg(test)]
 mod tests;
 
 use parking_lot::Mutex;
-use records::event::{Event, Sink};
+use records::event::{Event, LiveCluster, Sink};
 use records::plan::PlanRecord;
 use records::values::characters::Lookalike;
 use records::values::exit::{Exit, Failure};
@@ -37,6 +39,7 @@ use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::time::Duration;
 use style::Style;
+use view::ClusterScreen;
 
 #[doc(hidden)]
 pub use log::show_log;
@@ -74,6 +77,7 @@ struct ScreenState {
     printed: BTreeSet<String>,
     /// The warnings that a series has neither printed nor dropped yet.
     held_warnings: Vec<String>,
+    view: ClusterScreen,
 }
 
 impl ScreenState {
@@ -195,8 +199,9 @@ impl Terminal {
         let mut state = self.state.lock();
         // The times of the next run start at zero.
         state.last_progress = None;
+        state.view = ClusterScreen::default();
         if std::mem::take(&mut state.drawn) {
-            output::overwrite_line("");
+            output::erase_view();
         }
     }
 }
@@ -208,13 +213,22 @@ impl Sink for Terminal {
             return;
         }
         let mut state = self.state.lock();
-        // `drawn` says that a live line is on the screen, and `show` updates it.
-        let was_drawn = state.drawn;
+        // `show` sets `drawn` if it returns a live line.
         match self.show(&mut state, at, &event) {
-            Some(text) if was_drawn || state.drawn => output::overwrite_line(&text),
+            Some(text) if state.drawn => output::draw_view(&[text]),
             Some(text) => to_stderr(&text),
             None => {}
         }
+    }
+
+    fn emit_with_cluster(&self, at: Duration, event: Event, cluster: &dyn Fn() -> LiveCluster) {
+        if self.quiet || !self.live {
+            return self.emit(at, event);
+        }
+        let cluster = cluster();
+        let mut state = self.state.lock();
+        state.drawn = true;
+        state.view.draw_run(self.style, at, &event, &cluster);
     }
 }
 

@@ -6,6 +6,9 @@
 //!
 //! A node's log may use the same colours as the harness. The harness's own colour codes therefore carry a random
 //! key until they are described, and only codes with that key stay colours.
+//!
+//! The live view starts at the line of the cursor, and the cursor stays there. Erasing the view therefore needs no count
+//! of its lines, which a resized window would make wrong. All other output erases the view first.
 
 use records::values::exit::Failure;
 use records::values::text::Controls;
@@ -13,12 +16,19 @@ use std::fmt::Write as _;
 use std::hash::{BuildHasher, RandomState};
 use std::io::{ErrorKind, IsTerminal, Write};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use unicode_width::UnicodeWidthChar;
 
 /// The parameters of all colour codes that `Style` uses.
 const COLOURS: [&str; 6] = ["0", "2", "36", "31;1", "32;1", "33;1"];
 
+/// Erases the line of the cursor and all below. In the top left corner, some terminals would save the screen in their
+/// scrollback, so the cursor moves right first.
+const ERASE_VIEW: &str = "\r\x1b[2K\x1b[C\x1b[J\r";
+
 static COLOUR_KEY: OnceLock<String> = OnceLock::new();
+/// Whether a live view is on the screen. It changes only under the lock of stderr.
+static IS_VIEW_DRAWN: AtomicBool = AtomicBool::new(false);
 
 /// Makes the colours of `Style` differ from all colours in quoted text. From then on, coloured text must be printed
 /// through this module.
@@ -102,6 +112,7 @@ fn write_stdout(text: &str) -> Result<(), Failure> {
 }
 
 fn write_if_open(text: &str) -> Result<bool, Failure> {
+    erase_view();
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(e) if e.kind() != ErrorKind::BrokenPipe => {
@@ -113,21 +124,58 @@ fn write_if_open(text: &str) -> Result<bool, Failure> {
 
 /// Prints to stderr, with control characters and workflow commands escaped. Ignores errors.
 pub fn to_stderr(text: &str) {
-    write_stderr(&inert(text));
+    write_stderr(
+        false,
+        |was_drawn| {
+            if was_drawn { ERASE_VIEW.to_owned() + &inert(text) } else { inert(text) }
+        },
+    );
 }
 
-/// Prints to stderr in place of the live line.
-pub(super) fn overwrite_line(text: &str) {
-    write_stderr(&format!("\r\x1b[2K{}", inert(text)));
+/// Erases the live view, if there is one.
+pub(super) fn erase_view() {
+    if IS_VIEW_DRAWN.load(Ordering::Relaxed) {
+        to_stderr("");
+    }
 }
 
-fn write_stderr(text: &str) {
-    let _ = std::io::stderr().lock().write_all(text.as_bytes());
+/// Replaces the live view. The lines must fit the window.
+pub(super) fn draw_view(lines: &[String]) {
+    let Some((first, rest)) = lines.split_first() else { return };
+    write_stderr(true, |_| format!("\r\x1b[2K{}{}\r", inert(first), below_cursor(rest)));
+}
+
+/// Replaces the live view by one below a prompt, and leaves what the user has typed there.
+pub(super) fn draw_view_below(prompt: &str, lines: &[String]) {
+    write_stderr(true, |was_drawn| {
+        if was_drawn { below_cursor(lines) } else { inert(prompt) + &below_cursor(lines) }
+    });
+}
+
+/// Returns the codes that replace everything after the cursor by `lines`, and leave the cursor in its place.
+fn below_cursor(lines: &[String]) -> String {
+    if lines.is_empty() {
+        return "\x1b[J".to_owned();
+    }
+
+    // Scrolling would invalidate the saved position, so the room is made first. `ESC D` keeps the column.
+    let mut codes = format!("\x1b[K{}\x1b[{}A\x1b7", "\x1bD".repeat(lines.len()), lines.len());
+    for line in lines {
+        let _ = write!(codes, "\r\x1b[B{}\x1b[K", inert(line));
+    }
+    codes + "\x1b[J\x1b8"
+}
+
+/// Writes the result of `text`, which is told whether a live view was on the screen.
+fn write_stderr(is_view: bool, text: impl FnOnce(bool) -> String) {
+    let mut out = std::io::stderr().lock();
+    let was_drawn = IS_VIEW_DRAWN.swap(is_view, Ordering::Relaxed);
+    let _ = out.write_all(text(was_drawn).as_bytes());
 }
 
 #[cfg(test)]
 mod tests {
-    use super::inert;
+    use super::{below_cursor, inert};
     use serde_json::{Value, json};
 
     #[test]
@@ -141,6 +189,17 @@ mod tests {
         ] {
             assert_eq!(inert(text), printed);
         }
+    }
+
+    #[test]
+    fn a_view_makes_room_before_it_saves_the_cursor() {
+        let codes = below_cursor(&["a".to_owned(), "b\x1b[H".to_owned()]);
+        let (room, view) = codes.split_once("\x1b7").unwrap();
+        assert_eq!(room, "\x1b[K\x1bD\x1bD\x1b[2A", "two lines down, and as many up");
+        assert_eq!(
+            view, "\r\x1b[Ba\x1b[K\r\x1b[Bb\\u001b[H\x1b[K\x1b[J\x1b8",
+            "no line moves the cursor"
+        );
     }
 
     #[test]

@@ -193,7 +193,7 @@ fn simulated_text(simulated: Duration, total: Duration, clusters: u64) -> String
     format!("{simulated} of {total} simulated seconds, {}", count(clusters, "cluster"))
 }
 
-fn bar(done: Duration, total: Duration) -> String {
+pub(super) fn bar(done: Duration, total: Duration) -> String {
     let share = done.as_secs_f64() / total.as_secs_f64().max(0.001);
     // The value is between 0 and `BAR_WIDTH`, so the cast is exact.
     let full = (share.clamp(0.0, 1.0) * BAR_WIDTH as f64) as usize;

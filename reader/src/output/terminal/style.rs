@@ -9,7 +9,7 @@ use std::io::IsTerminal;
 use std::os::fd::AsRawFd;
 
 /// The output width to assume if the stream's width is unknown.
-const DEFAULT_COLUMNS: usize = 80;
+pub(super) const DEFAULT_COLUMNS: usize = 80;
 /// The minimum layout width.
 const MIN_COLUMNS: usize = 50;
 
@@ -201,8 +201,17 @@ pub fn escaped(text: &str) -> String {
 
 /// Returns the width of a stream, if it is a terminal.
 pub(super) fn columns(stream: &impl AsRawFd) -> Option<usize> {
+    window(stream).map(|size| usize::from(size.ws_col)).filter(|columns| *columns > 0)
+}
+
+/// Returns the height of a stream, if it is a terminal.
+pub(super) fn rows(stream: &impl AsRawFd) -> Option<usize> {
+    window(stream).map(|size| usize::from(size.ws_row)).filter(|rows| *rows > 0)
+}
+
+fn window(stream: &impl AsRawFd) -> Option<libc::winsize> {
     let mut size = libc::winsize { ws_row: 0, ws_col: 0, ws_xpixel: 0, ws_ypixel: 0 };
     // SAFETY: TIOCGWINSZ writes one `winsize` through the pointer, which is valid for that write.
     let answer = unsafe { libc::ioctl(stream.as_raw_fd(), libc::TIOCGWINSZ, &raw mut size) };
-    (answer == 0 && size.ws_col > 0).then_some(usize::from(size.ws_col))
+    (answer == 0).then_some(size)
 }
