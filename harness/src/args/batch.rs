@@ -3,6 +3,7 @@
 use super::text;
 use clap::{Args, value_parser};
 use reader::commands::cli::{OutputArgs, budget};
+use reader::commands::latest::LATEST;
 use records::values::duration;
 use records::values::seed::Seed;
 use serde::{Deserialize, Serialize};
@@ -14,6 +15,22 @@ Examples:
   harness nightly plan.toml              all runs; the same command resumes them
   harness nightly plan.toml --shard 3/8  the third of eight parts
   harness merge downloads/               join the parts on one page";
+
+const HUNT_EXAMPLES: &str = "\
+Examples:
+  harness hunt --bugs local-read,double-vote --seeds 5 --jobs 2";
+
+const SHRINK_EXAMPLES: &str = "\
+Examples:
+  harness shrink                   the gravest failure of the latest run
+  harness shrink --failure stale   the failure whose id begins with `stale`";
+
+const RETEST_EXAMPLES: &str = "\
+Examples:
+  harness retest                         is the latest run's failure fixed?
+  harness retest results/series.html     all failures of a series
+  harness retest results/nights/latest   all failures of a night
+  git bisect run harness retest          find the commit that brought it";
 
 const NIGHT_CODES: &str = "\
 Exit codes: 0 valid, 1 invalid, 2 unknown or incomplete, 130 interrupted, 254 unusable input, 255 nothing was judged.
@@ -99,7 +116,7 @@ pub struct MergeArgs {
 /// `harness hunt`.
 #[derive(Clone, Debug, Args)]
 #[command(
-    before_help = "Examples:\n  harness hunt --bugs local-read,double-vote --seeds 5 --jobs 2",
+    before_help = HUNT_EXAMPLES,
     mut_arg("results", |flag| flag.default_value("results/hunts").help("The folder for the runs")),
     after_help = "The column `triggered` counts the runs in which the bug changed what a node did.\n\
         Exit codes: 0 every bug was found, 1 the correct cluster was judged invalid, 2 a bug was missed or a correct run is undecided.",
@@ -126,7 +143,7 @@ pub struct HuntArgs {
 /// `harness shrink`.
 #[derive(Clone, Debug, Args)]
 #[command(
-    before_help = "Examples:\n  harness shrink results/latest --failure crash",
+    before_help = SHRINK_EXAMPLES,
     after_help = "Writes shrunk.toml, shrunk.md and causes.json into the run folder.\n\
         Exit codes: 0 the schedule failed in at least 9 of 10 runs, 2 it did not, 254 the run cannot be shrunk.\n\
         A failure on a crash state needs no schedule: only its rate is measured, and 0 means that it recurred.",
@@ -134,7 +151,7 @@ pub struct HuntArgs {
 )]
 pub struct ShrinkArgs {
     /// The folder of a failed run
-    #[arg(value_name = "RUN")]
+    #[arg(value_name = "RUN", default_value = LATEST)]
     pub run: PathBuf,
     /// Time for the search and for the ten runs that confirm its result
     #[arg(long, value_name = "DURATION", default_value = "20m", value_parser = budget)]
@@ -160,14 +177,14 @@ pub(crate) struct ShrinkFailureArgs {
 /// `harness retest`.
 #[derive(Clone, Debug, Args)]
 #[command(
-    before_help = "Examples:\n  harness retest results/latest\n  harness retest results/series.html\n  harness retest results/nights/latest\n  git bisect run harness retest results/latest",
+    before_help = RETEST_EXAMPLES,
     after_help = "Exit codes: 0 fixed, 1 not fixed, 125 unknown, 130 interrupted, 254 RUN has no such failure.\n\
         For a series or a night, 0 means that all failures are fixed and that no other was found.",
     help_template = text::TEMPLATE,
 )]
 pub(crate) struct RetestArgs {
     /// The folder of a failed run, or the folder or page of a series or a night
-    #[arg(value_name = "RUN")]
+    #[arg(value_name = "RUN", default_value = LATEST)]
     pub(crate) run: PathBuf,
     /// Look for each failure in this many runs [default: what its rate demands]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=100_000))]

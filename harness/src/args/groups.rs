@@ -1,41 +1,57 @@
-//! Arranges the help: the commands and the flags of `run` stand in groups, and `run -h` shows only the first flags that
-//! a newcomer needs.
+//! Arranges the help: the commands and the flags of `run` stand in groups, and `run -h` shows only the flags of the
+//! core.
 
 use super::{Cli, text};
-use clap::{Command, CommandFactory};
+use clap::{Arg, ArgAction, Command, CommandFactory};
+
+const CORE: &str = "Core (process and network faults, on the bundled store or a system file)";
 
 const COMMANDS: [(&str, &str); 4] = [
-    ("Test a system", "run init list check nightly merge clean"),
-    ("Debug a failure", "report logs shrink retest serve"),
-    ("Use the Raft store", "node client backup simulate hunt"),
-    ("Get help", "help generate"),
+    (CORE, "run check report logs init list shrink nightly"),
+    ("The bundled Raft store", "playground node client simulate"),
+    (
+        "Little used so far, like --exact, --hosts, Raft's rules, `api` and shards",
+        "retest merge serve hunt backup",
+    ),
+    ("Other", "clean help generate"),
 ];
 
 /// The flags of `run` by the names of their fields.
 const RUN_FLAGS: [(&str, &str); 7] = [
-    ("System", "system nodes bin isolation hosts upgrade_to heartbeat election pre_vote arguments"),
+    ("System", "system nodes bin isolation upgrade_to heartbeat election pre_vote arguments"),
     ("Clients", "workload consistency model check clients rate keys attempt"),
     ("Faults", "faults schedule faults_on slow_node moments"),
     // Defaults are applied in this order, and `min_time` gets none once `time` has a value.
     ("Length and repetition", "min_time time fail_fast until_failure count jobs seed replay"),
-    ("Exact replay", "exact exact_files kernel stop_at new_timing"),
-    ("Raft store", "bug shards relays snapshot_every lease_drift"),
-    ("Output", "json quiet results capture prove"),
+    ("Bundled Raft store", "bug snapshot_every lease_drift"),
+    ("Output", "json quiet results capture prove verbose help"),
+    ("Little used so far", "exact exact_files kernel stop_at new_timing hosts shards relays"),
 ];
 
-const FIRST_FLAGS: &str = "system nodes workload rate faults time min_time fail_fast until_failure seed replay exact bug json";
+const FIRST_FLAGS: &str = "system nodes workload clients rate attempt faults time fail_fast until_failure seed replay bug json";
 
 /// Returns the whole command line, with its help.
 pub(crate) fn command() -> Command {
-    let command = Cli::command().mut_subcommand("run", group_flags);
+    let command = Cli::command();
+    // `run` gets its own copies of these flags, because inherited ones would stand above all groups.
+    let verbose =
+        Vec::from_iter(command.get_arguments().filter(|flag| flag.get_id() == "verbose").cloned());
+    let help = Arg::new("help").short('h').long("help").action(ArgAction::Help).help("Print help");
+    let command = command.mut_subcommand("run", |run| {
+        group_flags(run.disable_help_flag(true).args(verbose).arg(help))
+    });
+
     let mut listing = String::new();
     for (heading, names) in COMMANDS {
         listing += &format!("{heading}:\n");
         for subcommand in names.split(' ').filter_map(|name| command.find_subcommand(name)) {
             let about = subcommand.get_about().map(ToString::to_string).unwrap_or_default();
-            listing += &format!("  {:<10}{about}\n", subcommand.get_name());
+            listing += &format!("  {:<11}{about}\n", subcommand.get_name());
         }
         listing += "\n";
+        if heading == CORE {
+            listing += text::PROVEN;
+        }
     }
     command.help_template(text::TEMPLATE.replace("{all-args}", &(listing + "Options:\n{options}")))
 }

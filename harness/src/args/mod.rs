@@ -25,6 +25,7 @@ pub use reader::commands::cli::{
 
 use crate::exact;
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use reader::commands::latest::LATEST;
 use records::values::exit::Failure;
 use records::values::seed::Seed;
 use runner::deployment::containers::Removal;
@@ -74,7 +75,7 @@ pub(crate) enum Command {
     Shrink(ShrinkFailureArgs),
     /// Repeat a failed run until it is clear whether it is fixed
     Retest(RetestArgs),
-    /// Execute a plan of many runs, and group their failures on one page
+    /// Execute a plan of many runs, and group their failures on a page
     Nightly(NightlyArgs),
     /// Join the parts of a nightly plan that ran on several machines
     Merge(MergeArgs),
@@ -89,7 +90,7 @@ pub(crate) enum Command {
     Logs(reader::commands::logs::Args),
     /// List the runs of a folder in a browser
     Serve(ServeArgs),
-    /// Remove cached images and dead runs' containers, networks and volumes
+    /// Remove cached images, and what dead runs have left in Docker
     Clean(CleanArgs),
     /// Show a page of the manual, or the help of a command
     Help(HelpArgs),
@@ -151,8 +152,11 @@ pub(crate) struct RunArgs {
     /// What the run does.
     #[command(flatten)]
     pub(crate) request: Request,
-    /// Repeat an earlier run; timing will differ unless it was `--exact`
+    /// Repeat the plan of a run, by default the latest; timing will differ
+    ///
+    /// A run with `--exact` is repeated with its timing.
     #[arg(long, value_name = "RUN", conflicts_with_all = FIXED_BY_PLAN)]
+    #[arg(num_args = 0..=1, default_missing_value = LATEST)]
     pub(crate) replay: Option<PathBuf>,
     /// Number of runs, each with the next seed; `--jobs N` at a time
     #[arg(long, value_name = "N", conflicts_with = "until_failure")]
@@ -330,7 +334,7 @@ pub struct SimulateArgs {
     /// Number of nodes, 3 to 7
     #[arg(long, value_name = "N", default_value = "5")]
     pub nodes: u64,
-    /// Length of the run in simulated seconds, at least 10
+    /// Simulated seconds with faults, at least 10; time to recover is added
     #[arg(long, value_name = "N", default_value = "600")]
     pub seconds: u64,
     /// Start every node with a seeded bug; `harness list bugs`

@@ -7,9 +7,16 @@ pub(super) const EXAMPLES: &str = "\
 Examples:
   harness run                            test the bundled Raft store
   harness run --bug follower-read        give it a bug, to see it caught
-  harness shrink results/latest          make that failure small and repeatable
+  harness shrink                         make that failure small and repeatable
   harness init my-store                  start to test a system of your own
   harness check history.edn              judge a history from elsewhere";
+
+/// What stands between the core and the parts with little use, for `harness --help`. The README says the same.
+pub(super) const PROVEN: &str = "\
+Also proven on real servers: power loss and other disk faults, transactions,
+compose files, and the clients for Redis, PostgreSQL, etcd, HTTP and gRPC.
+
+";
 
 /// Examples for `harness run --help`.
 pub(super) const RUN_EXAMPLES: &str = "\
@@ -18,7 +25,7 @@ Examples:
   harness run --faults kill,pause --time 2m      other faults, for longer
   harness run --faults none --nodes 3            nothing goes wrong
   harness run --bug local-read --until-failure   how long until it is caught?
-  harness run --replay results/latest            the same plan once more";
+  harness run --replay                           the latest run's plan again";
 
 /// Examples for `harness simulate --help`.
 pub(super) const SIMULATE_EXAMPLES: &str = "\

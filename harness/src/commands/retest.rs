@@ -4,6 +4,7 @@ use crate::args::RetestArgs;
 use crate::batch::choose_failure;
 use crate::nights::series::PastSeries;
 use crate::runs;
+use reader::commands::latest;
 use reader::verdicts::judging;
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
@@ -13,6 +14,7 @@ pub(super) const SKIP_COMMIT: u8 = 125;
 
 /// Replays failed runs until the counts suffice, and prints whether their failures are fixed.
 pub(super) fn execute(args: &RetestArgs) -> Result<Exit, Failure> {
+    latest::announce(&args.run, false)?;
     if let Some(series) = PastSeries::at(&args.run)? {
         return runs::retest_series(series, args);
     }

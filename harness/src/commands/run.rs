@@ -4,6 +4,8 @@ use crate::args::RunArgs;
 use crate::engine::Signals;
 use crate::exact;
 use crate::runs::{first_plan, run_series, run_single};
+use crate::scaffold;
+use reader::commands::latest;
 use reader::output::terminal;
 use records::moments;
 use records::values::exit::{Exit, Failure};
@@ -15,13 +17,17 @@ use runner::plans::Plan;
 /// When the arguments do not resolve to a valid plan, or when the only run could not be judged.
 pub(crate) fn execute(args: &RunArgs) -> Result<Exit, Failure> {
     args.check_count()?;
+    if let Some(run) = &args.replay {
+        latest::announce(run, args.output.quiet)?;
+    }
     let args = &args.completed()?;
     exact::check_tools(&args.exact)?;
     if args.jobs > 1 && !args.is_series() {
         return Err(Failure::usage("`--jobs` needs a series of runs")
             .hint("add `--count N` or `--until-failure`"));
     }
-    let first = first_plan(args)?;
+    let first =
+        first_plan(args).map_err(|failure| scaffold::advise(failure, &args.request.system))?;
     // The file is read here only to refuse a damaged one before any run starts.
     if let Some(path) = args.moments_file().filter(|path| path.exists()) {
         let hint = "remove the file, or name another with `--moments`";

@@ -2,6 +2,7 @@
 
 use crate::args::ShrinkArgs;
 use crate::shrinking;
+use reader::commands::latest;
 use reader::verdicts::judging;
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
@@ -16,6 +17,7 @@ pub fn execute(args: &ShrinkArgs) -> Result<Exit, Failure> {
 
 /// Like [`execute`], for the failure whose id begins with `failure`.
 pub(super) fn execute_for(args: &ShrinkArgs, failure: Option<&str>) -> Result<Exit, Failure> {
+    latest::announce(&args.run, args.output.quiet)?;
     let folder =
         RunFolder::open(&judging::locate(&args.run)?).map_err(|e| Failure::usage(e.to_string()))?;
     shrinking::shrink(&folder, failure, args)

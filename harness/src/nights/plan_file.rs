@@ -183,6 +183,10 @@ fn is_switch(key: &str) -> Result<bool, Failure> {
     let run = RunArgs::augment_args(Command::new("run"));
     let flags = run.get_arguments().filter_map(|flag| Some((flag.get_long()?, flag.get_action())));
     let flags: Vec<_> = flags.filter(|(name, _)| !RESERVED.contains(name)).collect();
+    // A plan keeps the former name of a flag, so that its runs still match those of earlier nights.
+    let is_alias =
+        |flag: &&clap::Arg| flag.get_all_aliases().is_some_and(|names| names.contains(&key));
+    let key = run.get_arguments().find(is_alias).and_then(clap::Arg::get_long).unwrap_or(key);
     match flags.iter().find(|(name, _)| *name == key) {
         Some((_, action)) => Ok(!action.takes_values()),
         None if matches!(key, "seed" | "jobs" | "results" | "shard") => Err(Failure::usage(

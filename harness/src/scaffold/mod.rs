@@ -54,8 +54,15 @@ const OWN_NODE: &str = r#""harness", "node""#;
 const MANIFEST: &str = "[package]\nname = \"client\"\nedition = \"2024\"\n\n[[bin]]\nname = \"client\"\npath = \"client.rs\"\n\n\
     [dependencies]\nserde_json = \"1\"\n\n[workspace]\n";
 
+const HELP_EXAMPLES: &str = "\
+Examples:
+  harness init my-store                   a server and a client to replace
+  harness init my-redis --client redis    for a server with Redis's protocol
+  harness init my-nats --example nats     all files for a real server";
+
 /// `harness init`.
 #[derive(Clone, Debug, clap::Args)]
+#[command(before_help = HELP_EXAMPLES, help_template = reader::commands::cli::text::TEMPLATE)]
 pub(crate) struct Args {
     /// The folder to write to; it must be new or empty
     #[arg(value_name = "FOLDER")]
@@ -82,6 +89,37 @@ enum Language {
     Etcd,
     Http,
     Grpc,
+}
+
+/// If `failure` is about an unknown `system`, adds the `harness init` that writes a file for it.
+pub(crate) fn advise(mut failure: Failure, system: &str) -> Failure {
+    if !failure.message.starts_with("unknown system ") {
+        return failure;
+    }
+    let lowercase = system.to_lowercase();
+    let name = match lowercase.as_str() {
+        "valkey" | "keydb" | "dragonfly" => "redis",
+        "mongo" => "mongodb",
+        "mysql" => "mariadb",
+        "cockroach" | "cockroachdb" | "yugabyte" | "yugabytedb" => "postgres",
+        name => name,
+    };
+
+    let flag = if EXAMPLES.iter().any(|(example, _)| *example == name) {
+        "example"
+    } else if Language::from_str(name, false).is_ok() {
+        "client"
+    } else {
+        return failure
+            .hint("`harness init FOLDER` writes such a file, also `--from compose.yaml`");
+    };
+    failure.hints = vec![
+        format!(
+            "`harness init my-{lowercase} --{flag} {name}` writes a system file to start from, and says how to run it"
+        ),
+        "`harness list systems` shows the systems that need no file".to_owned(),
+    ];
+    failure
 }
 
 /// The client in one language, or a built-in one.

@@ -172,7 +172,7 @@ fn fixed_flags(plan: &Plan) -> RunCommand {
         ("hosts", (!plan.hosts.is_empty()).then(|| plan.hosts.join(","))),
         ("shards", plan.shards.map(|shards| shards.to_string())),
         ("relays", plan.relays.map(|relays| relays.to_string())),
-        ("attempt", Some(duration::text(plan.attempt))),
+        ("timeout", Some(duration::text(plan.attempt))),
         ("heartbeat", pins_timing.then(|| duration::text(plan.heartbeat))),
         ("election", pins_timing.then(|| duration::text(plan.election))),
         ("snapshot-every", snapshot_every.map(|entries| entries.to_string())),

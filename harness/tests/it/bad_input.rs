@@ -53,7 +53,8 @@ fn arguments() {
         ("run --schedule x --faults kill", "cannot be used together", ""),
         ("run --schedule nowhere.json", "cannot use the schedule nowhere.json", "a run's plan"),
         ("list everything", "bad value `everything` for", "possible: workloads, faults"),
-        ("check", "`<FILE|RUN>...` is missing", "usage: harness check <FILE|RUN>..."),
+        ("list", "`<WHAT>` is missing", "possible: workloads, faults"),
+        ("check", "there is no latest run", "`harness run`"),
         ("simulate", "`--seed` is missing", "usage: harness simulate --seed <SEED>"),
         ("check x --memory 2GB", "`2GB` is not a size", ""),
         ("check x --initial nul", "`nul` is not JSON", "did you mean"),
@@ -63,6 +64,57 @@ fn arguments() {
         refused(&place.harness(words), 254, says, hint);
     }
     assert!(!place.directory.path().join("results").exists(), "nothing ran");
+}
+
+#[test]
+fn words_of_other_tools_lead_to_ours() {
+    let place = Place::new();
+    for (words, hint) in [
+        ("run --concurrency 5", "`--clients N`"),
+        ("run --nemesis partition", "`--faults partition,kill`"),
+        ("run --nemesis-interval 5", "`--schedule FILE`"),
+        ("run --time-limit=60", "`--time 60s`"),
+        ("run --duration 10s", "`--time 60s`"),
+        ("run --node-count 3", "`--nodes N`"),
+        ("run --test-count 3", "`--count N`"),
+        ("run -w kv", "`--workload NAME`"),
+        // The same word means another flag in another command.
+        ("check x --time-limit 5", "`--budget 60s`"),
+        ("simulate --duration 5", "`--seconds N`"),
+        ("client bench --concurrency 5", "`--clients N`"),
+        // Only the spelling resembles `--isolation`.
+        ("run --iteration 5", "`harness run --help`"),
+        ("analyze", "`harness check`"),
+        ("test -w lin-kv", "`harness run`"),
+        // Every flag of the line is explained at once.
+        ("test -w lin-kv --node-count 3", "`--nodes N`"),
+        ("run -w lin-kv --time-limit 3", "`--time 60s`"),
+        ("client set a 1", "`harness client put KEY VALUE`"),
+        ("client --timeout 1s del a", "`harness client delete KEY`"),
+        ("client cas a 1 2", "txn --if-revision"),
+        ("client frobnicate", "commands of `harness client`: status, get, "),
+        ("run --system redis", "`harness init my-redis --client redis`"),
+        ("run --system mongo", "`harness init my-mongo --example mongodb`"),
+        ("run --system cassandra", "`harness init FOLDER`"),
+    ] {
+        let left = place.harness(words);
+        refused(&left, 254, "unknown ", hint);
+        assert!(!left.stderr.contains("did you mean"), "{left:?}");
+    }
+}
+
+#[test]
+fn the_former_name_of_timeout_still_works() {
+    let place = Place::new();
+    // The range is checked after parsing, so the value has reached the request.
+    refused(&place.harness("run --attempt 0s"), 254, "`--timeout 0s` is out of range", "");
+    for key in ["attempt", "timeout"] {
+        place.file("plan.toml", format!("[[runs]]\n{key} = '0s'"));
+        let left = place.harness("nightly plan.toml");
+        assert!(left.stderr.contains("`--timeout 0s` is out of range"), "{left:?}");
+    }
+    assert!(place.harness("run --help").stdout.contains("--attempt"));
+    assert!(!place.harness("run -h").stdout.contains("--attempt"));
 }
 
 #[test]

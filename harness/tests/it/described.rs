@@ -263,7 +263,7 @@ connection = None
     let client = place.read("tiny_client.py").replacen("connection = None\n", start, 1);
     place.file("tiny_client.py", client.replace("    print(json.dumps(answer)", answer));
     let left = place.harness(
-        "run --system tiny.toml --nodes 2 --clients 4 --rate 60 --min-time 1s --attempt 20s --seed 1 --faults none",
+        "run --system tiny.toml --nodes 2 --clients 4 --rate 60 --min-time 1s --timeout 20s --seed 1 --faults none",
     );
     assert_eq!(left.code, 0, "{} {}", left.stdout, left.stderr);
     assert!(place.read("results/latest/history.jsonl").matches("doubt").count() > 5);
@@ -284,7 +284,7 @@ fn clients_that_write_nonsense_are_found_and_nothing_wedges() {
     assert!(tiny.contains(good));
     place.file("bad.toml", tiny.replace(good, bad));
     let left = place.harness(
-        "run --system bad.toml --nodes 3 --clients 3 --rate 60 --min-time 1s --attempt 20s --seed 1 --faults none",
+        "run --system bad.toml --nodes 3 --clients 3 --rate 60 --min-time 1s --timeout 20s --seed 1 --faults none",
     );
     assert_eq!(left.code, 2, "{} {}", left.stdout, left.stderr);
     let verdict = place.latest("verdict.json");

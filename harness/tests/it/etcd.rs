@@ -67,7 +67,7 @@ fn etcd_serves_transactions_ranges_locks_and_watches() {
         let place = Place::new();
         place.valid(&format!(
             "run --system etcd --workload {workload} --nodes 1 --heartbeat 20ms --election 100ms \
-             --faults none --min-time {seconds}s --clients 4 --keys 2+ --attempt 20s --seed 1"
+             --faults none --min-time {seconds}s --clients 4 --keys 2+ --timeout 20s --seed 1"
         ));
         assert_eq!(find_check(&place.latest("verdict.json"), "revisions")["verdict"], "valid");
     });
@@ -84,7 +84,7 @@ fn other_spellings_mean_the_same_to_etcd() {
         .file("spelled.toml", format!("[[entry]]\nat = '0s'\nfault = 'backup'\nfor = '2s'\n{how}"));
     place.valid(
         "run --system etcd --nodes 1 --heartbeat 20ms --election 100ms --schedule spelled.toml \
-         --min-time 3s --clients 4 --attempt 20s --seed 1 -- --log-level=debug",
+         --min-time 3s --clients 4 --timeout 20s --seed 1 -- --log-level=debug",
     );
     let has_failure_branch = place.read("results/latest/nodes/n1/log").contains("result:LESS");
     assert!(has_failure_branch);
@@ -101,7 +101,7 @@ fn watches_are_decided_although_etcd_compacts_its_history() {
     let place = Place::new();
     place.valid(
         "run --system etcd --workload watch --nodes 1 --heartbeat 20ms --election 100ms --faults none \
-         --min-time 3s --clients 4 --attempt 20s --seed 1 -- --auto-compaction-retention=1s",
+         --min-time 3s --clients 4 --timeout 20s --seed 1 -- --auto-compaction-retention=1s",
     );
     let history = place.read("results/latest/history.jsonl");
     let last: Value = serde_json::from_str(history.lines().last().unwrap()).unwrap();
@@ -114,7 +114,7 @@ fn members_are_compared_after_their_maintenance() {
         return;
     }
     let place = Place::new();
-    place.valid("run --system etcd --nodes 3 --faults compact,defragment,backup --min-time 2s --attempt 20s --seed 1");
+    place.valid("run --system etcd --nodes 3 --faults compact,defragment,backup --min-time 2s --timeout 20s --seed 1");
     let verdict = place.latest("verdict.json");
     let message = find_check(&verdict, "replicas")["message"].to_string();
     assert!(message.contains("3 nodes hold the same state"), "{message}");

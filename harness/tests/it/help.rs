@@ -59,6 +59,38 @@ fn lists_have_a_sentence_for_each_name() {
 }
 
 #[test]
+fn a_terminal_gets_headings_and_a_pager() {
+    if !crate::skip::has_program("script") {
+        return;
+    }
+    let in_terminal = |pager: &str, words: &str| {
+        let mut script = std::process::Command::new("script");
+        script
+            .args(["-qec", &format!("harness {words}"), "/dev/null"])
+            .stdin(std::process::Stdio::null());
+        script
+            .env("PATH", &*crate::command::PATH)
+            .env("TERM", "xterm")
+            .env("COLUMNS", "80")
+            .env("PAGER", pager);
+        String::from_utf8(script.output().unwrap().stdout).unwrap().replace('\r', "")
+    };
+
+    let faults = in_terminal("", "list faults");
+    assert!(
+        faults.starts_with("Network:\n  partition ") && faults.contains("\n\nDisks:\n"),
+        "{faults}"
+    );
+    assert_eq!(
+        in_terminal("head -n 2", "help faults"),
+        "Faults\n======\n",
+        "the pager gets the page"
+    );
+    let page = in_terminal("no-such-pager", "help faults");
+    assert!(page.contains("Faults\n======\n"), "without a pager, the page is printed: {page}");
+}
+
+#[test]
 fn the_hidden_verb_stays_hidden() {
     let left = Place::new().harness("--help");
     assert!(!left.stdout.contains("guardian"), "{}", left.stdout);

@@ -48,7 +48,7 @@ fn each_protocol_has_a_start_that_runs() {
     side_by_side(["http", "grpc", "redis", "etcd"].into_iter().chain(postgres), |name| {
         let Some(place) = place_to_run() else { return };
         assert_eq!(place.harness(&format!("init {name} --client {name}")).code, 0);
-        let words = "--faults none --clients 3 --rate 200 --min-time 500ms --attempt 20s";
+        let words = "--faults none --clients 3 --rate 200 --min-time 500ms --timeout 20s";
         let left = place.harness(&format!("run --system {name}/{name}.toml {words}"));
         if left.code == 254 && left.stderr.contains("install the package") {
             return writeln!(std::io::stderr().lock(), "skipped: {}", left.stderr).unwrap();
@@ -96,7 +96,7 @@ fn the_proof_of_a_wrong_description_shows_the_exchanges() {
     let file = place.read("new/http.toml").replace("?if={from}", "");
     place.file("new/http.toml", file);
     let left = place
-        .harness("run --system new/http.toml --faults none --rate 200 --min-time 1s --attempt 20s");
+        .harness("run --system new/http.toml --faults none --rate 200 --min-time 1s --timeout 20s");
     assert_eq!(left.code, 1, "{} {}", left.stdout, left.stderr);
     assert!(left.stdout.contains("< 200 OK {"), "{}", left.stdout);
     assert!(place.read("results/latest/report.html").contains("&lt; 200 OK {"));

@@ -88,7 +88,7 @@ fn transactions_and_logs_run_under_their_maelstrom_names() {
         let place = Place::new();
         node(&place, "primary");
         let left = place.harness(&format!(
-            "run --system maelstrom --bin primary --nodes 2 --clients 6 --faults none --min-time 1s --attempt 20s --workload {words}"
+            "run --system maelstrom --bin primary --nodes 2 --clients 6 --faults none --min-time 1s --timeout 20s --workload {words}"
         ));
         assert_eq!(left.code, code, "{} {}", left.stdout, left.stderr);
         assert_eq!(find_check(&place.latest("verdict.json"), "protocol")["verdict"], "valid");

@@ -36,7 +36,7 @@ fn a_server_that_cannot_be_used_is_refused_with_advice() {
 fn read_committed_survives_a_kill_and_is_not_serializable() {
     let place = Place::new();
     place.file("kill.toml", "[[entry]]\nat = '1500ms'\nfault = 'kill'\nfor = '200ms'\n");
-    let left = place.harness("run --system postgres --isolation read-committed --schedule kill.toml --min-time 2s --rate 2000 --clients 8 --keys 3+ --attempt 20s");
+    let left = place.harness("run --system postgres --isolation read-committed --schedule kill.toml --min-time 2s --rate 2000 --clients 8 --keys 3+ --timeout 20s");
     if left.stderr.contains("apt-get install postgresql") {
         return writeln!(std::io::stderr().lock(), "skipped: {}", left.stderr).unwrap();
     }
@@ -55,7 +55,7 @@ fn other_spellings_and_schemas_are_serializable_too() {
         "spelled.toml",
         format!("[[entry]]\nat = '0s'\nfault = 'checkpoint'\nfor = '2s'\n{how}"),
     );
-    let left = place.harness("run --system postgres --schedule spelled.toml --min-time 3s --clients 4 --attempt 20s -- --harness.schema=hash --log_statement=all");
+    let left = place.harness("run --system postgres --schedule spelled.toml --min-time 3s --clients 4 --timeout 20s -- --harness.schema=hash --log_statement=all");
     if left.stderr.contains("apt-get install postgresql") {
         return writeln!(std::io::stderr().lock(), "skipped: {}", left.stderr).unwrap();
     }
@@ -68,7 +68,7 @@ fn other_spellings_and_schemas_are_serializable_too() {
 #[test]
 fn repeatable_read_keeps_its_promise_and_has_phantoms() {
     let place = Place::new();
-    let left = place.harness("run --system postgres --workload predicate --isolation repeatable-read --faults checkpoint,vacuum,reindex --min-time 2s --rate 2000 --clients 8 --keys 1+ --attempt 20s");
+    let left = place.harness("run --system postgres --workload predicate --isolation repeatable-read --faults checkpoint,vacuum,reindex --min-time 2s --rate 2000 --clients 8 --keys 1+ --timeout 20s");
     if left.stderr.contains("apt-get install postgresql") {
         return writeln!(std::io::stderr().lock(), "skipped: {}", left.stderr).unwrap();
     }

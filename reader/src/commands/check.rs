@@ -35,6 +35,9 @@ pub fn execute_with(
     args: &CheckArgs,
     model: Option<&'static ExternalModel>,
 ) -> Result<Exit, Failure> {
+    if let [path] = &args.paths[..] {
+        super::latest::announce(path, args.output.quiet)?;
+    }
     match (&args.paths[..], &args.certificate) {
         ([path], _) => check_single(path, args, model),
         (paths, Some(_)) => Err(Failure::usage(format!(

@@ -1,9 +1,14 @@
 //! `harness help`: shows a page of `docs/` or the help of a command. The pages are embedded in the binary.
 
-use crate::commands::cli::HelpArgs;
-use crate::output::terminal;
+use super::cli::HelpArgs;
+use super::markdown::Renderer;
+use super::pager;
+use crate::output::terminal::style::Style;
 use clap::Command;
 use records::values::exit::{Exit, Failure};
+
+/// The width of a page if the output has none.
+const COLUMNS: usize = 80;
 
 /// One folder of the manual.
 struct Folder {
@@ -135,6 +140,35 @@ impl Page {
     fn free_names(&self, cli: &Command) -> impl Iterator<Item = &'static str> {
         self.names.iter().copied().filter(|name| commands(cli).all(|command| command != *name))
     }
+
+    /// Returns the word after `harness help` that shows the page.
+    fn topic(&self, cli: &Command) -> &'static str {
+        self.free_names(cli).next().unwrap_or(self.path)
+    }
+
+    /// Returns the page as plain text.
+    fn render(&self, cli: &Command, columns: usize) -> String {
+        Renderer { columns, reference: &|target| self.reference(cli, target) }.render(self.text)
+    }
+
+    /// Returns how a user in a terminal follows a link of this page: by a command, a path in the repository, or a URL.
+    fn reference(&self, cli: &Command, target: &str) -> Option<String> {
+        if target.contains("://") {
+            return Some(target.to_owned());
+        }
+        let file = target.split('#').next().filter(|file| !file.is_empty())?;
+
+        let mut parts = vec!["docs", self.path.split('/').next()?];
+        for part in file.split('/') {
+            match part {
+                ".." => drop(parts.pop()),
+                _ => parts.push(part),
+            }
+        }
+        let path = parts.join("/");
+        let page = pages().find(|page| path == format!("docs/{}.md", page.path));
+        Some(page.map_or(path, |page| format!("`harness help {}`", page.topic(cli))))
+    }
 }
 
 fn pages() -> impl Iterator<Item = &'static Page> {
@@ -145,25 +179,33 @@ fn commands(cli: &Command) -> impl Iterator<Item = &str> {
     cli.get_subcommands().filter(|command| !command.is_hide_set()).map(Command::get_name)
 }
 
-/// Prints the page or the help that `args` names.
+/// Shows the page or the help that `args` names.
 pub fn execute(cli: Command, args: &HelpArgs) -> Result<Exit, Failure> {
-    terminal::to_stdout(&help(cli, args.topic.as_deref())?)?;
+    let style = Style::stdout();
+    let columns = style.columns.unwrap_or(COLUMNS);
+    let text = match args.topic.as_deref().and_then(|topic| find_page(&cli, topic)) {
+        Some(page) => style.plain(&page.render(&cli, columns)),
+        None => help(cli, args.topic.as_deref())?,
+    };
+    pager::show(&text)?;
     Ok(Exit::Valid)
 }
 
-/// Returns the manual page or command help named `topic`. Without a topic, returns the general help
+fn find_page(cli: &Command, topic: &str) -> Option<&'static Page> {
+    // The name of a page that was merged into another leads to that page.
+    let merged = MERGED.iter().find(|(names, _)| names.contains(&topic));
+    let topic = merged.map_or(topic, |(_, path)| *path);
+    pages().find(|page| page.path == topic || page.free_names(cli).any(|name| name == topic))
+}
+
+/// Returns the manual page, in Markdown, or the command help named `topic`. Without a topic, returns the general help
 /// and a list of the manual's pages.
 ///
 /// # Errors
 /// When there is neither a page nor a command of that name.
 pub fn help(mut cli: Command, topic: Option<&str>) -> Result<String, Failure> {
     let Some(topic) = topic else { return Ok(overview(&mut cli)) };
-    // The name of a page that was merged into another leads to that page.
-    let merged = MERGED.iter().find(|(names, _)| names.contains(&topic));
-    let topic = merged.map_or(topic, |(_, path)| *path);
-    let is_named =
-        |page: &&Page| page.path == topic || page.free_names(&cli).any(|name| name == topic);
-    if let Some(page) = pages().find(is_named) {
+    if let Some(page) = find_page(&cli, topic) {
         return Ok(page.text.to_owned());
     }
     // Building gives each command its full name and the global flags.
@@ -183,8 +225,8 @@ fn overview(cli: &mut Command) -> String {
     for folder in FOLDERS {
         text += &format!("\n{}:\n", folder.title);
         for page in folder.pages {
-            let name = page.free_names(cli).next().unwrap_or(page.path);
-            text += &format!("  {name:<17}{}\n", page.about);
+            let style = Style { columns: Some(COLUMNS), ..Style::default() };
+            text += &(style.hanging(&format!("  {:<15}", page.topic(cli)), page.about) + "\n");
         }
     }
     text
@@ -205,7 +247,10 @@ mod tests {
     fn pages_and_commands_are_found_by_name() {
         let list = help(None).unwrap();
         for page in pages() {
-            let row = list.lines().find(|row| row.ends_with(page.about)).unwrap();
+            let row = list
+                .lines()
+                .find(|row| row.contains(&page.about[..page.about.len().min(40)]))
+                .unwrap();
             for topic in [row.split_whitespace().next(), Some(page.path)] {
                 assert!(help(topic).unwrap() == page.text, "{topic:?} is not {}", page.path);
             }
@@ -219,6 +264,43 @@ mod tests {
         assert!(help(Some("logs")).unwrap().contains("--verbose"));
         let failure = help(Some("system")).unwrap_err();
         assert_eq!(failure.hints[0], "did you mean `systems`?");
+    }
+
+    #[test]
+    fn every_page_fits_80_columns_and_has_no_markup_left() {
+        let mut errors = Vec::new();
+        for page in pages() {
+            // Code stays as it is, and so does a command or a URL that is longer than a line.
+            let is_code = |line: &str| {
+                page.text.split("```").skip(1).step_by(2).any(|code| code.contains(line))
+            };
+            let is_one_piece = |line: &str| line.starts_with(['`', '(']) || !line.contains(' ');
+            for line in page.render(&Cli::command(), 80).lines() {
+                let is_wide = line.chars().count() > 80 && !is_one_piece(line);
+                let prose: String = line.split('`').step_by(2).collect();
+                let has_markup = ["](", "**", "|--", "<br>", "<!--", "<details"]
+                    .iter()
+                    .any(|mark| prose.contains(mark));
+                if (is_wide || has_markup) && !is_code(line) {
+                    errors.push(format!("{}: {line}", page.path));
+                }
+            }
+        }
+        assert!(errors.is_empty(), "{}", errors.join("\n"));
+    }
+
+    #[test]
+    fn a_link_becomes_something_that_works_in_a_terminal() {
+        let cli = Cli::command();
+        let faults = find_page(&cli, "faults").unwrap();
+        for (target, shown, why) in [
+            ("disks.md#limits", Some("`harness help disks`"), "a page in the same folder"),
+            ("../debug/report.md", Some("`harness help reports`"), "`report` is a command"),
+            ("../../examples/raft", Some("examples/raft"), "a path in the repository"),
+            ("#clocks", None, "the reader is on this page"),
+        ] {
+            assert_eq!(faults.reference(&cli, target).as_deref(), shown, "{why}");
+        }
     }
 
     #[test]

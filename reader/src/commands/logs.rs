@@ -34,18 +34,18 @@ const BATCH_TIME: Duration = Duration::from_millis(50);
 
 const EXAMPLES: &str = "\
 Examples:
-  harness logs results/latest --around violation     what led to the failure
-  harness logs results/latest --node n1,n3 --from 2s --to 3.5s
-  harness logs results/latest --grep '(?i)vote|elect'";
+  harness logs --around violation                 what led to the failure
+  harness logs --node n1,n3 --from 2s --to 3.5s   two nodes, for a short time
+  harness logs --grep '(?i)vote|elect'            the elections";
 /// The byte with which a colour sequence begins.
 const ESCAPE: u8 = 0x1b;
 
 /// `harness logs`.
 #[derive(Clone, Debug, clap::Args)]
-#[command(after_help = EXAMPLES)]
+#[command(before_help = EXAMPLES, help_template = super::cli::text::TEMPLATE)]
 pub struct Args {
     /// The folder of a run
-    #[arg(value_name = "RUN")]
+    #[arg(value_name = "RUN", default_value = super::latest::LATEST)]
     run: PathBuf,
     /// Only lines from this time of the run on, such as `2.5s`
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
@@ -135,6 +135,7 @@ type Stream<'a> = Box<dyn Iterator<Item = Result<OutputLine, Failure>> + 'a>;
 
 /// Prints the lines that `args` selects.
 pub fn execute(args: &Args) -> Result<Exit, Failure> {
+    super::latest::announce(&args.run, false)?;
     let folder = RunFolder::open(&judging::locate(&args.run)?).map_err(|error| {
         Failure::usage(error.to_string()).hint("`harness list runs` lists the runs")
     })?;

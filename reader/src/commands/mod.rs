@@ -1,11 +1,15 @@
-//! The commands that only read. Each is the module of its name, with a function `execute`.
+//! The commands that only read. Each is the module of its name, with a function `execute`. The modules `latest`,
+//! `markdown` and `pager` serve several of them.
 //!
 //! [`main`] is a program with only these commands. The crate `harness` adds the others.
 
 pub mod check;
 pub mod cli;
 pub mod help;
+pub mod latest;
 pub mod logs;
+mod markdown;
+pub mod pager;
 pub mod report;
 
 use crate::output::terminal;

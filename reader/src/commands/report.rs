@@ -41,6 +41,9 @@ pub fn execute_with(
         return Err(Failure::usage("`--output` names one file, but several inputs were given")
             .hint("without `--output`, each input gets a file of its own"));
     }
+    if let [path] = &args.paths[..] {
+        super::latest::announce(path, false)?;
+    }
     // The glob `results/*` matches the newest run twice: by name and as `latest`.
     let mut seen = BTreeSet::new();
     let mut exit = Exit::Valid;

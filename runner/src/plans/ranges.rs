@@ -38,7 +38,7 @@ pub(super) fn check_ranges(
     Ok(())
 }
 
-/// Checks `--min-time` or else `--time`, and `--attempt`.
+/// Checks `--min-time` or else `--time`, and `--timeout`.
 fn check_durations(request: &Request) -> Result<(), Failure> {
     if let Some(time) = request.min_time
         && (time.is_zero() || time > *TIME.end())
@@ -53,7 +53,7 @@ fn check_durations(request: &Request) -> Result<(), Failure> {
     let attempt = request.attempt.unwrap_or(USUAL_ATTEMPT);
     if !(SHORTEST_ATTEMPT..=Duration::from_secs(60)).contains(&attempt) {
         let given = records::values::duration::text(attempt);
-        return Err(Failure::usage(format!("`--attempt {given}` is out of range: 1ms to 1m")));
+        return Err(Failure::usage(format!("`--timeout {given}` is out of range: 1ms to 1m")));
     }
     Ok(())
 }

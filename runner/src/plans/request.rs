@@ -14,7 +14,7 @@ use records::values::seed::Seed;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The default of `--attempt`.
+/// The default of `--timeout`.
 pub(super) const USUAL_ATTEMPT: Duration = Duration::from_millis(500);
 /// The default of `--rate`.
 pub(super) const USUAL_RATE: u32 = 500;
@@ -111,8 +111,10 @@ pub struct Request {
     #[arg(long, value_name = "N", default_value = "8+", value_parser = key_count)]
     #[arg(default_value_ifs = with_shards(CHOSEN_KEYS))]
     pub keys: usize,
-    /// Timeout of one attempt of an operation [default: 500ms; in fast rounds less]
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    /// How long a client waits for an answer [default: 500ms; with `--faults all` often less]
+    ///
+    /// It limits one attempt of an operation. Its former name, `--attempt`, still works.
+    #[arg(long = "timeout", alias = "attempt", value_name = "DURATION", value_parser = duration::parse)]
     pub attempt: Option<Duration>,
     /// Make one node slow for the whole run
     #[arg(long, value_name = "NODE")]

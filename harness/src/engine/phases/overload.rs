@@ -116,7 +116,7 @@ async fn find_rate(run: &RunContext<'_>, pace: &mut RecordedPace<'_>) -> u32 {
         if !has_caught_up && rate == planned {
             pace.set_rate(planned);
             run.warn(format!(
-                "no write succeeded even at {IDLE_RATE} operations a second, so the rate was kept; a slow system needs a longer `--attempt`"
+                "no write succeeded even at {IDLE_RATE} operations a second, so the rate was kept; a slow system needs a longer `--timeout`"
             ));
             break;
         }

@@ -1,5 +1,6 @@
 //! The flags of the commands that only read, and how a command line is parsed.
 
+mod hints;
 mod parse;
 mod report;
 pub mod text;
@@ -10,6 +11,7 @@ pub use report::{ReportArgs, ReportKind};
 pub use values::budget;
 pub use values::{FormatArg, OutputArgs};
 
+use super::latest::LATEST;
 use clap::Args;
 use records::plan::workload::consistency;
 use std::path::PathBuf;
@@ -40,7 +42,7 @@ pub struct CheckArgs {
     ///
     /// With several, each gets a few lines, followed by a summary. An unreadable one does not stop the others.
     /// The exit code is the worst of all.
-    #[arg(value_name = "FILE|RUN", required = true)]
+    #[arg(value_name = "FILE|RUN", default_value = LATEST)]
     pub paths: Vec<PathBuf>,
     /// Check as a history of this workload, whatever its header says; `harness list workloads`
     #[arg(long, value_name = "NAME")]

@@ -1,8 +1,9 @@
 //! Turns clap's errors into one sentence and a hint.
 
+use super::hints;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, FromArgMatches};
-use records::values::exit::{Failure, nearest};
+use records::values::exit::Failure;
 use std::error::Error as _;
 use std::ffi::OsString;
 
@@ -18,25 +19,44 @@ pub fn parse<C: FromArgMatches>(
     command: fn() -> Command,
     arguments: impl IntoIterator<Item = OsString>,
 ) -> Result<Result<C, String>, Failure> {
-    let matches = command().try_get_matches_from(arguments);
+    let arguments = Vec::from_iter(arguments);
+    let matches = command().try_get_matches_from(&arguments);
     match matches.and_then(|mut matches| C::from_arg_matches_mut(&mut matches)) {
         Ok(cli) => Ok(Ok(cli)),
         Err(error) if !error.use_stderr() => Ok(Err(error.render().to_string())),
-        Err(error) => Err(to_failure(&error, &command())),
+        Err(error) => {
+            let words = Vec::from_iter(
+                arguments.iter().skip(1).map(|word| word.to_string_lossy().into_owned()),
+            );
+            // Building gives each command its full name and the global flags.
+            let mut program = command();
+            program.build();
+            Err(to_failure(&error, hints::selected(&program, &words), &words))
+        }
     }
 }
 
-fn to_failure(error: &clap::Error, command: &Command) -> Failure {
+/// Explains an error in the `words` after the name of the program. They select `command`.
+fn to_failure(error: &clap::Error, command: &Command, words: &[String]) -> Failure {
     let argument = context(error, ContextKind::InvalidArg).map(|name| flag(&name));
     let value = context(error, ContextKind::InvalidValue).unwrap_or_default();
     let what = argument.clone().unwrap_or_else(|| "an argument".to_owned());
     let failure = match error.kind() {
         ErrorKind::UnknownArgument => {
             let failure = Failure::unknown(&format!("argument {what}"));
-            let is_flag = what.starts_with("`-");
-            if is_flag { failure } else { failure.hint(STRAY_WORD) }
+            let typed = what.trim_matches('`');
+            if !typed.starts_with('-') {
+                return failure.hint(STRAY_WORD);
+            }
+            return hints::for_flag(command, typed, words).into_iter().fold(failure, Failure::hint);
         }
-        ErrorKind::InvalidSubcommand => return unknown_command(error, command),
+        ErrorKind::InvalidSubcommand => {
+            let typed = context(error, ContextKind::InvalidSubcommand).unwrap_or_default();
+            let failure = Failure::unknown(&format!("command `{typed}`"));
+            return hints::for_command(command, &typed, words)
+                .into_iter()
+                .fold(failure, Failure::hint);
+        }
         ErrorKind::MissingSubcommand | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
             Failure::usage("a command is missing").hint("add `--help` to list the commands")
         }
@@ -57,7 +77,17 @@ fn to_failure(error: &clap::Error, command: &Command) -> Failure {
         ErrorKind::MissingRequiredArgument => {
             let usage = context(error, ContextKind::Usage).unwrap_or_default();
             let usage = usage.trim().trim_start_matches("Usage:").trim();
-            Failure::usage(format!("{what} is missing")).hint(format!("usage: {usage}"))
+            let failure =
+                Failure::usage(format!("{what} is missing")).hint(format!("usage: {usage}"));
+            let missing =
+                command.get_positionals().find(|argument| what == format!("`{argument}`"));
+            let choices = missing.map(clap::Arg::get_possible_values).unwrap_or_default();
+            let names = Vec::from_iter(choices.iter().map(clap::builder::PossibleValue::get_name));
+            if names.is_empty() {
+                failure
+            } else {
+                failure.hint(format!("possible: {}", names.join(", ")))
+            }
         }
         ErrorKind::ArgumentConflict => {
             let other =
@@ -69,20 +99,8 @@ fn to_failure(error: &clap::Error, command: &Command) -> Failure {
     with_suggestion(failure, error)
 }
 
-/// Suggests the nearest command, or else lists all commands.
-fn unknown_command(error: &clap::Error, command: &Command) -> Failure {
-    let verb = context(error, ContextKind::InvalidSubcommand).unwrap_or_default();
-    let verbs = verbs(command);
-    let failure = Failure::unknown(&format!("command `{verb}`"));
-    match nearest(&verb, &verbs.iter().map(String::as_str).collect::<Vec<_>>()) {
-        Some(near) => failure.hint(format!("did you mean `{near}`?")),
-        None => failure.hint(format!("commands: {}", verbs.join(", "))),
-    }
-}
-
 fn with_suggestion(failure: Failure, error: &clap::Error) -> Failure {
-    let kinds = [ContextKind::SuggestedArg, ContextKind::SuggestedValue];
-    match kinds.iter().find_map(|kind| context(error, *kind)) {
+    match context(error, ContextKind::SuggestedValue) {
         Some(near) => failure.hint(format!("did you mean `{near}`?")),
         None if failure.hints.is_empty() => {
             failure.hint("`harness --help` lists the commands and options")
@@ -104,12 +122,6 @@ fn context(error: &clap::Error, kind: ContextKind) -> Option<String> {
 /// Returns the flag in quotes, without its value name: `--time <DURATION>` becomes `` `--time` ``.
 fn flag(text: &str) -> String {
     format!("`{}`", text.split(" <").next().unwrap_or(text))
-}
-
-fn verbs(command: &Command) -> Vec<String> {
-    let mut shown = Vec::from_iter(command.get_subcommands().filter(|verb| !verb.is_hide_set()));
-    shown.sort_by_key(|verb| verb.get_display_order());
-    shown.into_iter().map(|verb| verb.get_name().to_owned()).collect()
 }
 
 fn first_line(error: &clap::Error) -> String {

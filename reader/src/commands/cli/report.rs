@@ -2,6 +2,7 @@
 
 use super::text;
 use super::values::{FormatArg, budget, bytes, format, json_value};
+use crate::commands::latest::LATEST;
 use clap::{Args, ValueEnum};
 use records::plan::workload::consistency;
 use std::path::PathBuf;
@@ -10,7 +11,7 @@ use std::time::Duration;
 const EXAMPLES: &str = "\
 Examples:
   harness report history.edn               a page for a history from elsewhere
-  harness report results/latest            write the page of a run again
+  harness report                           write the latest run's page again
   harness report results/* --as junit      junit.xml in every run folder
   harness report results/* --as github     job summary and annotations";
 
@@ -23,7 +24,7 @@ Examples:
 )]
 pub struct ReportArgs {
     /// Folders of runs, or histories as for `harness check`
-    #[arg(value_name = "RUN|FILE", required = true)]
+    #[arg(value_name = "RUN|FILE", default_value = LATEST)]
     pub paths: Vec<PathBuf>,
     /// What to write
     #[arg(long = "as", value_name = "KIND", default_value = "html")]

@@ -14,7 +14,7 @@ pub const TEMPLATE: &str = "\
 /// Examples for `harness check --help`.
 pub(crate) const CHECK_EXAMPLES: &str = "\
 Examples:
-  harness check results/latest                        a run, by all its checks
+  harness check                                       the latest run, again
   harness check results/latest/counterexample.jsonl   only the proof
   harness check history.edn                           from Jepsen, also as .gz
   harness check store/*/history.edn                   several, a line for each

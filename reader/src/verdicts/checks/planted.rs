@@ -35,7 +35,7 @@ pub fn planted(workload: &dyn Workload, history: &History, options: &JudgeOption
         advice.to_owned()
     } else if unknown_outcomes > 0 {
         format!(
-            "{unknown_outcomes} operations of unknown outcome can explain wrong answers; a run with a longer `--attempt` leaves fewer"
+            "{unknown_outcomes} operations of unknown outcome can explain wrong answers; a run with a longer `--timeout` leaves fewer"
         )
     } else {
         "concurrent operations can explain wrong answers; a run with fewer `--clients` or more `--keys` has fewer".to_owned()

@@ -26,7 +26,7 @@ const ELECTION: RoundTrips = RoundTrips { usual: 10, least: 5 };
 /// An attempt may be forwarded to a leader, which needs one or more rounds of consensus.
 const ATTEMPT: RoundTrips = RoundTrips { usual: 25, least: 8 };
 
-/// The deadline of an operation, in multiples of the default of `--attempt`.
+/// The deadline of an operation, in multiples of the default of `--timeout`.
 pub(super) const DEADLINE_ATTEMPTS: u32 = 4;
 
 /// The longest round trip to a host. A keep-alive waits 500 ms for its answer.
@@ -152,7 +152,7 @@ impl Machines {
         Timing { heartbeat: usual.heartbeat * factor, election: usual.election * factor }
     }
 
-    /// Returns the default of `--attempt`.
+    /// Returns the default of `--timeout`.
     pub(super) fn attempt(&self) -> Duration {
         USUAL_ATTEMPT * self.factor(USUAL_ATTEMPT, &ATTEMPT)
     }
@@ -174,7 +174,7 @@ impl Machines {
         let Some((host, round_trip)) = self.farthest() else { return Ok(()) };
         let election = system.profile().nodes.takes_settings.then_some(plan.election);
         for (flag, given, needed) in
-            [("--election", election, ELECTION), ("--attempt", Some(plan.attempt), ATTEMPT)]
+            [("--election", election, ELECTION), ("--timeout", Some(plan.attempt), ATTEMPT)]
         {
             // With fewer round trips than `needed.least`, a correct system may get nothing done.
             if let Some(given) = given.filter(|given| *given < round_trip * needed.least) {

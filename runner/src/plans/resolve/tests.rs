@@ -202,7 +202,7 @@ fn what_is_wrong_is_said() {
         ("--rate 0", "`--rate 0` is out of range"),
         ("--keys 0", "`--keys 0` is out of range"),
         ("--time 0s", "`--time 0s` is out of range: 1s to 24h"),
-        ("--attempt 0s", "`--attempt 0s` is out of range"),
+        ("--timeout 0s", "`--timeout 0s` is out of range"),
         ("--lease-drift 400001", "`--lease-drift 400001` is out of range: 0 to 400000"),
         ("--slow-node n6", "`--slow-node n6`: the nodes are n1 to n5"),
         (
@@ -430,7 +430,7 @@ fn a_swarm_is_some_of_all_by_the_seed() {
 
 #[test]
 fn rounds_keep_typed_flags_that_equal_the_defaults() {
-    let plan = resolve("--faults all --rate 500 --attempt 500ms --snapshot-every 100").unwrap();
+    let plan = resolve("--faults all --rate 500 --timeout 500ms --snapshot-every 100").unwrap();
     assert!(!plan.rounds.is_empty() && !plan.varies_snapshots);
     assert_eq!((plan.rate_per_second, plan.attempt.as_millis()), (500, 500));
 }

@@ -1,19 +1,48 @@
 //! `harness list`: the available workloads, faults, systems and bugs, and the runs so far.
 
+mod groups;
+
 use crate::args::{ListArgs, ListTopic};
 use faults::Fault;
+use reader::commands::pager;
 use reader::output::terminal::style::Style;
 use reader::output::terminal::{self, listing, status};
 use reader::verdicts::judging::read_verdict;
 use records::values::exit::{Exit, Failure};
 use records::{RunFolder, list_runs};
 use runner::systems;
+use std::io::IsTerminal;
 use std::path::Path;
 
 /// Prints the list that `args` names.
 pub(super) fn execute(args: &ListArgs) -> Result<Exit, Failure> {
     let rows = rows(args.what, &args.results)?;
-    terminal::to_stdout(&listing::render(&rows, &Style::stdout()))?;
+    let style = Style::stdout();
+    match groups::of(args.what) {
+        None => terminal::to_stdout(&listing::render(&rows, &style))?,
+        Some(groups) if std::io::stdout().is_terminal() => {
+            let style = Style { colour: false, ..style };
+            let section = |(heading, rows): (&str, Vec<(String, String)>)| {
+                let indented = Vec::from_iter(
+                    rows.into_iter().map(|(name, about)| (format!("  {name}"), about)),
+                );
+                format!("{heading}:\n{}", listing::render(&indented, &style))
+            };
+            pager::show(
+                &Vec::from_iter(groups::arrange(groups, rows).into_iter().map(section)).join("\n"),
+            )?;
+        }
+        // Scripts take the first word of each line as a name, so the group follows it.
+        Some(groups) => {
+            let mut labelled = Vec::new();
+            for (heading, rows) in groups::arrange(groups, rows) {
+                labelled.extend(
+                    rows.into_iter().map(|(name, about)| (name, format!("{heading}: {about}"))),
+                );
+            }
+            terminal::to_stdout(&listing::render(&labelled, &style))?;
+        }
+    }
     Ok(Exit::Valid)
 }
 
@@ -53,17 +82,17 @@ pub fn rows(what: ListTopic, results: &Path) -> Result<Vec<(String, String)>, Fa
 }
 
 /// Describes a fault: its effect, its requirements, whether this machine meets them, and why `all`
-/// includes it only in fast rounds, if so.
+/// may leave it out, if so.
 fn about_fault(fault: &dyn Fault) -> String {
     let mut about = fault.about().to_owned();
     if let Some(needs) = fault.needs() {
-        let here = fault
-            .check_prerequisites()
-            .map_or_else(|why| format!("not here: {why}"), |()| "here".to_owned());
-        about.push_str(&format!(" [needs {needs}: {here}]"));
+        about.push_str(&match fault.check_prerequisites() {
+            Ok(()) => format!(" [works on this machine; uses {needs}]"),
+            Err(why) => format!(" [does not work on this machine: it needs {needs}; {why}]"),
+        });
     }
     if let Some(why) = fault.left_out_of_all() {
-        about.push_str(&format!(" [part of `all` only in fast rounds: {why}]"));
+        about.push_str(&format!(" [`--faults all` may leave it out: {why}]"));
     }
     about
 }
