@@ -49,6 +49,7 @@ pub(crate) fn run_series(args: &RunArgs, first: &Plan, signals: &Signals) -> Res
         original,
     };
     announce(first, &series.screen);
+    series.announce_first_settings();
     series.screen.release_warnings(true);
     if args.jobs > 1 {
         series.run_in_parallel()?
@@ -105,6 +106,19 @@ impl Series<'_> {
     fn label(&self, number: u64) -> String {
         let shown = number + 1;
         self.args.count.map_or(format!("{shown}"), |count| format!("{shown}/{count}"))
+    }
+
+    /// Shows the settings of the first run, unless each run will show its own.
+    fn announce_first_settings(&self) {
+        let args = self.args;
+        let Some(mut text) = self.first.chosen_settings(&args.request) else { return };
+        if Terminal::is_verbose() && args.jobs <= 1 {
+            return;
+        }
+        if args.replay.is_none() {
+            text += " (for run 1; each seed chooses again)";
+        }
+        terminal::announce(args.output.quiet, "Choosing", &text);
     }
 
     /// Counts a run, and returns whether it ends the series.
@@ -222,7 +236,7 @@ impl Series<'_> {
             if number > 0 {
                 announce(&plan, &self.screen);
             }
-            announce_settings(&plan, args.output.quiet);
+            announce_settings(&plan, &args.request, args.output.quiet);
         }
         let (finished, folder) =
             execute_one(args, &plan, self.original.as_ref(), &self.screen, self.signals)?;

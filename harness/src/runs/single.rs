@@ -12,7 +12,7 @@ use reader::verdicts::judging;
 use records::RunFolder;
 use records::event::{Event, Sink};
 use records::values::exit::{Exit, Failure};
-use runner::plans::Plan;
+use runner::plans::{Plan, Request};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ const FURTHER_RUNS: u32 = 8;
 pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Result<Exit, Failure> {
     let screen = Arc::new(Terminal::new(args.output.quiet));
     announce(plan, &screen);
-    announce_settings(plan, args.output.quiet);
+    announce_settings(plan, &args.request, args.output.quiet);
     let original = args.replay.as_deref().map(RunFolder::open).transpose()?;
     let (finished, folder) = execute_one(args, plan, original.as_ref(), &screen, signals)?;
     exact::show_comparison(&folder, args.output.quiet);
@@ -185,10 +185,10 @@ pub(super) fn announce(plan: &Plan, screen: &Terminal) {
     announce_omissions(plan, screen);
 }
 
-/// Shows the settings that the seed has drawn for the nodes.
-pub(super) fn announce_settings(plan: &Plan, is_quiet: bool) {
-    if !plan.drawn_arguments.is_empty() {
-        terminal::announce(is_quiet, "Choosing", &plan.drawn_arguments.join(" "));
+/// Shows the settings that the harness has chosen, where they differ from the defaults.
+pub(super) fn announce_settings(plan: &Plan, request: &Request, is_quiet: bool) {
+    if let Some(settings) = plan.chosen_settings(request) {
+        terminal::announce(is_quiet, "Choosing", &settings);
     }
 }
 

@@ -10,7 +10,7 @@
 //! | `machines` | where do the nodes run, and what is possible there |
 //! | `workload`, `programs` | what do the clients and the user's programs do |
 //! | `classes` | which classes of faults are used |
-//! | `choice` | what does the seed choose where the request leaves it open |
+//! | `choice` | what does the seed choose where the request leaves it open, and how is that shown |
 //! | `schedule` | when do the faults strike |
 //! | `schedule_file` | how is a schedule read and written |
 //! | `replay` | what does a recorded plan need in order to run again |

@@ -4,6 +4,7 @@
 //! A fixed time may be too short for every class, because a fault must last until the remaining nodes have elected a leader and
 //! taken writes. Such a run only plays as many classes as fit, and consecutive seeds choose different ones.
 
+mod description;
 pub(super) mod settings;
 
 use crate::systems::System;

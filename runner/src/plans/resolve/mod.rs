@@ -19,10 +19,10 @@ use std::time::Duration;
 use workloads::{Workload, under_model};
 
 /// The number of nodes, unless the seed chooses it.
-const USUAL_NODES: u16 = 5;
+pub(super) const USUAL_NODES: u16 = 5;
 /// The minimum heartbeat interval and election timeout. Scheduling delays would dominate shorter ones.
 const SHORTEST_TIMING: Duration = Duration::from_millis(5);
-const SEGMENT_BYTES: u64 = 4 << 20;
+pub(super) const SEGMENT_BYTES: u64 = 4 << 20;
 /// The size of a log segment in plans with disk faults. At the default rate, clients write about a hundred entries of
 /// seventy bytes a second. A node therefore rolls over to a new segment about every second. Some disk faults only have
 /// an effect if nodes create new files so often.
