@@ -5,7 +5,7 @@
 
 mod leads;
 
-use super::causes::advice;
+use super::causes::{advice, busy_machine};
 use super::checks::coverage::{self, unreached};
 use super::evidence::Evidence;
 use super::explanation::{Origin, Window, add_fault_bars, add_shards, effects, scene};
@@ -19,6 +19,7 @@ pub(super) fn add(document: &mut VerdictDocument, evidence: &Evidence<'_>) {
         let is_stalled = coverage::stall(evidence, plan).is_some();
         advice::drop_useless_time(&mut document.checks, &evidence.facts, is_stalled);
         unreached::note(document, plan, evidence.further.moments.as_ref());
+        busy_machine::advise(document, &evidence.facts, plan);
     }
     if let Some(shards) = evidence.further.shards.as_deref() {
         add_shards(&mut document.checks, shards);

@@ -3,6 +3,7 @@
 //! A correct system may be overloaded, or in a state that forbids a change. So no verdict rests on these warnings.
 
 use super::is_ok;
+use crate::verdicts::causes::busy_machine::RATE_ADVICE;
 use crate::verdicts::evidence::facts::{Facts, completed};
 use history::{Operation, Outcome};
 use records::recovery::{NULL_IF_IDLE, is_redirect};
@@ -73,9 +74,7 @@ fn unanswered(facts: &Facts<'_>, f: &str, calls: &[&Operation]) -> Option<String
             count - timeouts,
             label(other, ERROR_LIMIT)
         ),
-        _ => format!(
-            "without any fault, {timeouts} of {all} calls of {f} timed out; a lower `--rate` shows whether the load is the cause"
-        ),
+        _ => format!("without any fault, {timeouts} of {all} calls of {f} timed out{RATE_ADVICE}"),
     })
 }
 

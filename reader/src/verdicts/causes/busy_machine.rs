@@ -1,0 +1,143 @@
+//! Advice for a run that is unknown because a busy machine kept its cluster in elections.
+
+use crate::verdicts::evidence::facts::Facts;
+use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
+use history::Nanos;
+use records::event::Phase;
+use records::plan::PlanRecord;
+use records::recovery::Wait;
+use records::values::duration::text;
+use std::time::Duration;
+
+/// Fewer elections do not explain why a run has tested too little.
+const LEAST_ELECTIONS: usize = 5;
+/// An election counts if this time before it was free of faults, and the nodes lost more than half of it.
+const CALM_TIME: Duration = Duration::from_secs(2);
+/// The end of a warning about timeouts, which the elections explain better.
+pub(in crate::verdicts) const RATE_ADVICE: &str =
+    "; a lower `--rate` shows whether the load is the cause";
+
+/// If elections under load explain an unknown verdict, says so in place of the advice on the time and the rate.
+pub(in crate::verdicts) fn advise(
+    document: &mut VerdictDocument,
+    facts: &Facts<'_>,
+    plan: &PlanRecord,
+) {
+    // The harness sets the election timeout of these systems only.
+    let election = ["reference", "etcd"].contains(&plan.system.as_str()).then_some(plan.election);
+    if document.verdict == Verdict::Unknown {
+        replace_advice(&mut document.checks, facts, election);
+    }
+}
+
+fn replace_advice(checks: &mut [Check], facts: &Facts<'_>, election: Option<Duration>) {
+    // Elections do not explain the other checks, such as a search that ran out of time.
+    let explained = [CheckName::Recovery, CheckName::Coverage, CheckName::Power];
+    let is_explained = |check: &Check| {
+        check.verdict == Verdict::Unknown && explained.iter().any(|name| check.is(*name))
+    };
+    let Some(first) = checks.iter().position(is_explained) else { return };
+    let elections = elections_under_load(facts);
+    if elections < LEAST_ELECTIONS {
+        return;
+    }
+
+    for check in &mut *checks {
+        check.drop_time_warnings();
+        for warning in &mut check.warnings {
+            *warning = warning.replace(RATE_ADVICE, "");
+        }
+        if is_explained(check) {
+            check.hints.retain(|hint| !hint.contains("`--time`") && !hint.contains("`--rate`"));
+        }
+    }
+
+    let remedy = match election {
+        Some(election) => format!("start a run with a longer `--election` than {}", text(election)),
+        None => "give the nodes a longer election timeout".to_owned(),
+    };
+    let hint = format!(
+        "the machine was too busy for the cluster to keep a leader: {elections} elections began without a fault; stop other work, or {remedy}"
+    );
+    checks[first].hints.insert(0, hint);
+}
+
+/// Counts how often a node reported a new term during the work or later, while the machine was busy and no fault was near.
+fn elections_under_load(facts: &Facts<'_>) -> usize {
+    let Some(work) = facts.phase(Phase::Work) else { return 0 };
+    let lost = facts.lost_time();
+    let is_due_to_load = |time: Nanos| {
+        let before = Wait::until(time, CALM_TIME);
+        let has_fault = facts.injections.iter().any(|fault| fault.overlaps(before.from, time));
+        time >= work && !has_fault && lost.explains(before, CALM_TIME / 2)
+    };
+
+    let mut highest_term = 0;
+    let mut elections = 0;
+    for observation in facts.observations {
+        let Some((_, _, term)) = observation.status() else { continue };
+        if term > highest_term {
+            highest_term = term;
+            elections += usize::from(is_due_to_load(observation.time));
+        }
+    }
+    elections
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::verdicts::evidence::facts::Injection;
+    use history::{Header, History, Order};
+    use records::recovery::{Loss, WaitRecord};
+    use records::{Observation, Observed};
+    use serde_json::json;
+
+    const LONGER: &str = "try a longer `--time`";
+
+    fn at(second: u64) -> Nanos {
+        Nanos(second * 1_000_000_000)
+    }
+
+    /// Returns the hints of a check after a run with a new term in each second from 11 to 20.
+    fn hints(name: CheckName, lost_percent: u64, injections: &[Injection]) -> Vec<String> {
+        let work = Observation { time: at(1), what: Observed::Phase { phase: Phase::Work } };
+        let mut observations = vec![work];
+        for term in 11..=20 {
+            let status = json!({"type": "status", "node": "n1", "role": "leader", "term": term, "commit": 0, "last": 0});
+            let what = serde_json::from_value(status).unwrap();
+            observations.push(Observation { time: at(term), what });
+        }
+        let lost = Nanos(at(1).0 * lost_percent / 100);
+        let loss =
+            |second| WaitRecord::Machine(Loss { from: at(second), to: at(second + 1), lost });
+        let waits = Vec::from_iter((0..20).map(loss));
+        let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
+        let waits = Some(&waits[..]);
+        let facts = Facts { observations: &observations, injections, waits, ..Facts::of(&history) };
+
+        let mut checks = [Check::of(name, Verdict::Unknown, "too little".to_owned())];
+        checks[0].hints.push(LONGER.to_owned());
+        replace_advice(&mut checks, &facts, Some(Duration::from_millis(45)));
+        checks[0].hints.clone()
+    }
+
+    #[test]
+    fn elections_on_a_busy_machine_replace_the_advice_to_run_longer() {
+        let hint = "the machine was too busy for the cluster to keep a leader: 10 elections began without a fault; \
+                    stop other work, or start a run with a longer `--election` than 45ms";
+        assert_eq!(hints(CheckName::Coverage, 90, &[]), [hint]);
+    }
+
+    #[test]
+    fn the_machine_is_not_blamed_for_what_it_does_not_explain() {
+        let fault = Injection { start: at(5), end: Some(at(15)), ..Injection::default() };
+        for (name, lost_percent, faults, why) in [
+            (CheckName::Coverage, 30, vec![], "the nodes had most of their time"),
+            (CheckName::Coverage, 90, vec![fault], "only three elections are far from the fault"),
+            (CheckName::Linearizable, 90, vec![], "a longer timeout does not shorten a search"),
+        ] {
+            assert_eq!(hints(name, lost_percent, &faults), [LONGER], "{why}");
+        }
+    }
+}
