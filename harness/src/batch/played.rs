@@ -4,7 +4,7 @@
 
 use super::RunCommand;
 use crate::engine::rates;
-use reader::verdicts::VerdictDocument;
+use reader::verdicts::{VerdictDocument, judging};
 use records::RunFolder;
 use records::values::secrets::masked;
 use serde::{Deserialize, Serialize};
@@ -33,6 +33,9 @@ pub(crate) struct Played {
     /// The rates that the run tried in turn, if it lowered its rate.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) lowered_rates: Vec<u32>,
+    /// Whether the run gave up the timers of fast rounds, because the machine was too busy.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_slower_timers: bool,
     /// Which classes the machine could not inject, and why.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) unavailable: Vec<String>,
@@ -51,7 +54,14 @@ impl Played {
     /// Returns what a finished run has added to its command.
     pub(crate) fn of_run(folder: &RunFolder, document: &VerdictDocument) -> Self {
         let unavailable = document.unavailable_classes();
-        Self { lowered_rates: rates::lowered(folder), unavailable, ..Self::default() }
+        let has_slower_timers =
+            judging::read_plan(folder).is_ok_and(|plan| plan.pacing.has_slower_timers);
+        Self {
+            lowered_rates: rates::lowered(folder),
+            has_slower_timers,
+            unavailable,
+            ..Self::default()
+        }
     }
 
     /// Returns what a command of a night asks for.
@@ -98,6 +108,8 @@ impl Played {
         let is_more = (&self.command, &self.schedule) == (&other.command, &other.schedule)
             && is_at_least(self.seconds, other.seconds)
             && is_at_least(self.rate, other.rate)
+            // Other timers give other races, and not more of them.
+            && self.has_slower_timers == other.has_slower_timers
             && has_faults
             && has_load
             && has_classes;
@@ -133,6 +145,7 @@ mod tests {
         let usual = || asked("rate", "60", 10);
         let lowered = |rates: &[u32]| Played { lowered_rates: rates.to_vec(), ..usual() };
         let steered = Played { steering: vec!["all,-kill".to_owned()], ..usual() };
+        let slower = || Played { has_slower_timers: true, ..usual() };
         let lacking = Played { unavailable: vec!["no FUSE".to_owned()], ..usual() };
 
         for (own, other, expected, why) in [
@@ -146,6 +159,8 @@ mod tests {
             (usual(), lowered(&[60, 2, 20]), More, "it kept the rate that the other gave up"),
             (steered.clone(), usual(), Different, "it left out a class"),
             (usual(), steered, More, "it left out nothing"),
+            (slower(), usual(), Different, "it had fewer elections"),
+            (usual(), slower(), Different, "a failure may need the longer timeouts"),
             (lacking, usual(), Different, "its machine lacked a class"),
         ] {
             assert_eq!(own.likeness(&other), expected, "{why}");

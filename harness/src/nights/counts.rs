@@ -41,6 +41,7 @@ fn played(night: &NightJournal, run: &RunRecord) -> Played {
     let mut played = Played::of_command(&combination.command, combination.time);
     played.steering.extend(run.faults.clone());
     played.lowered_rates.clone_from(&run.lowered_rates);
+    played.has_slower_timers = run.has_slower_timers;
     played.unavailable.clone_from(&run.unavailable);
     played
 }

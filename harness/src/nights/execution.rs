@@ -5,8 +5,8 @@ use super::journal::{FORMAT, JournalLine, JournalWriter, NightHeader, NightJourn
 use super::plan::{Combination, NightPlan, RunId};
 use super::record::RunRecord;
 use crate::args::{NightArgs, Shard};
-use crate::batch::{Jobs, RunCommand, RunPool, Steering, Throttle};
-use crate::engine::{Signals, rates};
+use crate::batch::{Jobs, Played, RunCommand, RunPool, Steering, Throttle};
+use crate::engine::Signals;
 use crate::exact::TestedFiles;
 use reader::output::terminal::{announce, status::count};
 use reader::verdicts::Verdict;
@@ -242,7 +242,9 @@ fn execute(
         let mut record =
             RunRecord { faults, ..RunRecord::new(run, &shown, &document, &runs_folder) };
         let folder = writer.journal.run_folder(&record);
-        record.lowered_rates = rates::lowered(&folder);
+        let played = Played::of_run(&folder, &document);
+        record.lowered_rates = played.lowered_rates;
+        record.has_slower_timers = played.has_slower_timers;
         record.search_logs(&plan.known, &folder);
         steering.entry(run.combination).or_default().add(&folder, &record.distinct_failures());
         let line = result_line(&record, &shown);

@@ -61,6 +61,9 @@ pub(crate) struct RunRecord {
     /// The rates that the run tried in turn, if it lowered its rate.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) lowered_rates: Vec<u32>,
+    /// Whether the run gave up the timers of fast rounds, because the machine was too busy.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_slower_timers: bool,
     /// The distinct failures, the gravest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) failures: Vec<RecordedFailure>,
@@ -143,6 +146,7 @@ impl RunRecord {
             headline: explanation::headline(document),
             faults: None,
             lowered_rates: Vec::new(),
+            has_slower_timers: false,
             failures: recorded_failures(&found, document, workload, &receipts),
             logged: BTreeMap::new(),
             obstacle: obstacle(&found, document),

@@ -2,8 +2,8 @@
 //!
 //! All defaults, options and random choices in a plan are resolved. A plan holds no port, process id or clock
 //! reading, and no path except those on the command line. The same seed and command line therefore give the same
-//! `plan.json`, byte for byte, on every machine, and `harness run --replay RUN` repeats it. The exception is
-//! distant hosts, which make the timeouts longer. A plan fixes what is done, not how the operating system interleaves it.
+//! `plan.json`, byte for byte, on every machine, and `harness run --replay RUN` repeats it. The exceptions are
+//! distant hosts and a busy machine, which make the timeouts longer. A plan fixes what is done, not how the operating system interleaves it.
 //!
 //! A plan only names its system. `built_in` has the few facts by which the runs of built-in systems are judged.
 //!

@@ -158,9 +158,71 @@ impl Plan {
         }
     }
 
+    /// Returns whether the harness has shortened the timers of the nodes, so that it may also take that back.
+    #[doc(hidden)]
+    pub fn has_shortened_timers(&self, request: &Request) -> bool {
+        let usual = self.system().profile().nodes.timing;
+        request.election.is_none() && self.election < usual.election
+    }
+
+    /// Resolves `request` again, as if it named the system's default timers.
+    ///
+    /// # Errors
+    /// When the machines no longer allow the run.
+    #[doc(hidden)]
+    pub fn with_slower_timers(&self, request: &Request) -> Result<Self, Failure> {
+        let election = Some(self.system().profile().nodes.timing.election);
+        let request = Request { election, ..request.clone() };
+        let mut plan = Self::resolve_for(&request, self.seed, self.subject.clone())?;
+        plan.pacing.has_slower_timers = true;
+        Ok(plan)
+    }
+
     /// Returns whether the clients must keep up with rounds that last only a few election timeouts.
     pub fn has_brief_rounds(&self) -> bool {
         !self.rounds.is_empty()
             && self.known_profile().is_some_and(|profile| profile.nodes.takes_settings)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn all() -> Request {
+        Request { faults: Some("all".to_owned()), ..Request::default() }
+    }
+
+    #[test]
+    fn only_timers_that_the_harness_has_shortened_may_change() {
+        let short = Some(Duration::from_millis(45));
+        for (request, expected, why) in [
+            (all(), true, "fast rounds have 45 ms"),
+            (Request::default(), false, "it has the default timers"),
+            (Request { heartbeat: short, ..all() }, false, "a given heartbeat keeps the default"),
+            (
+                Request { election: short, heartbeat: Some(Duration::from_millis(15)), ..all() },
+                false,
+                "the user has asked for 45 ms",
+            ),
+        ] {
+            let plan = Plan::resolve(&request, Seed(3)).unwrap();
+            assert_eq!(plan.has_shortened_timers(&request), expected, "{why}");
+        }
+    }
+
+    #[test]
+    fn slower_timers_are_the_defaults_and_a_replay_keeps_them() {
+        let request = Request { attempt: Some(Duration::from_millis(80)), ..all() };
+        let fast = Plan::resolve(&request, Seed(3)).unwrap();
+        let slower = fast.with_slower_timers(&request).unwrap();
+        let replay: Plan = serde_json::from_str(&serde_json::to_string(&slower).unwrap()).unwrap();
+
+        let usual = Plan::resolve(&Request::default(), Seed(3)).unwrap();
+        assert_eq!((replay.heartbeat, replay.election), (usual.heartbeat, usual.election));
+        assert_eq!(Some(replay.attempt), request.attempt, "the user has given it");
+        assert_eq!((replay.seed, replay.nodes), (fast.seed, fast.nodes));
+        assert!(replay.pacing.has_slower_timers);
+        assert!(!slower.has_shortened_timers(&request), "a run starts again only once");
     }
 }
