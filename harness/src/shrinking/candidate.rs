@@ -392,8 +392,8 @@ impl Candidate {
             ("without large values", |load| load.value_bytes = None),
             ("without cold keys", |load| load.cold_keys = None),
             ("with the usual mix of operations", |load| load.weights = None),
-            ("with the usual spellings", |load| load.varies_spelling = false),
-            ("without rests", |load| load.rest_ms = None),
+            ("with the usual form of requests", |load| load.varies_spelling = false),
+            ("without idle times", |load| load.rest_ms = None),
         ];
         let mut variants = Vec::new();
         for (change, remove) in removals {

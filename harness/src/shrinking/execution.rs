@@ -92,6 +92,7 @@ pub(super) struct RealTrials<'a> {
     wanted: &'a DistinctFailure,
     /// All failures of the `run`.
     beside: Vec<DistinctFailure>,
+    original_time: Duration,
     args: &'a ShrinkArgs,
     jobs: Jobs,
     signals: Signals,
@@ -113,6 +114,7 @@ impl<'a> RealTrials<'a> {
     pub(super) fn new(
         run: &'a RunFolder,
         wanted: &'a DistinctFailure,
+        original_time: Duration,
         jobs: Jobs,
         log: TrialLog,
         args: &'a ShrinkArgs,
@@ -127,6 +129,7 @@ impl<'a> RealTrials<'a> {
             folder,
             wanted,
             beside: judging::read_failures(run),
+            original_time,
             args,
             jobs,
             signals,
@@ -182,7 +185,7 @@ impl<'a> RealTrials<'a> {
                 && let Some(position) = next_trial(trials, &running)
             {
                 let trial = &mut trials[position];
-                if trial.runs() + running[position] == 0 {
+                if trial.runs() + trial.cut_short + running[position] == 0 {
                     self.prepare(trial, position)?;
                 }
                 if !trial.is_refused {
@@ -321,6 +324,7 @@ impl<'a> RealTrials<'a> {
         } else if is_cut_short && !trial.is_reduction() {
             // Another failure has ended the run before the wanted one had all its chances.
             trial.cut_short += 1;
+            trial.other_failures.extend(found.iter().map(DistinctFailure::id));
             // Further short runs are cheaper than full ones, unless the other failure mostly comes first.
             if trial.cut_short > 2 * trial.hits + 1 {
                 trial.candidate.fixed.flags.remove("fail-fast");
@@ -383,5 +387,15 @@ impl Trials for RealTrials<'_> {
 
     fn longest_confirmation(&self) -> Duration {
         self.measured.longest_time(self.time_left(Goal::Confirm), self.jobs.limit())
+    }
+
+    fn original_time(&self) -> Duration {
+        self.original_time
+    }
+
+    fn has_most_of_budget(&self) -> bool {
+        // A search that may not start a run would return at once, again and again.
+        self.time_left(Goal::Confirm) > self.args.budget / 2
+            && !self.time_left(Goal::Search).is_zero()
     }
 }

@@ -62,7 +62,8 @@ pub(crate) fn shrink(
         return crash_state::measure(folder, wanted, args);
     }
     let jobs = Jobs::for_repeats(args.jobs, plan);
-    let mut trials = RealTrials::new(folder, wanted, jobs, TrialLog::new(plan), args)?;
+    let mut trials =
+        RealTrials::new(folder, wanted, run.allowed_time(), jobs, TrialLog::new(plan), args)?;
     let search = || search::shrink(&starts(&run), &mut trials);
     let shrunk = plan.system().own_classes().sync_scope(search)?;
     let ending = trials.ending();

@@ -3,18 +3,20 @@
 use super::candidate::Candidate;
 use super::execution::{Ending, tidy};
 use super::search::{FaultlessRuns, Shrunk};
-use super::steps::steps;
+use super::steps::{side_effects, steps};
 use super::trial::{CONTROL_RUNS, Trial};
 use reader::output::report::{self, markdown::escape};
 use reader::output::terminal::{self, status::count, style::Style};
 use reader::verdicts::VerdictDocument;
 use reader::verdicts::failures::{DistinctFailure, failures};
 use records::causes::{self, MeasuredCause};
+use records::values::duration;
 use records::values::exit::{Exit, Failure};
 use records::values::text::printable;
 use records::{RunFolder, point_latest, write_text, write_unmasked};
 use runner::plans::Plan;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// The run that is shrunk.
 pub(super) struct FailedRun {
@@ -26,6 +28,14 @@ pub(super) struct FailedRun {
     pub(super) schedule: PathBuf,
 }
 
+impl FailedRun {
+    /// Returns for how long the clients were allowed to work. A run that had tested too little went on beyond its plan.
+    pub(super) fn allowed_time(&self) -> Duration {
+        let worked = Duration::try_from_secs_f64(self.document.seconds.work).unwrap_or_default();
+        self.plan.time.max(Duration::from_secs(worked.as_secs()))
+    }
+}
+
 /// Says how the confirmation went. Fails if an unconfirmed result would replace an earlier `schedule`.
 pub(super) fn result(
     confirmation: &Trial,
@@ -35,7 +45,7 @@ pub(super) fn result(
     let size = confirmation.candidate.size();
     let others = match confirmation.cut_short {
         0 => String::new(),
-        runs => format!("; another failure ended {runs} of them"),
+        runs => format!("; {} ended {runs} of them", confirmation.describe_others()),
     };
     match confirmation.runs() {
         0 if schedule.exists() => Err(ending.failure(format!(
@@ -75,6 +85,7 @@ fn record_cause(shrunk: &Shrunk, run: &FailedRun) -> Result<Option<MeasuredCause
         id: run.wanted.id(),
         classes: Vec::from_iter(confirmation.candidate.classes()),
         needs: needs.clone(),
+        side_effects: side_effects(&confirmation.candidate),
         failures: confirmation.hits,
         runs: confirmation.runs() + confirmation.cut_short,
         control_runs: needs.len() * CONTROL_RUNS,
@@ -101,29 +112,30 @@ pub(super) fn publish(
     ending: Ending,
     is_json: bool,
 ) -> Result<Exit, Failure> {
-    let confirmation = &shrunk.confirmation;
-    let candidate = &confirmation.candidate;
+    let offered = shrunk.offered();
+    let candidate = &offered.candidate;
     let path = &run.schedule;
     let here = std::env::current_dir().unwrap_or_default();
     let shown = path.strip_prefix(here).unwrap_or(path);
     let command = candidate.command(shown).to_string();
-    let result = result(confirmation, shown, ending)?;
+    let result = result(offered, shown, ending)?;
     let schedule = candidate.schedule_text();
     write_unmasked(path, &format!("# {result}:\n# {command}\n{schedule}"))?;
-    let example = confirmation.example.as_ref().unwrap_or(&run.document);
+    let example = shrunk.confirmation.example.as_ref().unwrap_or(&run.document);
     let steps = steps_to(example, candidate, run);
     let mut list = String::new();
     for (number, step) in (1..).zip(&steps) {
         list += &format!("{number}. {}\n", escape(step));
     }
     list += &commands_text(candidate);
+    list.extend(longer_runs(shrunk).map(|text| format!("\nThe failure is rare: {text}.\n")));
     list.extend(without_faults(shrunk).map(|text| format!("\n{text}.\n")));
     let page = format!("# Steps to reproduce\n\n{list}\n{result}:\n\n    {command}\n");
     write_text(&path.with_extension("md"), &page)?;
     let cause = record_cause(shrunk, run)?;
     let text = if is_json {
         let document = serde_json::json!({
-            "format": 1, "runs": confirmation.runs(), "failures": confirmation.hits, "faults": candidate.faults.len(),
+            "format": 1, "runs": offered.runs(), "failures": offered.hits, "faults": candidate.faults.len(),
             "schedule": path.to_string_lossy(), "command": command, "steps": steps, "example": example.run,
             "id": run.wanted.id(), "cause": cause, "commands": candidate.commands.concat(),
             "without_faults": shrunk.without_faults,
@@ -138,8 +150,23 @@ pub(super) fn publish(
     Ok(terminal::print(&text, ending.exit(exit)))
 }
 
-/// Returns a line with what may improve an unfinished result, if anything may.
+/// Says how the result was confirmed, if that took longer runs than the original.
+pub(super) fn longer_runs(Shrunk { confirmation, shortened, .. }: &Shrunk) -> Option<String> {
+    let time = duration::text(confirmation.candidate.time);
+    shortened.as_ref().map(|_| format!("with `--time {time}`, it {}", confirmation.outcome()))
+}
+
+/// Says how soon the runs of a trial failed. Their `--time` is only a limit.
+fn time_to_failure(trial: &Trial) -> Option<String> {
+    (trial.hits > 0).then(|| format!("at most {} to fail", duration::short(trial.slowest)))
+}
+
+/// Returns a line with what may improve the result, if anything may.
 fn hint(shrunk: &Shrunk, ending: Ending) -> String {
+    if let Some(text) = longer_runs(shrunk) {
+        return Style::stdout().labelled("hint:", &text) + "\n";
+    }
+
     let is_rare = shrunk.confirmation.hits > 0 && !shrunk.confirmation.is_reliable();
     let hint = match ending {
         Ending::OutOfBudget if !shrunk.is_complete() => Ending::BUDGET_HINT,
@@ -178,6 +205,7 @@ fn terminal_text(
     let label = if shrunk.is_complete() { "Shrunk" } else { "Unfinished" };
     lines.push(style.labelled(label, result));
     lines.extend(cause.map(|cause| style.labelled("Cause", &printable(&cause.to_string()))));
+    lines.extend(time_to_failure(shrunk.offered()).map(|text| style.labelled("Took", &text)));
     lines.extend(without_faults(shrunk).map(|text| style.labelled("No fault", &text)));
     for setting in &shrunk.settings {
         lines.push(style.labelled("Setting", &printable(&setting.describe_need())));

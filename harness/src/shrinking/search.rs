@@ -4,8 +4,10 @@
 //!
 //! The variants of a candidate race each other in runs that are just long enough, and the smallest that fails wins. Luck
 //! lets some weak variants through, so the result is confirmed by ten new and longer runs. If too few of them fail, the
-//! search backtracks. Finally, control runs leave out each class of faults and each drawn setting, to measure whether
-//! the failure needs it.
+//! search backtracks, and then begins again from another start while most of the budget is left. Finally, control runs
+//! leave out each class of faults and each drawn setting, to measure whether the failure needs it.
+//!
+//! Longer runs than the original's may confirm a rare failure and measure its cause, but they are never the result.
 
 use super::candidate::{Candidate, Variant};
 use super::requests;
@@ -38,6 +40,8 @@ const OVERHEAD: Duration = Duration::from_secs(15);
 #[derive(Debug)]
 pub(super) struct Shrunk {
     pub(super) confirmation: Trial,
+    /// See [`Confirmation::shortened`].
+    pub(super) shortened: Option<Trial>,
     /// The classes without which the candidate stopped failing.
     pub(super) needs: Vec<String>,
     /// The drawn settings without which it stopped failing.
@@ -55,7 +59,29 @@ pub(super) struct FaultlessRuns {
 impl Shrunk {
     /// Returns whether the result is reliable, and small enough to read.
     pub(super) fn is_complete(&self) -> bool {
-        self.confirmation.is_reliable() && self.confirmation.candidate.faults.len() <= MOST_FAULTS
+        is_complete(&self.confirmation)
+    }
+
+    /// Returns the trial whose command the user gets.
+    pub(super) fn offered(&self) -> &Trial {
+        self.shortened.as_ref().unwrap_or(&self.confirmation)
+    }
+}
+
+fn is_complete(confirmation: &Trial) -> bool {
+    confirmation.is_reliable() && confirmation.candidate.faults.len() <= MOST_FAULTS
+}
+
+/// The best of the trials that have counted the failures of a result.
+struct Confirmation {
+    trial: Trial,
+    /// The same candidate within the time of the original run, if only the longer runs of `trial` are reliable.
+    shortened: Option<Trial>,
+}
+
+impl Confirmation {
+    fn merit(&self) -> (bool, usize) {
+        (is_complete(&self.trial), self.trial.hits)
     }
 }
 
@@ -70,11 +96,21 @@ pub(super) fn shrink(
         has_halted: false,
         without_faults: FaultlessRuns::default(),
     };
-    let Some(start) = search.reproduce(starts)? else { return Ok(None) };
-    let start = if start.difference.is_some() { search.reduce_requests(start)? } else { start };
-    let accepted = search.reduce(start)?;
-    let confirmation = search.confirm(&accepted)?;
-    search.measure_needs(confirmation).map(Some)
+    let mut untried = starts.to_vec();
+    let Some(mut best) = search.attempt(&mut untried)? else { return Ok(None) };
+
+    while !is_complete(&best.trial) && search.trials.has_most_of_budget() {
+        // The search depends on luck, so a start may end in a better variant next time.
+        if untried.is_empty() {
+            untried = starts.to_vec();
+        }
+        match search.attempt(&mut untried)? {
+            Some(next) if next.merit() > best.merit() => best = next,
+            Some(_) => {}
+            None => untried.clear(),
+        }
+    }
+    search.measure_needs(best).map(Some)
 }
 
 struct Search<'a> {
@@ -103,6 +139,16 @@ impl Search<'_> {
             self.without_faults.failures += trial.hits;
         }
         Ok(trials)
+    }
+
+    /// Shrinks one of `starts` that reproduces the failure, and removes it from them. Returns `None` if none does.
+    fn attempt(&mut self, starts: &mut Vec<Candidate>) -> Result<Option<Confirmation>, Failure> {
+        let Some(start) = self.reproduce(starts)? else { return Ok(None) };
+        starts.retain(|other| other.faults != start.candidate.faults);
+
+        let start = if start.difference.is_some() { self.reduce_requests(start)? } else { start };
+        let accepted = self.reduce(start)?;
+        self.confirm(&accepted).map(Some)
     }
 
     /// Returns the trial of a candidate that fails often, or else of one that has failed at least once.
@@ -185,23 +231,47 @@ impl Search<'_> {
         }
     }
 
-    /// Measures how often the last of the `accepted` candidates fails. While that is too rare,
-    /// lengthens the runs, and then backtracks. Returns the trial that failed most often, and the first in a tie.
-    fn confirm(&mut self, mut accepted: &[Trial]) -> Result<Trial, Failure> {
+    /// Measures how often the last of the `accepted` candidates fails. While that is too rare, lengthens the runs up to
+    /// the time of the original, and then backtracks. Only after that do the runs get longer than the original.
+    ///
+    /// If no trial is reliable, returns the one that failed most often within the original's time, and the first in a tie.
+    fn confirm(&mut self, mut accepted: &[Trial]) -> Result<Confirmation, Failure> {
+        let limit = self.trials.original_time();
         let smallest = &accepted[accepted.len() - 1].candidate;
         let time = (recent_delay(accepted) * CONFIRMATION_MARGIN).min(longer(smallest, 2).time);
-        let mut best = self.count_failures(smallest, time)?;
+        let first = self.count_failures(smallest, time.min(limit))?;
+
+        let mut best = first.clone();
+        // The trials that the limit has shortened, each with the time that it would have had.
+        let mut limited = Vec::new();
         while let Some(Trial { candidate, .. }) = accepted.last()
             && !best.is_reliable()
         {
-            let next = self.count_failures(candidate, longer(candidate, RETRY_FACTOR).time)?;
+            let wanted = longer(candidate, RETRY_FACTOR).time.max(time);
+            let next = match candidate.lasting(wanted.min(limit)) == first.candidate {
+                true => first.clone(),
+                false => self.count_failures(candidate, wanted.min(limit))?,
+            };
             if next.hits > best.hits {
-                best = next;
+                best = next.clone();
+            }
+            if wanted > limit {
+                limited.push((next, wanted));
             }
             // Backtrack by undoing the last third of the accepted steps.
             accepted = &accepted[..accepted.len() * 2 / 3];
         }
-        Ok(best)
+
+        if !best.is_reliable() {
+            for (shortened, wanted) in limited {
+                let trial = self.count_failures(&shortened.candidate, wanted)?;
+                if trial.is_reliable() {
+                    let is_longer = trial.candidate.time > shortened.candidate.time;
+                    return Ok(Confirmation { trial, shortened: is_longer.then_some(shortened) });
+                }
+            }
+        }
+        Ok(Confirmation { trial: best, shortened: None })
     }
 
     /// Makes the ten runs of a confirmation. They last for `time`, or as long as the budget allows.
@@ -212,11 +282,13 @@ impl Search<'_> {
     }
 
     /// Runs a reliable candidate without each of its classes. A variant that still fails reliably replaces it.
-    fn measure_needs(&mut self, confirmation: Trial) -> Result<Shrunk, Failure> {
+    fn measure_needs(&mut self, best: Confirmation) -> Result<Shrunk, Failure> {
+        let Confirmation { trial: confirmation, shortened } = best;
         if !confirmation.is_reliable() {
             let without_faults = self.without_faults;
             return Ok(Shrunk {
                 confirmation,
+                shortened,
                 needs: Vec::new(),
                 settings: Vec::new(),
                 without_faults,
@@ -224,13 +296,13 @@ impl Search<'_> {
         }
         let candidate = &confirmation.candidate;
         let time = candidate.time.min(confirmation.slowest.mul_f64(TRIAL_MARGIN));
-        let shortened = candidate.lasting(time);
+        let baseline = candidate.lasting(time);
         let mut classes = candidate.classes();
         // A change of the load would go with its fault, and the failure may need only that load.
         for entry in candidate.faults.iter().filter(|entry| entry.load_change().is_some()) {
             classes.remove(&entry.fault);
         }
-        let variants = classes.iter().map(|class| shortened.without_class(class));
+        let variants = classes.iter().map(|class| baseline.without_class(class));
         let controls = self.race(Goal::Control, variants)?;
         let mut needs = Vec::new();
         for (class, control) in classes.into_iter().zip(&controls) {
@@ -241,12 +313,12 @@ impl Search<'_> {
         }
         if let Some(smaller) = winner(controls) {
             let smaller = self.confirm(&[smaller])?;
-            if smaller.is_reliable() {
+            if smaller.trial.is_reliable() {
                 return self.measure_needs(smaller);
             }
         }
-        let settings = self.measure_settings(&shortened)?;
-        Ok(Shrunk { confirmation, needs, settings, without_faults: self.without_faults })
+        let settings = self.measure_settings(&baseline)?;
+        Ok(Shrunk { confirmation, shortened, needs, settings, without_faults: self.without_faults })
     }
 
     /// Returns the drawn settings that the failure needs. Mostly it needs none, which one trial shows.

@@ -12,6 +12,14 @@ use runner::plans::{ClientCounts, Plan};
 /// The number of the step that waits for a healthy cluster. The faults follow it.
 const WAIT_STEP: u64 = 3;
 
+/// The options with which a fault does the work of another class too.
+const SIDE_EFFECTS: [(&str, &str); 4] = [
+    ("alone_percent", "cuts its nodes off from their peers"),
+    ("restart", "kills and restarts its nodes"),
+    ("slow_ms", "slows the fsyncs before it"),
+    ("clients", "affects the clients' connections"),
+];
+
 /// Returns the steps in order. `example` is the verdict of a run that followed them, and had `failure`.
 pub(super) fn steps(
     candidate: &Candidate,
@@ -55,6 +63,25 @@ pub(super) fn steps(
     }
     steps.push(expectation(plan, example, failure));
     steps
+}
+
+/// Says what the faults of `candidate` do beyond what the names of their classes suggest.
+pub(super) fn side_effects(candidate: &Candidate) -> Vec<String> {
+    let mut effects = Vec::new();
+    for entry in &candidate.faults {
+        let options = entry.class_options();
+        let is_set = |name: &str| options.get(name).and_then(|value| option(name, value)).is_some();
+        let of_options = SIDE_EFFECTS.iter().filter(|(name, _)| is_set(name));
+        let of_load = entry.load_change().map(|_| "changes the load");
+
+        for effect in of_options.map(|(_, effect)| *effect).chain(of_load) {
+            let text = format!("the {} also {effect}", entry.fault);
+            if !effects.contains(&text) {
+                effects.push(text);
+            }
+        }
+    }
+    effects
 }
 
 /// Returns the last step: what the system promises, and how `example` broke the promise.
@@ -211,11 +238,13 @@ fn load(load: faults::LoadChange) -> String {
             "weighted read × {read}, write × {write}, cas × {cas}, delete × {delete}"
         ));
     }
-    parts.extend(load.rest_ms.map(|time| format!("resting and working for {time} ms in turn")));
+    parts.extend(load.rest_ms.map(|time| format!("idling and working for {time} ms in turn")));
     let value_bytes = load.value_bytes.filter(|bytes| *bytes > 0);
     parts.extend(value_bytes.map(|bytes| format!("with further values of {bytes} bytes")));
     parts.extend(load.cold_keys.map(|keys| format!("beside {keys} cold keys")));
-    parts.extend(load.varies_spelling.then(|| "in other spellings too".to_owned()));
+    parts.extend(
+        load.varies_spelling.then(|| "also in equivalent forms of the requests".to_owned()),
+    );
     parts.join(", ")
 }
 
@@ -233,7 +262,9 @@ fn option(name: &str, value: &serde_json::Value) -> Option<String> {
         ("first_start", _) => "that includes what the server wrote in its first start".to_owned(),
         ("accept", how) => format!("new connections: {how}"),
         ("alone_percent", _) => {
-            format!("for the last {value} % of that time, let it run but cut it off from its peers")
+            format!(
+                "cut it off from its peers for all that time, and let it run again for the last {value} % of it"
+            )
         }
         ("together", _) => "the paused nodes reach each other then".to_owned(),
         ("lingers", _) => "let the removed nodes run until then".to_owned(),

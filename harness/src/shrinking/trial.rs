@@ -5,6 +5,7 @@ use reader::output::terminal::status::count;
 use reader::verdicts::VerdictDocument;
 use records::values::duration;
 use records::values::exit::Failure;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use workloads::api::Difference;
 
@@ -45,6 +46,8 @@ pub(super) struct Trial {
     pub(super) passes: usize,
     /// The further runs that another failure has ended.
     pub(super) cut_short: usize,
+    /// The ids of those other failures.
+    pub(super) other_failures: BTreeSet<String>,
     /// Whether some run had another failure that may have ended its faults.
     pub(super) has_halted: bool,
     /// The longest time that clients worked before the failure showed.
@@ -69,6 +72,7 @@ impl Trial {
             misses: 0,
             passes: 0,
             cut_short: 0,
+            other_failures: BTreeSet::new(),
             has_halted: false,
             slowest: Duration::ZERO,
             example: None,
@@ -101,7 +105,16 @@ impl Trial {
         let rate = format!("failed in {} of {}", self.hits, count(self.runs() as u64, "run"));
         match self.cut_short {
             0 => rate,
-            runs => format!("{rate}; another failure ended {runs} more"),
+            runs => format!("{rate}; {} ended {runs} more", self.describe_others()),
+        }
+    }
+
+    /// Names the other failures that have ended runs.
+    pub(super) fn describe_others(&self) -> String {
+        let ids = Vec::from_iter(self.other_failures.iter().map(String::as_str));
+        match ids[..] {
+            [id] => format!("the failure {id}"),
+            _ => format!("the failures {}", ids.join(", ")),
         }
     }
 
@@ -183,4 +196,10 @@ pub(super) trait Trials {
 
     /// Returns the longest work phase with which the confirmation fits into the budget.
     fn longest_confirmation(&self) -> Duration;
+
+    /// Returns for how long the clients of the failed run were allowed to work.
+    fn original_time(&self) -> Duration;
+
+    /// Returns whether more than half of the budget is left.
+    fn has_most_of_budget(&self) -> bool;
 }

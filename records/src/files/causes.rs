@@ -16,6 +16,10 @@ pub struct MeasuredCause {
     pub classes: Vec<String>,
     /// Those of the `classes` without which the schedule stopped failing. Nothing is known about the others.
     pub needs: Vec<String>,
+    /// What the faults do beyond what their classes suggest, such as `the pause also changes the load`. The failure
+    /// may need that too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub side_effects: Vec<String>,
     /// How many of the `runs` of the schedule had the failure.
     pub failures: usize,
     pub runs: usize,
@@ -34,12 +38,14 @@ impl fmt::Display for MeasuredCause {
         }
         let rate = format!("{rate} with {}", self.classes.join(" and "));
         if self.needs.is_empty() {
-            return write!(formatter, "{rate}, but no class was shown to be needed");
+            write!(formatter, "{rate}, but no class was shown to be needed")?;
+        } else {
+            let needs = self.needs.join(" and ");
+            let removed = self.needs.join(" or without ");
+            let controls = self.control_runs;
+            write!(formatter, "needs {needs}: {rate}, and in 0 of {controls} without {removed}")?;
         }
-        let needs = self.needs.join(" and ");
-        let removed = self.needs.join(" or without ");
-        let controls = self.control_runs;
-        write!(formatter, "needs {needs}: {rate}, and in 0 of {controls} without {removed}")
+        self.side_effects.iter().try_for_each(|effect| write!(formatter, "; {effect}"))
     }
 }
 

@@ -1,5 +1,7 @@
 //! Tests the search against a simulated probabilistic bug, and the descriptions of faults.
 
+mod limits;
+
 use super::candidate::{Candidate, Variant};
 use super::execution::{Ending, MeasuredRun};
 use super::search::{Shrunk, shrink};
@@ -49,6 +51,11 @@ struct SimulatedBug {
     percent_without_faults: Option<u64>,
     /// The number of faults in the schedule of each run.
     played: Vec<usize>,
+    original_time: Duration,
+    /// For how many seconds the search is meant to work. The simulation does not enforce it.
+    budget: u64,
+    /// If set, the bug shows in only this percentage of the runs that have a `slow` fault, however long they are.
+    percent_of_slow_runs: Option<u64>,
 }
 
 impl SimulatedBug {
@@ -63,6 +70,9 @@ impl SimulatedBug {
             spent: 0,
             percent_without_faults: None,
             played: Vec::new(),
+            original_time: Duration::MAX,
+            budget: 0,
+            percent_of_slow_runs: None,
         }
     }
 
@@ -83,6 +93,8 @@ impl SimulatedBug {
             && candidate.clients >= 5
             && candidate.nodes >= 3
             && !is_safe;
+        let odds = self.percent_of_slow_runs.filter(|_| has("slow"));
+        let can_fail = can_fail && odds.is_none_or(|percent| self.random.chance(percent));
         let mut seconds = self.earliest..=candidate.time.as_secs();
         if can_fail && let Some(second) = seconds.find(|_| self.random.chance(percent)) {
             self.spent += second;
@@ -110,6 +122,14 @@ impl Trials for SimulatedBug {
 
     fn longest_confirmation(&self) -> Duration {
         self.longest_confirmation
+    }
+
+    fn original_time(&self) -> Duration {
+        self.original_time
+    }
+
+    fn has_most_of_budget(&self) -> bool {
+        self.spent < self.budget / 2
     }
 }
 
@@ -242,6 +262,20 @@ fn each_part_of_a_load_is_dropped_by_itself() {
     };
     let left = Vec::from_iter(candidate.plainer().iter().skip(3).take(3).map(parts));
     assert_eq!(left, [None, Some((Some(5), None)), Some((None, Some(9)))]);
+}
+
+#[test]
+fn runs_that_another_failure_ended_are_counted_under_its_id() {
+    let trial = Trial {
+        hits: 3,
+        cut_short: 4,
+        other_failures: ["missed-write-10ffe8".to_owned()].into(),
+        ..Trial::new(Goal::Confirm, start(&[]).into())
+    };
+    let result = super::publish::result(&trial, "absent".as_ref(), Ending::Finished).unwrap();
+
+    assert!(result.ends_with("; the failure missed-write-10ffe8 ended 4 of them"), "{result}");
+    assert!(trial.outcome().ends_with("; the failure missed-write-10ffe8 ended 4 more"));
 }
 
 #[test]
