@@ -22,7 +22,7 @@ impl fmt::Display for Member {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.life {
             0 => self.node.fmt(f),
-            life => write!(f, "{}, life {}", self.node, life + 1),
+            life => write!(f, "{}, incarnation {}", self.node, life + 1),
         }
     }
 }

@@ -201,7 +201,7 @@ impl Receipt {
     }
 
     pub(crate) fn set_strike(&mut self, strike: &Strike) {
-        self.note.get_or_insert_with(|| format!("struck {} {}", strike.node, strike.describe()));
+        self.note.get_or_insert_with(|| format!("hit {} {}", strike.node, strike.describe()));
         if self.evidence.is_null() || self.evidence.is_object() {
             self.evidence[STRIKE] = serde_json::json!(strike);
         }

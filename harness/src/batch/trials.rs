@@ -133,9 +133,10 @@ fn read(failed: &RunFolder) -> Vec<KeptTrial> {
     let (trials, warning) = match file(failed).read::<KeptTrial>() {
         Record::Present((trials, damage)) => (trials, damage.warning(path.display())),
         Record::Absent => (Vec::new(), None),
-        Record::Unreadable(why) => {
-            (Vec::new(), Some(format!("the trials in {} do not count: {why}", path.display())))
-        }
+        Record::Unreadable(why) => (
+            Vec::new(),
+            Some(format!("the earlier runs in {} do not count: {why}", path.display())),
+        ),
     };
     if let Some(warning) = warning
         && WARNED.lock().unwrap_or_else(PoisonError::into_inner).insert(path)

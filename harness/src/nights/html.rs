@@ -24,8 +24,7 @@ pub(super) fn page(summary: &NightSummary<'_>) -> String {
         "Recovery is the time from the last fault of a run until every node serves clients.";
     let about_runs = "Each seed links to its report: ✗ invalid, ? unknown, ! error.";
     let trend_title = if summary.journal.is_series { "Totals" } else { "Night by night" };
-    let about_moments =
-        "The counts include earlier runs. Once they stop growing, more runs reach no new moments.";
+    let about_moments = "The counts include earlier runs. Once they stop growing, more runs reach no new injection points.";
     let body = html! {
         style { (PreEscaped(include_str!("night.css"))) }
         main class="night" {
@@ -42,7 +41,7 @@ pub(super) fn page(summary: &NightSummary<'_>) -> String {
             (section("Runs without a decision", about_undecided, failures(summary, undecided.iter())))
             (section("Not in this night", about_gone, failures(summary, summary.rows().filter(|row| !row.occurs()))))
             (section(trend_title, about_trend, trend(summary)))
-            (section("Moments", about_moments, moments(summary)))
+            (section("Injection points", about_moments, moments(summary)))
             (section("All runs", about_runs, all_runs(summary)))
         }
     };
@@ -190,7 +189,7 @@ fn link(journal: &NightJournal, run: &RunRecord, text: &str) -> Markup {
     // A run that ended with an error may have no report.
     let file = if run.verdict == Verdict::Error { "" } else { "report.html" };
     let steered =
-        run.faults.as_ref().map(|faults| printable(&format!("steered to --faults {faults}")));
+        run.faults.as_ref().map(|faults| printable(&format!("adjusted to --faults {faults}")));
     html! {
         @if run.folder.is_empty() {
             (printable(text))

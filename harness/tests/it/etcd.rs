@@ -223,5 +223,5 @@ fn the_leader_of_etcd_is_replaced_by_a_new_member() {
     assert_eq!(left.code, i32::from(!failures.is_empty()), "{verdict:#}");
 
     let receipts = place.read("results/latest/faults.jsonl");
-    assert!(receipts.contains(", life 2 votes as of entry "), "{receipts}");
+    assert!(receipts.contains(", incarnation 2 votes as of entry "), "{receipts}");
 }

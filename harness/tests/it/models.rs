@@ -22,9 +22,7 @@ fn a_stale_read_is_measured_and_judged_by_the_promise() {
         said("").contains("`--consistency ordered-sequential`")
             && !said("").contains("Consistency models")
     );
-    assert!(
-        said("--consistency linearizable").contains("Holds ordered-sequential, and no stronger")
-    );
+    assert!(said("--consistency linearizable").contains("level that holds: ordered-sequential"));
     assert!(said("--verbose").contains("Consistency models"));
 
     let weak = place.harness("check h.edn --consistency causal --certificate order.jsonl");

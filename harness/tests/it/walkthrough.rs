@@ -62,7 +62,7 @@ impl ShownCommand {
         let planning = "Planning kv on chain · 3 nodes";
         self.assert_shows(
             left,
-            &[planning, "Passed checks: linearizable, crashes, recovery", " VALID kv"],
+            &[planning, "Passed checks: linearizable, crash-free, recovery", " VALID kv"],
         );
     }
 }

@@ -38,6 +38,8 @@ impl Check {
     /// Returns the failure that 0.7.0 made of a symptom. Its signature holds the text.
     pub(crate) fn released_failure(&self, symptom: &str) -> DistinctFailure {
         use Gravity::{Crash, WrongAnswer};
+        // That release had another word for a node that has replaced another one.
+        let reworded = symptom.replace(", incarnation ", ", life ");
         let (gravity, text) = match self.known_name() {
             Some(CheckName::Crashes | CheckName::States) => (Crash, without_details(symptom)),
             Some(CheckName::Protocol) => (WrongAnswer, "a node broke its protocol".to_owned()),
@@ -46,6 +48,7 @@ impl Check {
             }
             // Digits are a part of the name of an assertion or a program.
             Some(CheckName::Assertions | CheckName::Programs) => (WrongAnswer, symptom.to_owned()),
+            Some(CheckName::Replicas) => (WrongAnswer, without_details(&reworded)),
             _ => (WrongAnswer, without_details(symptom)),
         };
         let signature = Signature::new(FailureKind::from(self.name.clone()), &text);

@@ -545,7 +545,9 @@ pub fn about(path: &str) -> &'static str {
         "limits.jsonl" => "the limits of the harness that the run has met",
         "inventory.json" => "how many entries each judged file had at the verdict",
         "deployment.json" => "ports, processes and versions",
-        "faults.jsonl" => "a receipt for each fault: asked, in effect, evidence, healed",
+        "faults.jsonl" => {
+            "each fault: when it was injected and healed, and the evidence of its effect"
+        }
         "clients.log" => "what client processes wrote to their standard error, up to a mebibyte",
         "cluster.jsonl" => "what was observed of nodes, phases and the harness itself",
         "shards.jsonl" => "the maps of the shards, and the leaders and digests of their groups",

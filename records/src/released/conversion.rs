@@ -132,7 +132,8 @@ impl From<Observed> for Released {
             }
             Observed::NeverFollowed { node, absence } => Self::Note { text: absence.describe(node) },
             Observed::Repeats { counts } => Self::Note { text: counts.describe() },
-            Observed::Asked { .. } => Self::Note { text: "the resting keys were read".to_owned() },
+            Observed::Asked { .. } => Self::Note { text: "the keys that no client changes were read again".to_owned() },
+            Observed::Clients { .. } => Self::Note { text: "the clients have stopped".to_owned() },
             Observed::RateLowered => Self::Note { text: "the work began anew at a lower rate".to_owned() },
             Observed::NoPeerTraffic => Self::Note { text: NO_PEER_TRAFFIC.to_owned() },
         }

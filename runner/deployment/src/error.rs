@@ -71,7 +71,7 @@ pub enum DeployError {
     },
     /// The node cannot be replaced again, because its peers have no address for another
     /// replacement.
-    #[error("{node} was replaced {lives} times, and its peers know of no further life")]
+    #[error("{node} was replaced {lives} times, and its peers know of no further replacement")]
     NoMoreLives {
         /// The node.
         node: NodeId,

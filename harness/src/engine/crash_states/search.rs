@@ -241,8 +241,9 @@ impl<'a> Search<'a> {
                 rest = if is_single_node { Duration::ZERO } else { began.elapsed() / REST_PARTS };
             }
             if self.vain_snapshots.get(&node).is_some_and(|count| *count >= VAIN_LIMIT) {
-                let why =
-                    format!("{node} did not pass on any state of {VAIN_LIMIT} moments in a row");
+                let why = format!(
+                    "{node} did not pass on any state of {VAIN_LIMIT} crash points in a row"
+                );
                 self.links.records.append(&StateRecord::GivenUp { why });
                 self.sandbox.tell(node, StateCommand::Stop)?;
                 // The rotation has put this node last.
@@ -512,7 +513,7 @@ impl<'a> Search<'a> {
             Ok(if has_crashed { failure.unconfirmed(why) } else { failure.doubted(why) })
         };
         if !self.control_passes(passed, patience)? {
-            return unconfirmed("no other state of that moment passed");
+            return unconfirmed("no other state of that crash point passed");
         }
         let baseline = self.baselines.get(&case.state.node).cloned();
         if !self.control_passes(baseline, patience)? {

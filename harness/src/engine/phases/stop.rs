@@ -29,6 +29,7 @@ pub(in crate::engine) async fn stop(
     run: &mut RunContext<'_>,
     grace: Duration,
 ) -> Result<(), Failure> {
+    write_clients(run);
     warn_of_failing_probe(run);
     run.deployment.launcher().warnings().into_iter().for_each(|warning| run.warn(warning));
     run.observer.stop();
@@ -57,6 +58,14 @@ pub(in crate::engine) async fn stop(
     write_marks(run);
     warn_of_unused_links(run).await;
     noted.and(write_network(run))
+}
+
+/// Records which processes each client has had.
+fn write_clients(run: &RunContext<'_>) {
+    let processes = run.worker_context.recorder.processes_of_clients();
+    if !processes.is_empty() {
+        run.journal.record(Observed::Clients { processes });
+    }
 }
 
 /// Notes the last limits. Warns of the calls that failed only because the disks are simulated.

@@ -47,6 +47,12 @@ pub(crate) async fn follow(
     }
 }
 
+/// Returns the key that is first written in `term`. It begins like the other keys, so that a headline does not
+/// seem to name a term.
+fn key_of_term(term: u64) -> String {
+    format!("k-term-{term}")
+}
+
 /// Changes the key of the old leader's term through the new leader, and changes it back through the old one. To the old
 /// leader, that write seems to change nothing. The `stale` session is from its term, because it cannot open one any more.
 async fn write_stale_value(
@@ -56,7 +62,7 @@ async fn write_stale_value(
     stale: Option<Session>,
 ) -> Result<(), RecordError> {
     let Some(mut stale) = stale else { return Ok(()) };
-    let on_key = |f, value| Invocation { f, key: Some(format!("term-{old_term}")), value };
+    let on_key = |f, value| Invocation { f, key: Some(key_of_term(old_term)), value };
     let mut fresh = Session::open(context.clone(), Some(new));
     // The key has held 1 since `write_and_read` wrote it at the start of the old term.
     if let Completion::Ok(_) = fresh.perform(&on_key("write", 2.into())).await?
@@ -74,7 +80,7 @@ async fn write_and_read(
     new: Leader,
     old: NodeId,
 ) -> Result<(), RecordError> {
-    let key = Some(format!("term-{}", new.term));
+    let key = Some(key_of_term(new.term));
     let write = Invocation { f: "write", key: key.clone(), value: 1.into() };
     if let Completion::Ok(_) = writer.perform(&write).await? {
         let read = Invocation { f: "read", key, value: Value::Null };

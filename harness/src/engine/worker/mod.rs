@@ -76,7 +76,7 @@ impl Worker {
     }
 
     fn open(&self) -> Session {
-        let session = Session::of(self.context.clone(), self.role);
+        let session = Session::of(self.context.clone(), self.role).of_worker(self.number);
         if self.single_attempts { session.with_single_attempts() } else { session }
     }
 

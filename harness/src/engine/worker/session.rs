@@ -59,6 +59,8 @@ pub struct Session {
     refusals: u32,
     reader: bool,
     single_attempts: bool,
+    /// The number of the worker that has this session, if one has.
+    worker: Option<usize>,
     process: Process,
     /// The processes for operations that the client sends to other nodes than `node`.
     other_processes: BTreeMap<NodeId, Process>,
@@ -110,6 +112,7 @@ impl Session {
             refusals: 0,
             reader,
             single_attempts: false,
+            worker: None,
             process,
             other_processes: BTreeMap::new(),
             client,
@@ -118,6 +121,13 @@ impl Session {
             is_renewed: false,
             silence: None,
         }
+    }
+
+    /// Records all processes of this session as those of the worker with this number.
+    pub(super) fn of_worker(mut self, number: usize) -> Self {
+        self.worker = Some(number);
+        self.context.recorder.assign_process(self.process, number);
+        self
     }
 
     /// Disables retries for subsequent mutating operations.
@@ -249,7 +259,7 @@ impl Session {
         }
         match self.client.destination(invocation).filter(|node| Some(*node) != self.node) {
             Some(node) => {
-                let new = || self.context.recorder.new_process();
+                let new = || new_process(&self.context.recorder, self.worker);
                 *self.other_processes.entry(node).or_insert_with(new)
             }
             None => self.process,
@@ -261,7 +271,7 @@ impl Session {
         let has_moved = node != self.node;
         self.node = node;
         self.refusals = 0;
-        self.process = self.context.recorder.new_process();
+        self.process = new_process(&self.context.recorder, self.worker);
         self.other_processes.clear();
         if self.is_renewed {
             self.client.renew(self.node, self.reader);
@@ -280,6 +290,15 @@ impl Session {
         let may_repeat = self.context.clients.may_repeat_forwarded(self.node.is_some());
         may_repeat && !self.reader && (period.is_none() || period != now)
     }
+}
+
+/// Allocates a further process for a session, which may be that of a `worker`.
+fn new_process(recorder: &Recorder, worker: Option<usize>) -> Process {
+    let process = recorder.new_process();
+    if let Some(worker) = worker {
+        recorder.assign_process(process, worker);
+    }
+    process
 }
 
 /// Returns the node on which a session begins. The process numbers spread the sessions over the nodes.

@@ -218,8 +218,8 @@ fn source_file(message: &str) -> Option<String> {
 
 /// Normalizes a message: removes bracketed text, and replaces numbers, names with digits, and lists of either with `…`.
 fn without_details(message: &str) -> String {
-    // A node that has replaced another one is called `n2, life 2`.
-    let message = &*message.replace(", life ", "-");
+    // A node that has replaced another one is called `n2, incarnation 2`, or in older runs `n2, life 2`.
+    let message = &*message.replace(", incarnation ", "-").replace(", life ", "-");
     let text = outside_brackets(without_more(message).chars());
     let mut words: Vec<&str> = Vec::new();
     for word in text.split_whitespace() {

@@ -15,7 +15,7 @@ use history::{History, NodeId, read_jsonl_parallel};
 use records::deployment::DeploymentRecord;
 use records::plan::{OwnWorkload, PlanRecord};
 use records::values::exit::Failure;
-use records::{LineFile, Observation, Record, RunFolder};
+use records::{LineFile, Observation, Observed, Record, RunFolder};
 use serde::de::DeserializeOwned;
 use std::fs::File;
 use std::io::{self, BufReader};
@@ -47,6 +47,15 @@ pub struct Inputs {
 }
 
 impl Inputs {
+    /// Returns the processes of each client. Empty if the run has not recorded them.
+    pub(super) fn clients(&self) -> &[Vec<u64>] {
+        let recorded = self.observations.iter().rev().find_map(|seen| match &seen.what {
+            Observed::Clients { processes } => Some(processes),
+            _ => None,
+        });
+        recorded.map_or(&[], Vec::as_slice)
+    }
+
     /// Loads all files that exist.
     pub fn load(folder: &RunFolder) -> Self {
         let mut inputs = Self::without_history(folder);

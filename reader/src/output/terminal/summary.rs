@@ -381,7 +381,7 @@ fn hints(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<St
     };
     let mut lines = Vec::new();
     if let Some(text) = level_that_holds(document) {
-        lines.push(style.unbroken_in_pipes().labelled("Holds", &text));
+        lines.push(style.unbroken_in_pipes().labelled("Strongest", &text));
     }
     for check in document.checks.iter().filter(is_wanted) {
         let hints = check.hints.iter().map(|hint| completed(hint, document, context));
@@ -400,8 +400,10 @@ fn level_that_holds(document: &VerdictDocument) -> Option<String> {
     if check.verdict == Verdict::Valid || !check.has(fact::LEVELS) {
         return None;
     }
-    let level = check.strongest_level().map(|level| format!("{level}, and no stronger level"));
-    let mut text = level.unwrap_or("none of the levels that were decided".to_owned());
+    let mut text = match check.strongest_level() {
+        Some(level) => format!("level that holds: {level}"),
+        None => "level that holds: none of those that were decided".to_owned(),
+    };
     if check.is(CheckName::Isolation) && check.verdict == Verdict::Invalid {
         text += &format!(" · {}", printable(&check.message));
     }

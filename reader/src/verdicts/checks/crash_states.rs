@@ -151,7 +151,7 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
         .first()
         .map(|why| and_more(&format!("a crash state proves nothing: {why}"), unknown.len() - 1));
     if started == 0 && failed.is_empty() && unconfirmed.is_none() {
-        let why = given_up.unwrap_or("no trial had a result before the run ended");
+        let why = given_up.unwrap_or("the run ended before any had a result");
         let mut warnings = vec![format!(
             "no crash states (copies of a disk as a power loss would leave it) were judged: {why}"
         )];
@@ -162,8 +162,10 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
         0 => "their data was not judged".to_owned(),
         _ => format!("the data of {read} was read and is right"),
     };
-    let message =
-        format!("a server started on {started} crash states of {} moments; {data}", moments.len());
+    let message = format!(
+        "a server started on {started} crash states of {} crash points; {data}",
+        moments.len()
+    );
     let mut check = Check::of(CheckName::States, Verdict::Valid, message)
         .with(fact::STARTED, started)
         .with(fact::READ, read)
@@ -234,7 +236,7 @@ fn explain(check: &mut Check, folder: &str, state: &CrashState, failure: &StateF
     let moment = state.moment.describe();
     let mut fault = format!("A power loss of {node} {moment}, simulated on a copy of its files.");
     if state.form == CrashState::WHOLE && matches!(state.moment, Moment::Between(..)) {
-        fault += " No write was lost, so a plain kill at that moment is likely to do the same.";
+        fault += " No write was lost, so a plain kill at that point is likely to do the same.";
     }
     explanation::Origin::of_fault(fault).store(check);
 }

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The reason given for a fault without a receipt.
-const NO_RECEIPT: &str = "it has no receipt: the harness ended first";
+const NO_RECEIPT: &str = "its effect was not recorded: the harness ended first";
 /// The maximum length of a caption, in characters.
 const CAPTION_LIMIT: usize = 90;
 

@@ -69,7 +69,9 @@ impl Check {
         match self.known_name() {
             _ if self.weaker_promise().is_some() => "consistency",
             Some(CheckName::Coverage) => "fault coverage",
-            Some(CheckName::Power) => "enough answers",
+            Some(CheckName::Power) => "operation coverage",
+            // Like `linearizable`, the title names what is valid.
+            Some(CheckName::Crashes) => "crash-free",
             _ => &self.name,
         }
     }

@@ -245,7 +245,7 @@ pub(in crate::verdicts) fn fault_sentence(
     let active =
         Vec::from_iter(active.map(|fault| fault.sentence(None, "the failure", time))).join("; ");
     Some(match earlier.iter().max_by_key(|fault| fault.end) {
-        _ if !active.is_empty() => format!("Faults at that moment: {active}."),
+        _ if !active.is_empty() => format!("Faults at that time: {active}."),
         Some(last) => format!(
             "No fault was active. The last one: {}.",
             last.sentence(None, "the failure", time)

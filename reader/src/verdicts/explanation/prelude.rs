@@ -119,9 +119,12 @@ fn describe_window(window: &Window, to: Nanos) -> String {
     let wrong = window.seen_wrong.as_seconds();
     let mut text = match window.seen_right {
         Some(right) => {
-            format!("From {:.3} s to the first sign at {wrong:.3} s", right.as_seconds())
+            format!(
+                "From {:.3} s (last seen correct) to {wrong:.3} s (first seen wrong)",
+                right.as_seconds()
+            )
         }
-        None => format!("Up to the first sign at {wrong:.3} s"),
+        None => format!("Up to {wrong:.3} s (first seen wrong)"),
     };
     if window.seen_wrong < to {
         let earlier = duration(to.0 - window.seen_wrong.0);

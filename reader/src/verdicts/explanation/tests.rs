@@ -495,7 +495,8 @@ fn told(document: &VerdictDocument) -> String {
 fn one_line_says_what_holds_in_a_foreign_history_and_what_does_not() {
     let history = r#"txn [["append","x",1]]; txn [["r","x",[]]]; txn [["r","x",[1]]]"#;
     let text = told(&judged("append", history, &[]));
-    let line = text.lines().find(|line| line.contains("Holds ")).expect(&text);
+    let line =
+        text.lines().find(|line| line.contains("Strongest level that holds: ")).expect(&text);
     assert!(
         line.contains("not strict-serializable: ") && text.contains("`--consistency "),
         "{text}"

@@ -309,6 +309,11 @@ pub enum Observed {
     },
     /// The run has lowered its rate before the first fault. The earlier load alone kept writes from succeeding.
     RateLowered,
+    /// The clients of the work phase have stopped.
+    Clients {
+        /// The processes of each client, in order. The other processes of the history are the harness's own.
+        processes: Vec<Vec<u64>>,
+    },
     /// A remark for the reader of the report, such as a warning. No code decides by its text.
     Note {
         /// The text of the note.

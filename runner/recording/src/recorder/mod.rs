@@ -45,7 +45,7 @@ use history::{Event, Header, Kind, Nanos, NodeId, Process, Writer};
 use records::recovery::{Attempt, Input, Wait};
 use records::values::secrets::Secrets;
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -90,6 +90,8 @@ struct RecorderState {
     /// The last timestamp, in nanoseconds; `None` before the first event.
     last: Option<u64>,
     next_process: u64,
+    /// The processes of each client of the work phase, by the client's number.
+    processes_of_clients: BTreeMap<usize, Vec<u64>>,
     open: BTreeSet<Process>,
     retired: BTreeSet<Process>,
     /// The number of events.
@@ -186,6 +188,7 @@ impl Recorder {
                 writer,
                 last: None,
                 next_process: 0,
+                processes_of_clients: BTreeMap::new(),
                 open: BTreeSet::new(),
                 retired: BTreeSet::new(),
                 recorded: 0,
@@ -264,6 +267,21 @@ impl Recorder {
         let number = state.next_process;
         state.next_process += 1;
         Process::Client(number)
+    }
+
+    /// Notes that `process` belongs to the client of the work phase with this number.
+    #[doc(hidden)]
+    pub fn assign_process(&self, process: Process, client: usize) {
+        if let Process::Client(number) = process {
+            self.lock().processes_of_clients.entry(client).or_default().push(number);
+        }
+    }
+
+    /// Returns the [assigned](Self::assign_process) processes of each client, in order.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn processes_of_clients(&self) -> Vec<Vec<u64>> {
+        self.lock().processes_of_clients.values().cloned().collect()
     }
 
     /// Records the invocation of an operation by `process`, on `node` if known. When this returns,

@@ -27,7 +27,7 @@ pub(in crate::plans) fn check_entries(schedule: &Schedule, work: Duration) -> Re
         });
         if !is_other_earlier {
             let id = entry.id;
-            let why = "no entry with this id strikes earlier";
+            let why = "no entry with this id begins earlier";
             return Err(Failure::usage(format!("entry {id}: `same_as = {other}`: {why}")));
         }
     }

@@ -1,13 +1,16 @@
 // One lane per client, with a bar for each operation from its invocation to its completion. The proof has its own panel.
 
-const LANE_HEIGHT = page.operations.lanes.length <= 24 ? ROW_HEIGHT : 15;
+const LANE_HEIGHT = (page.clients || page.operations.lanes.length) <= 24 ? ROW_HEIGHT : 15;
 const PROOF_ROW_HEIGHT = 28;
 
 /** @type {Draw} */
 function drawClients(surface) {
   surface.background();
   page.operations.lanes.forEach(({ processes }, row) => {
-    surface.name("c" + processes[0] + (processes.length > 1 ? " … c" + processes.at(-1) : ""), (row + 0.5) * LANE_HEIGHT);
+    // The harness's own operations overlap, so their one lane is several rows high.
+    const isOwn = page.clients > 0 && row >= page.clients;
+    if (isOwn && row > page.clients) return;
+    surface.name(isOwn ? "harness" : "c" + processes[0], (row + 0.5) * LANE_HEIGHT);
     surface.rule(row * LANE_HEIGHT);
   });
   // Marked operations come last, so that no other bar covers their frames.

@@ -13,6 +13,7 @@
  * @property {Record<string, string | undefined>} kinds
  * @property {{ bucket: number, ok: number[], fail: number[], info: number[], p50: Quantile[], p99: Quantile[] }} rate
  * @property {{ lanes: Lane[], keys: string[], errors: string[], rows: Row[], weights: number[] }} operations
+ * @property {number} clients How many of the first lanes are known to show one client each. 0 if that was not recorded.
  * @property {Violation[]} violations
  * @property {{ start: number, end: number }} [scene] The time that leads up to the failure.
  * @property {{ path: string }[]} files

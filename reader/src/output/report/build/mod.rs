@@ -1,7 +1,8 @@
 //! Builds the contents of the report from the files of a run.
 //!
 //! `violation` prepares the proofs, `timeline` the faults and the nodes, and `measure` the rates. `operations` lays out
-//! what `sample` has chosen, and `words` has the sentences. Nothing here writes HTML.
+//! what `sample` has chosen. `work` sums up what the clients did, and `words` has the other sentences. Nothing here
+//! writes HTML.
 
 mod measure;
 mod operations;
@@ -9,6 +10,7 @@ mod sample;
 pub(super) mod timeline;
 mod violation;
 mod words;
+mod work;
 
 use super::clock::micros;
 use super::load::Inputs;
@@ -61,7 +63,7 @@ pub(crate) fn page(inputs: &Inputs) -> Page {
         nodes: timeline::nodes(&inputs.observations),
         rate: measure::rate(all, clock, end),
         operations: history
-            .map(|history| operations::operations(history, &proofs, clock))
+            .map(|history| operations::operations(history, inputs.clients(), &proofs, clock))
             .unwrap_or_default(),
         files: inputs.files.iter().map(|path| file(path)).collect(),
         notes: Vec::new(),

@@ -21,13 +21,19 @@ const NAME_LIMIT: usize = 48;
 /// The maximum number of lanes. Further processes share the last lane.
 const LANES_LIMIT: usize = 200;
 
-/// Returns the operations to draw, always including those whose index is in `proofs`.
-pub(super) fn operations(history: &History, proofs: &BTreeSet<u64>, clock: Clock) -> Operations {
+/// Returns the operations to draw, always including those whose index is in `proofs`. `clients` has the
+/// processes of each client, if the run has recorded them.
+pub(super) fn operations(
+    history: &History,
+    clients: &[Vec<u64>],
+    proofs: &BTreeSet<u64>,
+    clock: Clock,
+) -> Operations {
     let all = &history.operations;
     // For the position of each drawn operation, how many operations it stands for.
     let weights = choose(all, proofs, clock);
     let drawn = || weights.keys().map(|&place| &all[place]);
-    let (lanes, lane_of) = lanes(drawn(), clock);
+    let (lanes, lane_of) = lanes_of_clients(clients, drawn(), clock);
     let mut page = Operations { total: all.len(), lanes, ..Operations::default() };
     let mut key_places = BTreeMap::new();
     let mut error_places = BTreeMap::new();
@@ -75,6 +81,26 @@ fn place(name: &str, places: &mut BTreeMap<String, usize>, names: &mut Vec<Strin
     names.push(label(name, NAME_LIMIT));
     places.insert(name.to_owned(), names.len() - 1);
     names.len() - 1
+}
+
+/// Gives each of the `clients` a lane. The other processes share the [`lanes`] after these.
+fn lanes_of_clients<'a>(
+    clients: &[Vec<u64>],
+    all: impl Iterator<Item = &'a Operation>,
+    clock: Clock,
+) -> (Vec<Lane>, BTreeMap<u64, usize>) {
+    let mut own =
+        Vec::from_iter(clients.iter().map(|processes| Lane { processes: processes.clone() }));
+    own.sort_by_key(|lane| lane.processes.first().copied());
+    let mut lane_of = BTreeMap::new();
+    for (place, lane) in own.iter().enumerate() {
+        lane_of.extend(lane.processes.iter().map(|process| (*process, place)));
+    }
+
+    let has_lane = |operation: &Operation| matches!(operation.process, Process::Client(process) if lane_of.contains_key(&process));
+    let (shared, shared_lane_of) = lanes(all.filter(|operation| !has_lane(operation)), clock);
+    lane_of.extend(shared_lane_of.into_iter().map(|(process, lane)| (process, own.len() + lane)));
+    ([own, shared].concat(), lane_of)
 }
 
 /// Assigns processes to as few lanes as possible, so that the processes of a lane do not overlap. A worker gets a new
@@ -191,6 +217,24 @@ mod tests {
         assert_eq!(lanes.len(), 2);
         assert_eq!(lanes[1].processes, [1, 2]);
         assert_eq!(lane_of[&2], 1);
+    }
+
+    #[test]
+    fn a_client_keeps_its_lane_and_lends_it_to_nobody() {
+        let all = [
+            operation(0, 0, 0, None),
+            operation(2, 1, 1, None),
+            // By the times alone, this process would follow process 0 or 1.
+            operation(4, 2, 7, Some(8)),
+            operation(6, 3, 9, Some(12)),
+            operation(8, 4, 10, Some(12)),
+        ];
+        let clients = [vec![0, 4], vec![1, 3]];
+        let (lanes, lane_of) = lanes_of_clients(&clients, all.iter(), Clock::default());
+
+        let processes = Vec::from_iter(lanes.into_iter().map(|lane| lane.processes));
+        assert_eq!(processes, [vec![0, 4], vec![1, 3], vec![2]]);
+        assert_eq!(lane_of, BTreeMap::from([(0, 0), (4, 0), (1, 1), (3, 1), (2, 2)]));
     }
 
     #[test]

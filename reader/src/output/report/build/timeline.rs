@@ -71,7 +71,7 @@ fn from_event(id: u64, event: &Event, clock: Clock) -> FaultBand {
         start: clock.position(event.time, event.index),
         end: None,
         effective: None,
-        reason: "no receipt was recorded".to_owned(),
+        reason: "its effect was not recorded".to_owned(),
     }
 }
 

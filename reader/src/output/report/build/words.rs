@@ -21,7 +21,7 @@ pub(super) fn facts(inputs: &Inputs, workload: &str) -> Vec<Fact> {
     let header = inputs.history.as_ref().map(|history| &history.header);
     if let Some(plan) = &inputs.plan {
         facts.extend(cluster_facts(inputs, plan));
-        facts.extend(test_facts(plan));
+        facts.extend(test_facts(inputs, plan));
     } else if let Some(seed) = header.and_then(|header| header.seed.as_ref()) {
         facts.push(fact("seed", seed));
     }
@@ -58,14 +58,8 @@ fn cluster_facts(inputs: &Inputs, plan: &PlanRecord) -> Vec<Fact> {
 }
 
 /// Returns the load, the faults, the seed and the settings of the nodes.
-fn test_facts(plan: &PlanRecord) -> Vec<Fact> {
-    let mut facts = vec![fact("clients", plan.clients.total())];
-    facts.push(fact("rate", format!("{} operations/s", plan.rate_per_second)));
-    let work = match plan.pacing.min_time {
-        Some(min_time) => format!("at least {} s", min_time.as_secs_f64()),
-        None => format!("{} s", plan.time.as_secs_f64()),
-    };
-    facts.push(fact("work", work));
+fn test_facts(inputs: &Inputs, plan: &PlanRecord) -> Vec<Fact> {
+    let mut facts = super::work::facts(inputs, plan);
     let faults = if plan.faults.is_empty() { "none".to_owned() } else { plan.faults.join(", ") };
     facts.push(fact("faults", faults));
     facts.push(fact("seed", plan.seed));

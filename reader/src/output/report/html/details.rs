@@ -156,11 +156,11 @@ fn moments(inputs: &Inputs) -> Option<Markup> {
         }
     };
     Some(html! {
-        h3 { "Moments" }
-        p { "A fault, or a simulated crash on a copy of the disk, tested " (moments.struck) " of the " (moments.seen) " moments that the nodes reached." }
+        h3 { "Injection points" }
+        p { "A fault, or a simulated crash on a copy of the disk, tested " (moments.struck) " of the " (moments.seen) " injection points that the nodes reached." }
         p class="note" {
-            "A moment is a disk operation, a kind of log line or a new connection. In a series, the counts include "
-            "the earlier runs."
+            "An injection point is a disk operation, a kind of log line or a new connection. A schedule names one as its "
+            code { "moment" } ". In a series, the counts include the earlier runs."
         }
         (table(&["after", "reached", "tested"], growth))
         @if never > 0 {
@@ -183,7 +183,7 @@ fn faults(page: &Page, receipts: &[Receipt]) -> Markup {
             tr {
                 td {
                     (printable(&format!("{} {}", fault.fault, fault.detail)))
-                    (paragraphs("note", strikes.get(&fault.id).map(|strike| format!("struck {} {}", strike.node, strike.describe()))))
+                    (paragraphs("note", strikes.get(&fault.id).map(|strike| format!("hit {} {}", strike.node, strike.describe()))))
                 }
                 td { (printable(&fault.planned)) }
                 td { (position(fault.start, page.unit)) }

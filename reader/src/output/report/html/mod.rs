@@ -77,6 +77,7 @@ pub(super) fn body(page: &Page, logs: &Excerpt, inputs: &Inputs) -> Markup {
 fn data(inputs: &Inputs, page: &Page, logs: &Excerpt) -> Value {
     let mut data = json!(page);
     data["versions"] = timeline::versions(inputs.plan.as_ref(), &inputs.receipts);
+    data["clients"] = inputs.clients().len().into();
     data["kinds"] = kinds_by_node(inputs);
     // Only the axis of a run is sure to show the recorded times.
     let is_run = inputs.folder.is_some();

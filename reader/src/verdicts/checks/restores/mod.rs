@@ -127,7 +127,7 @@ pub(crate) fn restores(facts: &Facts<'_>, receipts: &[Receipt]) -> Option<Check>
             }
             Some(RestoreOutcome::NotTaken { reason }) => summary.not_taken.push(reason),
             Some(RestoreOutcome::Undecided { reason }) => summary.undecided.push(reason),
-            _ => summary.undecided.push("its receipt cannot be read".to_owned()),
+            _ => summary.undecided.push("its record cannot be read".to_owned()),
         }
     }
     match why_not_compared(&facts.history.header.workload) {
@@ -145,7 +145,7 @@ impl RestoreSummary {
         for (expected_number, (number, state)) in (1_u64..).zip(states) {
             // The changes of a state mean nothing without all earlier states.
             if number != expected_number {
-                self.undecided.push("the receipt of an earlier backup is missing".to_owned());
+                self.undecided.push("the record of an earlier backup is missing".to_owned());
                 continue;
             }
             self.compared += 1;
