@@ -20,6 +20,7 @@ pub(crate) fn execute(args: &RunArgs) -> Result<Exit, Failure> {
     if let Some(run) = &args.replay {
         latest::announce(run, args.output.quiet)?;
     }
+    let args = RunArgs { replay: args.replay.as_deref().map(latest::resolve), ..args.clone() };
     let args = &args.completed()?;
     exact::check_tools(&args.exact)?;
     if args.jobs > 1 && !args.is_series() {

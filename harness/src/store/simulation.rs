@@ -17,6 +17,7 @@ use reader::verdicts::judging::{self, CheckInput, CheckOptions};
 use reader::verdicts::{Check, CheckName, Mark, Reason, Seconds, Verdict, VerdictDocument};
 use records::event::Event;
 use records::values::exit::Failure;
+use records::values::text::thousands;
 use runner::systems::reference::simulate::{Episode, Layers, ShrunkEpisode, Simulation};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -270,8 +271,10 @@ impl Totals {
             .filter(|name| self.event_counts.get(name).copied().unwrap_or(0) == 0)
             .collect();
         let mut check = if missing.is_empty() {
-            let describe = |(name, count): (&&str, &u64)| format!("{count} {name}");
-            let counts: Vec<String> = self.event_counts.iter().map(describe).collect();
+            let occurred = self.event_counts.iter().filter(|(_, count)| **count > 0);
+            let counts = Vec::from_iter(
+                occurred.map(|(name, count)| format!("{name}: {}", thousands(*count))),
+            );
             Check::of(CheckName::Coverage, Verdict::Valid, counts.join(" · "))
         } else {
             let text = format!("there were no {}", missing.join(", no "));

@@ -2,10 +2,17 @@
 
 use crate::output::terminal;
 use records::values::exit::Failure;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The default of every argument that names a run. Like any name of a run, it is looked up in `results`.
 pub const LATEST: &str = "latest";
+
+/// Returns the path of `run`, which differs from it only for [`LATEST`].
+#[must_use]
+pub fn resolve(run: &Path) -> PathBuf {
+    let is_in_results = run == Path::new(LATEST) && !run.exists();
+    if is_in_results { Path::new("results").join(run) } else { run.to_owned() }
+}
 
 /// If `run` is [`LATEST`], says on stderr which run that is.
 ///
@@ -15,7 +22,7 @@ pub fn announce(run: &Path, quiet: bool) -> Result<(), Failure> {
     if run != Path::new(LATEST) {
         return Ok(());
     }
-    let link = if run.exists() { run.to_owned() } else { Path::new("results").join(run) };
+    let link = resolve(run);
     if !link.exists() {
         return Err(Failure::usage("there is no latest run: results/latest does not exist")
             .hint("name what to read, or start a run with `harness run`"));

@@ -152,11 +152,16 @@ pub(super) fn for_flag(command: &Command, typed: &str, words: &[String]) -> Vec<
     if advice(command, typed).is_none() {
         let hint = match similar_flag(command, typed) {
             Some(name) => format!("did you mean `--{name}`?"),
-            None => format!("`{} --help` lists the options", full_name(command)),
+            None => see_help(command),
         };
         hints.insert(0, hint);
     }
     hints
+}
+
+/// Returns the hint for a mistake about which nothing more is known.
+pub(super) fn see_help(command: &Command) -> String {
+    format!("`{} --help` lists the options", full_name(command))
 }
 
 /// Returns one hint for each flag of another tool, so that the user can mend the whole line at once.

@@ -96,15 +96,13 @@ fn to_failure(error: &clap::Error, command: &Command, words: &[String]) -> Failu
         }
         _ => Failure::usage(first_line(error)),
     };
-    with_suggestion(failure, error)
+    with_suggestion(failure, error, command)
 }
 
-fn with_suggestion(failure: Failure, error: &clap::Error) -> Failure {
+fn with_suggestion(failure: Failure, error: &clap::Error, command: &Command) -> Failure {
     match context(error, ContextKind::SuggestedValue) {
         Some(near) => failure.hint(format!("did you mean `{near}`?")),
-        None if failure.hints.is_empty() => {
-            failure.hint("`harness --help` lists the commands and options")
-        }
+        None if failure.hints.is_empty() => failure.hint(hints::see_help(command)),
         None => failure,
     }
 }

@@ -1,5 +1,7 @@
 //! Tests the help: one screen with examples first, and a long form with exit codes and files.
 
+mod examples;
+
 use crate::command::Place;
 
 #[test]
