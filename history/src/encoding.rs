@@ -148,6 +148,10 @@ impl Preamble {
 /// comment.
 fn is_comment(line: &[u8]) -> bool {
     match line {
+        // These are the titles of a table whose first column has none.
+        [b';', b'"' | b'A'..=b'Z' | b'a'..=b'z', ..] => {
+            line.split(|byte| *byte == b';').count() < 5
+        }
         [b';', ..] | [b'/', b'/', ..] | [b'#'] => true,
         [b'#', next, ..] => matches!(next, b' ' | b'\t' | b'#'),
         _ => false,

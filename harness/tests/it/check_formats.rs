@@ -371,3 +371,25 @@ fn a_verdict_that_cannot_be_written_is_no_success() {
         }
     }
 }
+
+#[test]
+fn one_record_for_each_operation_is_judged() {
+    let place = Place::new();
+    for (second_write, code, why) in [
+        ("ok,3,4", 1, "7 replaced 3 before the read began"),
+        ("ok,3,5", 0, "the write ends as the read begins, so they are concurrent"),
+        ("timeout,3,4", 0, "the write may never have happened"),
+    ] {
+        let rows = format!("0,read,3,ok,5,6\n0,write,3,ok,1,2\n0,write,7,{second_write}\n");
+        place.file("h.csv", format!("client,op,value,status,start,end\n{rows}"));
+        assert_eq!(place.harness("check h.csv").code, code, "{why}");
+    }
+
+    let put = |value, call: u64| json!({"Input": {"Op": "put", "Value": value}, "Call": call, "Return": call + 1});
+    for (answer, code) in [("new", 0), ("old", 1)] {
+        let get =
+            json!({"Input": {"Op": "get"}, "Output": {"Value": answer}, "Call": 5, "Return": 6});
+        place.file("h.json", json!([get, put("old", 1), put("new", 3)]).to_string());
+        assert_eq!(place.harness("check h.json").code, code, "the last put wrote `new`");
+    }
+}

@@ -99,6 +99,26 @@ fn refuse_unsupported(raw: &[RawEvent], options: &ForeignOptions) -> Result<(), 
     Ok(())
 }
 
+/// Returns the workload of events that are in order, and gives their functions its names.
+pub(super) fn name_workload(
+    events: &mut [Event],
+    options: &ForeignOptions,
+    lines: &[u64],
+) -> Result<String, HistoryError> {
+    if let Some(problem) = options.workload.as_deref().and_then(unsupported::by_name) {
+        return Err(HistoryError::Workload { line: 1, problem });
+    }
+    spell_micro_operations(events);
+    let is_final =
+        |event: &Event| event.kind == Kind::Invoke && event.f == "read" && event.value == FINAL;
+    let name = match &options.workload {
+        Some(name) => name.clone(),
+        None => deduced_workload(events, events.iter().any(is_final), lines)?,
+    };
+    adopt_functions(events, &name);
+    Ok(name)
+}
+
 /// Infers the name of the workload. `lines` has the line of each event, for the error.
 fn deduced_workload(
     events: &[Event],
@@ -463,7 +483,7 @@ fn split_key(
     }
 }
 
-fn normalized_function(f: String) -> String {
+pub(super) fn normalized_function(f: String) -> String {
     match f.as_str() {
         "r" | "get" => "read".to_owned(),
         "w" | "put" => "write".to_owned(),

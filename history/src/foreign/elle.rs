@@ -13,19 +13,22 @@ use std::fmt;
 
 /// Returns all operations in the order in which they were written.
 pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
-    operations(text).map(|events| RecordedEvents { events, left_out: false })
+    objects(text, &mut RawEvent::from_map).map(|events| RecordedEvents { events, left_out: false })
 }
 
+/// Converts an object, given its line. An error refuses that line.
+type Convert<'a, T> = &'a mut dyn FnMut(Map<String, Value>, u64) -> Result<T, String>;
+
 /// Reads objects that follow each other, or that are the items of one array.
-fn operations(text: &Text<'_>) -> Result<Vec<RawEvent>, HistoryError> {
+pub(super) fn objects<T>(text: &Text<'_>, convert: Convert<'_, T>) -> Result<Vec<T>, HistoryError> {
     let input = text.as_str();
     let mut events = Vec::new();
     let mut at = skip_blanks(input, 0);
     if input[at..].starts_with('[') {
-        return array_items(text, at + 1);
+        return array_items(text, at + 1, convert);
     }
     while at < input.len() {
-        let (event, next) = operation(text, at)?;
+        let (event, next) = operation(text, at, convert)?;
         events.push(event);
         at = next;
     }
@@ -33,7 +36,11 @@ fn operations(text: &Text<'_>) -> Result<Vec<RawEvent>, HistoryError> {
 }
 
 /// Reads the operations of an array, which must end the input. `start` is the offset after its `[`.
-fn array_items(text: &Text<'_>, start: usize) -> Result<Vec<RawEvent>, HistoryError> {
+fn array_items<T>(
+    text: &Text<'_>,
+    start: usize,
+    convert: Convert<'_, T>,
+) -> Result<Vec<T>, HistoryError> {
     let input = text.as_str();
     let mut events = Vec::new();
     let mut at = skip_blanks(input, start);
@@ -41,7 +48,7 @@ fn array_items(text: &Text<'_>, start: usize) -> Result<Vec<RawEvent>, HistoryEr
         return expect_end(text, at + 1).map(|()| events);
     }
     while at < input.len() {
-        let (event, next) = operation(text, at)?;
+        let (event, next) = operation(text, at, convert)?;
         events.push(event);
         match input.as_bytes().get(next) {
             Some(b',') => at = skip_blanks(input, next + 1),
@@ -53,10 +60,14 @@ fn array_items(text: &Text<'_>, start: usize) -> Result<Vec<RawEvent>, HistoryEr
 }
 
 /// Returns the operation that starts at `at`, and the offset of the first text after it.
-fn operation(text: &Text<'_>, at: usize) -> Result<(RawEvent, usize), HistoryError> {
+fn operation<T>(
+    text: &Text<'_>,
+    at: usize,
+    convert: Convert<'_, T>,
+) -> Result<(T, usize), HistoryError> {
     text.proceed(at)?;
     let (map, end) = object(text, at)?;
-    let event = RawEvent::from_map(map, text.line(at))
+    let event = convert(map, text.line(at))
         .map_err(|problem| text.refuse(SyntaxError::new(at, problem)))?;
     Ok((event, skip_blanks(text.as_str(), end)))
 }

@@ -4,7 +4,7 @@
 //! does not guess: it fails if the first operation is incomplete or fits several formats.
 
 use super::edn::Reader;
-use super::{log, raw, sessions, txt};
+use super::{intervals, log, raw, sessions, txt};
 use crate::encoding::{start_to_utf8, without_preamble};
 use serde_json::{Map, Value};
 use std::fmt;
@@ -17,13 +17,14 @@ pub enum Format {
     Jsonl,
     /// Jepsen's `history.edn`, also as a single vector or list.
     Edn,
-    /// Jepsen's tab-separated `history.txt`.
+    /// Jepsen's tab-separated `history.txt`. Also CSV with titles, and a start and an end in each row.
     Txt,
     /// A log of Jepsen or Maelstrom, in which some lines contain operations.
     Log,
     /// The key-value logs of Porcupine: EDN maps with a `:key`.
     Porcupine,
-    /// The JSON of elle-cli: Jepsen's maps as objects, in an array or one per line.
+    /// The JSON of elle-cli: Jepsen's maps as objects, in an array or one per line. Also objects that each
+    /// hold a whole operation, with a start and an end.
     Elle,
     /// AWDIT's text format: one access per line, with separator lines between transactions and
     /// sessions.
@@ -71,7 +72,8 @@ impl Format {
             return Some(Self::Jsonl);
         }
         let text = valid_text(start);
-        elle(text).or_else(|| edn(text)).or_else(|| lines(text))
+        let table = || intervals::is_table(&String::from_utf8_lossy(start)).then_some(Self::Txt);
+        elle(text).or_else(|| edn(text)).or_else(|| lines(text)).or_else(table)
     }
 }
 
@@ -89,9 +91,15 @@ fn begins_with_header(start: &[u8]) -> bool {
 }
 
 fn elle(text: &str) -> Option<Format> {
+    let first = first_item(text)?;
+    let is_event = !first.contains_key("history") && is_operation(&first);
+    (is_event || intervals::is_record(&first)).then_some(Format::Elle)
+}
+
+/// Returns the first JSON object of a text, which may be within an array.
+pub(super) fn first_item(text: &str) -> Option<Map<String, Value>> {
     let text = text.trim_start();
-    let first = first_object(text.strip_prefix('[').unwrap_or(text))?;
-    (!first.contains_key("history") && is_operation(&first)).then_some(Format::Elle)
+    first_object(text.strip_prefix('[').unwrap_or(text))
 }
 
 fn first_object(text: &str) -> Option<Map<String, Value>> {

@@ -6,6 +6,7 @@
 //! and `scalar` read the notation that most formats share. `format` recognises a format, and
 //! `unrecognised` explains why no format was recognised. `completions` adds missing invocations, `workload` infers the
 //! workload, and `unsupported` names the tests that have none. `exported` reads the EDN that this project writes.
+//! `intervals` reads JSON and CSV with one record for each operation, and orders them by time.
 //!
 //! All readers follow these rules:
 //!
@@ -28,6 +29,7 @@ mod edn;
 mod elle;
 mod exported;
 mod format;
+mod intervals;
 mod jepsen;
 mod log;
 mod porcupine;
@@ -123,7 +125,12 @@ fn read_plain(
     is_eventual: bool,
 ) -> Result<History, HistoryError> {
     let Some(reader) = reader(options.format) else { return read_own_format(bytes, options) };
-    let mut text = Text::until(bytes, stop)?;
+    let converted =
+        if options.format == Format::Txt { intervals::from_latin1(bytes) } else { None };
+    let mut text = Text::until(converted.as_ref().map_or(bytes, String::as_bytes), stop)?;
+    if intervals::is_in(text.as_str(), options.format) {
+        return intervals::read(&text, options);
+    }
     if matches!(options.format, Format::Edn | Format::Porcupine)
         && let Some(settings) = exported::settings(&text)
     {
@@ -150,6 +157,9 @@ fn read_plain(
 pub fn line_of_event(bytes: &[u8], format: Format, index: u64) -> Option<u64> {
     let bytes = to_plain(bytes).ok()?;
     let text = Text::new(&bytes).ok()?;
+    if intervals::is_in(text.as_str(), format) {
+        return intervals::line_of_event(&text, format, index);
+    }
     // Only the native format has no reader. Each of its events is a line of JSON.
     let Some(reader) = reader(format) else {
         let is_event =

@@ -9,7 +9,7 @@ use super::elle::json_error;
 use super::format::valid_text;
 use super::raw::RawEvent;
 use super::text::{Line, SyntaxError, Text};
-use super::{Format, txt};
+use super::{Format, intervals, txt};
 use crate::encoding::{start_to_utf8, without_preamble};
 use crate::header::EXAMPLE;
 use serde_json::{Map, Value};
@@ -217,7 +217,16 @@ fn lines(text: &Text<'_>, at: usize) -> Option<Unrecognised> {
             return Some(Unrecognised::new(problem, "delete the lines above it"));
         }
     }
-    searched.iter().find_map(exported)
+    searched.iter().find_map(exported).or_else(|| searched.iter().find_map(untimed_table))
+}
+
+/// Explains a table of operations in which no title names a start or an end.
+fn untimed_table(line: &Line<'_>) -> Option<Unrecognised> {
+    intervals::has_some_titles(line.text).then(|| {
+        let problem =
+            format!("is a table without a function, a start and an end (line {})", line.number);
+        Unrecognised::new(problem, "give it titles such as client,op,key,value,result,start,end")
+    })
 }
 
 /// Explains a damaged operation of `history.txt`, or one with other separators or quotes.

@@ -6,6 +6,7 @@
 mod assembling;
 mod conventions;
 mod detecting;
+mod intervals;
 mod notation;
 mod reading;
 mod real;

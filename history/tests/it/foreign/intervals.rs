@@ -1,0 +1,189 @@
+//! Tests files with one record for each operation, as JSON and as CSV.
+
+use super::{all_said, options};
+use history::{Format, History, HistoryError, Order, line_of_event, read_foreign};
+
+const TITLES: &str = "client,op,key,value,result,status,start,end\n";
+const ROWS: &str = "0,write,é,3,,ok,10,20\n1,cas,é,\"[3,4]\",true,ok,15,30\n0,read,é,,4,ok,40,50\n";
+const SAID: [&str; 3] =
+    ["0 write é 3 → ok null", "1 cas é [3,4] → ok [3,4]", "0 read é null → ok 4"];
+
+fn detect_and_read(bytes: impl AsRef<[u8]>) -> Result<History, HistoryError> {
+    let bytes = bytes.as_ref();
+    let format = Format::detect(bytes);
+    assert!(format.is_some(), "{}", String::from_utf8_lossy(bytes));
+    read_foreign(bytes, &options(format.unwrap()))
+}
+
+fn table(rows: &str) -> History {
+    detect_and_read(format!("{TITLES}{rows}\n")).unwrap()
+}
+
+#[test]
+fn every_way_to_save_a_table_gives_the_same_operations() {
+    let clean = format!("{TITLES}{ROWS}");
+    let separated = |by: &str| clean.replace(',', by).replace(&format!("[3{by}4]"), "[3,4]");
+    let reversed = Vec::from_iter(ROWS.lines().rev()).join("\n");
+    let indented = String::from_iter(separated(";").lines().flat_map(|line| [";", line, "\n"]));
+    let texts = [
+        separated(";"),
+        separated("\t"),
+        separated(" , "),
+        indented,
+        format!("\u{feff}{}", clean.replace('\n', "\r\n")),
+        clean.replace('\n', "\r"),
+        format!("{TITLES}{reversed}"),
+        format!("Run 5,,,\n\n{clean},,,\n{TITLES}"),
+        format!("\"Client ID\",Operation,Key,Input,Output,Outcome,Call Time,returned_at\n{ROWS}"),
+    ];
+    let mut files = Vec::from(texts.map(String::into_bytes));
+    files.push(format!("\u{feff}{clean}").encode_utf16().flat_map(u16::to_le_bytes).collect());
+    files.push(clean.chars().map(|letter| u8::try_from(letter).unwrap()).collect());
+    let expected = detect_and_read(&clean).unwrap();
+    assert_eq!((all_said(&expected), expected.order), (SAID.map(String::from).into(), Order::Time));
+    for file in files {
+        assert_eq!(detect_and_read(&file).unwrap(), expected, "{}", String::from_utf8_lossy(&file));
+    }
+}
+
+#[test]
+fn json_may_be_flat_or_nested_as_in_porcupine() {
+    let flat = [
+        r#"{"process":0,"f":"write","key":"é","value":3,"type":"ok","start":10,"end":20}"#,
+        r#"{"process":1,"f":"cas","key":"é","old":3,"new":4,"result":true,"start":15,"end":30}"#,
+        r#"{"process":0,"type":"read","key":"é","value":4,"start":40,"end":50}"#,
+    ];
+    let nested = [
+        r#"{"ClientId":0,"Input":{"Op":"Put","Key":"é","Value":3},"Call":10,"Output":{"Value":0},"Return":20}"#,
+        r#"{"ClientId":1,"Input":{"Op":"CAS","Key":"é","Arg1":3,"Arg2":4},"Call":15,"Output":{"Ok":true},"Return":30}"#,
+        r#"{"ClientId":0,"Input":{"Op":"Get","Key":"é","Value":0},"Call":40,"Output":{"Value":4},"Return":50}"#,
+    ];
+    for records in [flat, nested] {
+        for text in [records.join("\n"), format!("[\n{}\n]", records.join(",\n"))] {
+            assert_eq!(all_said(&detect_and_read(&text).unwrap()), SAID, "{text}");
+        }
+    }
+}
+
+#[test]
+fn only_a_certain_failure_is_a_failure() {
+    for (row, outcome, why) in [
+        ("write,a,1,,fail,1,2", "fail -", "the word of Jepsen"),
+        ("write,a,1,,failed,1,2", "info -", "people also write this for a lost connection"),
+        ("write,a,1,,Timed Out,1,2", "info -", "the write may still happen"),
+        ("write,a,1,timeout,fail,1,2", "info -", "a timeout is never a failure"),
+        ("write,a,1,,fail,1,", "open", "there was no answer"),
+        ("write,a,1,,,1,-1", "open", "a placeholder"),
+        ("write,a,1,,,1,9223372036854775807", "open", "the placeholder of Porcupine"),
+        ("write,a,1,OK,,1,2", "ok null", "the word is no answer"),
+        ("cas,a,\"[1,2]\",FALSE,ok,1,2", "fail mismatch", "the server compared and refused"),
+        ("cas,a,\"[1,2]\",false,timeout,1,2", "info -", "false is only the default"),
+        ("read,a,,,ok,1,2", "ok null", "an empty cell is an absent value"),
+        ("read,a,,,not_found,1,2", "ok null", "that is an answer"),
+        ("read,a,,timeout,,1,2", "info -", "nobody wrote this word"),
+    ] {
+        let history = table(&format!("0,{row}\n1,write,a,9,,,5,6"));
+        assert_eq!(all_said(&history)[0].split(" → ").nth(1), Some(outcome), "{row}: {why}");
+    }
+    let stored = table("0,write,a,timeout,,,1,2\n0,read,a,,timeout,,3,4");
+    assert_eq!(all_said(&stored)[1], "0 read a null → ok \"timeout\"", "this word was written");
+}
+
+#[test]
+fn go_spells_an_absent_value_in_two_ways() {
+    let write = r#"{"Input":{"Op":"put","Value":"x"},"Call":5,"Return":6}"#;
+    for output in [r#"{"Value":""}"#, r#"{"Value":0,"Exists":false,"Ok":false}"#] {
+        let read = format!(r#"{{"Input":{{"Op":"get"}},"Output":{output},"Call":1,"Return":2}}"#);
+        let history = detect_and_read(format!("{read}\n{write}")).unwrap();
+        assert_eq!(all_said(&history)[0], "0 read - null → ok null", "{output}");
+    }
+}
+
+#[test]
+fn times_keep_every_digit() {
+    for (start, end, nanoseconds) in [
+        ("1700000000000000001", "1700000000000000002", 1),
+        ("1700000000.000000001", "1700000000.000000002", 1),
+        ("\"0,5\"", "2", 1_500_000_000),
+        ("2024-05-01T12:00:00+02:00", "2024-05-01 10:00:00.25 +0000 UTC", 250_000_000),
+        ("2024/05/01 23:59:59", "2024/05/02 00:00:00", 1_000_000_000),
+        ("10:00:00.1", "10:00:00.3", 200_000_000),
+    ] {
+        let write = &table(&format!("0,write,a,1,,,{start},{end}")).operations[0];
+        assert_eq!(write.end, Some(write.start + nanoseconds), "{start}");
+    }
+    let units = detect_and_read("op,value,start_ms,end (s)\nwrite,1,500,2\n").unwrap();
+    assert_eq!(units.operations[0].end, Some(2_000_000_000));
+}
+
+#[test]
+fn operations_share_a_process_only_if_one_ended_before_the_other() {
+    for (first, second, shares, why) in [
+        (",1,2", ",3,4", true, "one follows the other"),
+        (",1,3", ",3,4", false, "equal times are concurrent"),
+        (",1,9", ",3,4", false, "they overlap"),
+        ("timeout,1,2", ",3,4", false, "the first may still be running"),
+    ] {
+        let history = table(&format!("c7,write,a,2,,{second}\nc7,write,a,1,,{first}"));
+        let processes = Vec::from_iter(history.operations.iter().map(|it| it.process.to_string()));
+        assert_eq!(processes, ["c7", if shares { "c7" } else { "c8" }], "{why}");
+    }
+    let lock = table("0,acquire,a,,,,1,3\n0,release,a,,,,3,4");
+    assert_eq!(lock.operations[0].process, lock.operations[1].process, "the holder releases");
+}
+
+#[test]
+fn what_could_be_misread_is_refused_with_its_line() {
+    for (row, problem) in [
+        ("0,write,a,1,,,9,8", "before its start"),
+        ("0,write,a,1,,,,8", "needs its start"),
+        ("0,write,a,1,,,01/02/2024 10:00,", "is not a time"),
+        ("0,write,a,1,,,1.7E+18,", "with all its digits"),
+        ("0,write,a,1,,,900,\"1,200\"", "thousands separator"),
+        ("0,write,a,1,,,2024-05-01T10:00:00Z,", "cannot be compared"),
+        ("0,write,a,1,,503,3,4", "`503` is not an outcome"),
+        ("0,write,a,1,false,,3,4", "can mean several things"),
+        ("0,write,,1,,,3,4", "has no key"),
+        ("0,1,a,1,,,3,4", "write its name"),
+        ("0,read,a,1,,,3,4", "its answer in `result`"),
+        ("0,cas,a,1,true,,3,4", "needs two values"),
+        ("0,cas,a,\"[1,2]\",1,,3,4", "whether it swapped"),
+        ("0,cas,a,[1,2],true,,3,4", "has 9 cells"),
+        ("0,read,a,1,3,4", "has 6 cells"),
+        ("0,write,a,\"1,,,3,4", "never closed"),
+        ("0,acquire,a,,,,1,4", "need a `client`"),
+    ] {
+        let error = detect_and_read(format!("{TITLES}0,write,a,1,,,1,2\n{row}\n")).unwrap_err();
+        let error = error.to_string();
+        assert!(error.starts_with("line 3, ") && error.contains(problem), "{row}: {error}");
+    }
+    for (text, problem) in [
+        ("op,value,start,latency\nwrite,1,1,2\n", "no operation has an end"),
+        ("op,value,start,call,end\nwrite,1,1,1,2\n", "`call` means the same"),
+        ("write,1,1,2\nop,value,start,end\nwrite,2,3,4\n", "above the titles"),
+        (r#"{"op":"read","reply":1,"start":1,"end":2}"#, "needs its answer"),
+    ] {
+        let error = detect_and_read(text).unwrap_err().to_string();
+        assert!(error.contains(problem), "{text}: {error}");
+    }
+}
+
+#[test]
+fn clients_and_keys_keep_their_names() {
+    let history = table("5,write,7,1,,,1,2\n3,write,007,2,,,3,4");
+    assert_eq!(all_said(&history), ["5 write 7 1 → ok null", "3 write 007 2 → ok null"]);
+    assert!(history.warnings.is_empty(), "{:?}", history.warnings);
+}
+
+#[test]
+fn an_ignored_column_is_named() {
+    let history = detect_and_read("op,value,start,end,row\nwrite,1,1,2,a\n").unwrap();
+    assert!(history.warnings[0].contains("`row`"), "it may be the key: {:?}", history.warnings);
+}
+
+#[test]
+fn an_event_has_the_line_of_its_row() {
+    let text = format!("{TITLES}0,read,a,,1,,5,6\n1,write,a,1,,,1,9\n");
+    let lines = [0, 1, 2, 3].map(|index| line_of_event(text.as_bytes(), Format::Txt, index));
+    assert_eq!(lines, [3, 2, 2, 3].map(Some), "the write on line 3 encloses the read on line 2");
+}
