@@ -50,6 +50,10 @@ impl ClusterScreen {
     pub fn draw_below(&mut self, prompt: &str, at: Duration, cluster: &LiveCluster) {
         let style = Style::stderr();
         if !std::io::stderr().is_terminal() || style.dumb {
+            // `text` needs the samples too.
+            if let Some(completions) = cluster.completions {
+                self.sample(at, completions);
+            }
             return;
         }
 
@@ -102,13 +106,17 @@ impl ClusterScreen {
         lines
     }
 
-    /// Takes a sample, and describes the completions since the last sample that is at least [`RATE_WINDOW`] old.
-    fn rates(&mut self, at: Duration, now: Completions) -> String {
+    /// Adds a sample, and keeps only one that is at least [`RATE_WINDOW`] old.
+    fn sample(&mut self, at: Duration, now: Completions) {
         self.samples.push_back((at, now));
         while self.samples.get(1).is_some_and(|(time, _)| *time + RATE_WINDOW <= at) {
             self.samples.pop_front();
         }
+    }
 
+    /// Takes a sample, and describes the completions since the oldest one.
+    fn rates(&mut self, at: Duration, now: Completions) -> String {
+        self.sample(at, now);
         let Some(&(since, before)) = self.samples.front().filter(|(since, _)| *since < at) else {
             return "…".to_owned();
         };
@@ -176,8 +184,8 @@ impl Window {
 
     /// Returns at most `rows` lines that show the nodes.
     fn nodes(&self, nodes: &[LiveNode], rows: usize) -> Vec<String> {
-        let states = Vec::from_iter(nodes.iter().map(|node| State::of(node, nodes)));
-        let cell = |(node, state): (&LiveNode, &State)| {
+        let states = Vec::from_iter(nodes.iter().map(|node| NodeText::of(node, nodes)));
+        let cell = |(node, state): (&LiveNode, &NodeText)| {
             let text = format!("{} {}", node.id, state.words);
             wrap::padded(&self.paint(state.tone, &text), CELL_WIDTH)
         };
@@ -200,12 +208,12 @@ impl Window {
     }
 
     /// Returns one text for all nodes in the same state. The ordinary nodes come last, where a small window ends.
-    fn groups(&self, nodes: &[LiveNode], states: &[State]) -> Vec<String> {
-        let mut groups: BTreeMap<&State, Vec<String>> = BTreeMap::new();
+    fn groups(&self, nodes: &[LiveNode], states: &[NodeText]) -> Vec<String> {
+        let mut groups: BTreeMap<&NodeText, Vec<String>> = BTreeMap::new();
         for (node, state) in nodes.iter().zip(states) {
             groups.entry(state).or_default().push(node.id.to_string());
         }
-        let describe = |(state, names): (&State, Vec<String>)| {
+        let describe = |(state, names): (&NodeText, Vec<String>)| {
             let who = match names.len() {
                 ..=NAMED_NODES => names.join(" "),
                 count => format!("{count} ×"),
@@ -252,12 +260,12 @@ enum Tone {
 
 /// What the view says of a node.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct State {
+struct NodeText {
     tone: Tone,
     words: String,
 }
 
-impl State {
+impl NodeText {
     fn of(node: &LiveNode, nodes: &[LiveNode]) -> Self {
         let (tone, words) = match node.condition {
             NodeCondition::Down => (Tone::Down, "down".to_owned()),
