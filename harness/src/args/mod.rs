@@ -96,6 +96,10 @@ pub(crate) enum Command {
     Help(HelpArgs),
     /// Print shell completions or the man page
     Generate(GenerateArgs),
+    /// Start three local nodes, and kill, pause or cut them off by hand
+    #[cfg(feature = "reference")]
+    #[command(after_help = crate::store::playground::after_help())]
+    Playground,
     /// Run one node of the Raft store
     #[cfg(feature = "reference")]
     Node(crate::store::node::Args),

@@ -90,6 +90,8 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Help(args) => reader::commands::help::execute(args::command(), &args),
         Command::Generate(args) => generate::execute(&args),
         #[cfg(feature = "reference")]
+        Command::Playground => crate::store::playground::execute(),
+        #[cfg(feature = "reference")]
         Command::Node(args) => node::execute(args),
         #[cfg(feature = "reference")]
         Command::Client(args) => client::execute(args),

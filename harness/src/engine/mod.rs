@@ -54,6 +54,7 @@ use context::RunContext;
 use faults::PlayedSchedule;
 use monitors::{audits, sampler};
 use nemesis::moments::RunMoments;
+pub(crate) use phases::start::settings as start_settings;
 use phases::start::{self, Launch, RunSetup};
 use phases::{formation, judge, opening, stop, work};
 use promises::{Drivers, Programs};

@@ -103,6 +103,8 @@ macro_rules! verb {
                     args::Command::Retest(_) => Self::Help(HelpArgs { topic: Some("retest".to_owned()) }),
                     #[cfg(feature = "reference")]
                     args::Command::Backup(_) => Self::Help(HelpArgs { topic: Some("backup".to_owned()) }),
+                    #[cfg(feature = "reference")]
+                    args::Command::Playground => Self::Help(HelpArgs { topic: Some("playground".to_owned()) }),
                     args::Command::Guest
                     | args::Command::Agent { .. } | args::Command::Uplinks { .. } => Self::Help(HelpArgs { topic: None }),
                     args::Command::Supervisor(args) => Self::Guardian(args),

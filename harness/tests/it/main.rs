@@ -36,6 +36,7 @@ mod own_faults;
 mod own_model;
 mod packets;
 mod plan;
+mod playground;
 mod postgres;
 mod promises;
 mod raft_rules;

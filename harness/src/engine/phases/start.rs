@@ -364,7 +364,7 @@ fn worker_context(
 }
 
 /// Creates the folders of the nodes, and returns the settings for their start.
-fn settings(
+pub(crate) fn settings(
     plan: &Plan,
     folder: &RunFolder,
     nodes: &[NodeId],

@@ -11,8 +11,8 @@ use std::time::Duration;
 use workloads::{Guard, StoreStep};
 
 const AFTER_HELP: &str = "\
-`harness help playground` shows how to start three nodes and use them, `harness help operations`
-how to operate them, and `harness help scripting` the output of `--json`.
+`harness playground` starts three nodes at the default addresses. `harness help operations` shows
+how to operate nodes, and `harness help scripting` the output of `--json`.
 
 Exit codes: 0 done; 1 no such key, condition false, lock lost, or change refused; 2 outcome unknown;
 254 bad arguments; 255 no answer, and nothing was changed.";

@@ -79,8 +79,7 @@ impl Endpoints {
     /// Returns the error for a cluster that does not answer.
     pub(super) fn failure(&self, message: &str) -> Failure {
         let addresses: Vec<String> = self.addresses.iter().map(ToString::to_string).collect();
-        Failure::environment(format!("{message} at {}", addresses.join(", "))).hint(
-            "a majority of the nodes must run; `harness help playground` shows how to start them",
-        )
+        Failure::environment(format!("{message} at {}", addresses.join(", ")))
+            .hint("a majority of the nodes must run; `harness playground` starts three")
     }
 }
