@@ -34,7 +34,7 @@ pub fn exit_codes_and_files() -> String {
   plan.json              what was to be done; the same for the same seed
   deployment.json        ports, process ids, versions, the time of the start
   history.jsonl          what every client saw
-  faults.jsonl           a receipt of every fault
+  faults.jsonl           every fault, with the evidence of its effect
   cluster.jsonl          roles, terms, exits, and how the harness itself fared
   verdict.json           the verdict document, as `--json` prints it
   counterexample.jsonl   the smallest proof, if the verdict is invalid
