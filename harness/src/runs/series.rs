@@ -5,7 +5,7 @@
 //! that is invalid or could not be judged ends the series too. After a failure, some runs leave out classes of faults
 //! ([`Steering`]), and the series ends with the failures and the page of a night ([`SeriesJournal`]).
 
-use super::single::{announce, announce_settings, context, execute_one};
+use super::single::{FinishedRun, announce, announce_settings, context, execute_adapting};
 use crate::args::RunArgs;
 use crate::batch::{Jobs, RunCommand, RunEnd, RunPool, SeriesTrials, Steering};
 use crate::engine::{RunResult, Signals};
@@ -179,11 +179,14 @@ impl Series<'_> {
             if run.faults.is_some() || !run.settings.is_empty() {
                 label += " · steered";
             }
-            // The warning about a lowered rate is not shown beside a failure.
-            if let Ok(played) = judging::read_plan(folder)
-                && played.rate_per_second < self.first.rate_per_second
-            {
-                label += &format!(" · rate lowered to {}", played.rate_per_second);
+            // The warnings about a lowered rate and slower timers are not shown beside a failure.
+            if let Ok(played) = judging::read_plan(folder) {
+                if played.rate_per_second < self.first.rate_per_second {
+                    label += &format!(" · rate lowered to {}", played.rate_per_second);
+                }
+                if played.pacing.has_slower_timers {
+                    label += " · slower timers";
+                }
             }
             let seed = self.seed(run.number).to_string();
             let place = folder.root().to_string_lossy();
@@ -222,12 +225,12 @@ impl Series<'_> {
         let first = self.first;
         let seed = self.seed(number);
         let run = self.steer(number);
+        let mut request = args.request.clone();
         let plan = if number == 0 || args.replay.is_some() {
             first.clone()
         } else if args.request.schedule.is_some() {
             first.with_seed(seed)
         } else {
-            let mut request = args.request.clone();
             request.faults = run.faults.clone().or(request.faults);
             request.arguments.splice(..0, run.settings.clone());
             Plan::resolve_for(&request, seed, first.subject.clone())?
@@ -238,10 +241,11 @@ impl Series<'_> {
             }
             announce_settings(&plan, &args.request, args.output.quiet);
         }
-        let (finished, folder) =
-            execute_one(args, &plan, self.original.as_ref(), &self.screen, self.signals)?;
-        self.add(run, &finished.verdict, &plan, &folder);
-        Ok(finished)
+        let original = self.original.as_ref();
+        let FinishedRun { result, folder, plan } =
+            execute_adapting(args, &request, &plan, original, &self.screen, self.signals)?;
+        self.add(run, &result.verdict, &plan, &folder);
+        Ok(result)
     }
 
     /// Executes the series in child processes, as many at a time as the throttle allows.

@@ -15,6 +15,7 @@ use records::values::exit::{Exit, Failure};
 use runner::plans::{Plan, Request};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The `--count` of the command that looks further. A series mends a wrong guess of the classes to leave out.
@@ -26,7 +27,9 @@ pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Resu
     announce(plan, &screen);
     announce_settings(plan, &args.request, args.output.quiet);
     let original = args.replay.as_deref().map(RunFolder::open).transpose()?;
-    let (finished, folder) = execute_one(args, plan, original.as_ref(), &screen, signals)?;
+    let FinishedRun { result: finished, folder, plan } =
+        execute_adapting(args, &args.request, plan, original.as_ref(), &screen, signals)?;
+    let plan = &plan;
     exact::show_comparison(&folder, args.output.quiet);
     let style = Style::stdout();
     let text = if args.output.json {
@@ -81,9 +84,58 @@ pub(super) fn context(plan: &Plan, folder: &RunFolder) -> summary::Context {
     }
 }
 
-/// Executes one run in its own folder. `original` is the run that it replays. With `--json`, a failed run prints a
-/// document too.
-pub(super) fn execute_one(
+/// A run that has been judged.
+pub(super) struct FinishedRun {
+    pub(super) result: RunResult,
+    pub(super) folder: RunFolder,
+    /// The plan that was played.
+    pub(super) plan: Plan,
+}
+
+/// Executes the `plan` that was resolved from `request`. If the machine is too busy for the timers that the harness has
+/// chosen, a run with slower timers takes its place. `original` is the run that it replays.
+pub(super) fn execute_adapting(
+    args: &RunArgs,
+    request: &Request,
+    plan: &Plan,
+    original: Option<&RunFolder>,
+    screen: &Arc<Terminal>,
+    signals: &Signals,
+) -> Result<FinishedRun, Failure> {
+    let mut first = plan.clone();
+    if original.is_none() && !args.exact.is_on && plan.has_shortened_timers(request) {
+        first.subject.needs_slower_timers = Some(Arc::default());
+    }
+    let (result, folder) = execute_one(args, &first, original, screen, signals)?;
+    if !needs_slower_timers(&first) || !is_replaceable(&result) {
+        return Ok(FinishedRun { result, folder, plan: plan.clone() });
+    }
+
+    let plan = plan.with_slower_timers(request)?;
+    // A series holds warnings back until a run ends, and these belong to the run that is given up.
+    screen.release_warnings(false);
+    let text = format!("seed {} with slower timers, as the machine is busy", plan.seed);
+    terminal::announce(args.output.quiet, "Restarting", &text);
+    announce_settings(&plan, request, args.output.quiet);
+    // One run leaves one folder. A folder that cannot be removed only takes space.
+    let _ = std::fs::remove_dir_all(folder.root());
+    let (result, folder) = execute_one(args, &plan, None, screen, signals)?;
+    Ok(FinishedRun { result, folder, plan })
+}
+
+/// Returns whether the run of `plan` has ended because it could not keep a leader.
+fn needs_slower_timers(plan: &Plan) -> bool {
+    plan.subject.needs_slower_timers.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed))
+}
+
+/// Returns whether a run that ended early may be forgotten: it has found nothing, and nobody has interrupted it.
+fn is_replaceable(result: &RunResult) -> bool {
+    let has_lead = result.verdict.checks.iter().any(|check| check.leads().next().is_some());
+    result.exit == Exit::Unknown && failures(&result.verdict).is_empty() && !has_lead
+}
+
+/// Executes one run in its own folder. With `--json`, a failed run prints a document too.
+fn execute_one(
     args: &RunArgs,
     plan: &Plan,
     original: Option<&RunFolder>,
@@ -126,6 +178,11 @@ pub(super) fn execute_one(
     screen.finish();
     match ended {
         Ok(finished) => Ok((finished, folder)),
+        // The first election did not end. A violation would not be an error, so nothing is lost.
+        Err(_) if needs_slower_timers(plan) && !signals.any() => {
+            let verdict = VerdictDocument::provisional(&folder.name());
+            Ok((RunResult { exit: Exit::Unknown, verdict }, folder))
+        }
         Err(failure) => {
             exact::show_comparison(&folder, args.output.quiet);
             let judged = judging::read_verdict(&folder).filter(|document| !document.provisional);
@@ -202,4 +259,23 @@ fn announce_omissions(plan: &Plan, screen: &Terminal) {
         }
     }
     screen.show_omissions(plan);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use reader::verdicts::{Check, CheckName, Verdict};
+
+    #[test]
+    fn only_a_run_that_has_found_nothing_gives_way_to_slower_timers() {
+        for (name, verdict, exit, expected, why) in [
+            (CheckName::Coverage, Verdict::Unknown, Exit::Unknown, true, "it only ended early"),
+            (CheckName::Crashes, Verdict::Invalid, Exit::Invalid, false, "it has found a bug"),
+            (CheckName::Coverage, Verdict::Unknown, Exit::Interrupted, false, "the user left"),
+        ] {
+            let checks = vec![Check::of(name, verdict, String::new())];
+            let result = RunResult { exit, verdict: VerdictDocument::of("run", checks) };
+            assert_eq!(is_replaceable(&result), expected, "{why}");
+        }
+    }
 }

@@ -64,6 +64,11 @@ impl LiveRecovery {
         self.machine.lock().has_lost_node()
     }
 
+    /// Returns when a fault last began or ended. Zero before the first fault.
+    pub fn last_change(&self) -> Nanos {
+        self.machine.lock().period().from
+    }
+
     pub fn suspect_functions(&self) -> Vec<Function> {
         self.machine.lock().suspect_functions()
     }

@@ -2,12 +2,13 @@
 //!
 //! `fail_fast` looks for a violation, `audits` for connections that bypass the proxies, and `client_notes` for client
 //! programs that misbehave. `limits` records the limits of the harness that the run touches, and `sampler` how busy the
-//! machine is. `standstill` sees when nothing more can be learned. The roles of the nodes are the subject
-//! of `observer`.
+//! machine is. `standstill` sees when nothing more can be learned, and `leadership` when the timers are too short for
+//! the machine. The roles of the nodes are the subject of `observer`.
 
 pub(super) mod audits;
 pub(super) mod client_notes;
 pub(super) mod fail_fast;
+pub(super) mod leadership;
 pub(super) mod limits;
 pub(super) mod sampler;
 pub(super) mod standstill;

@@ -32,6 +32,8 @@ struct SamplerState {
     sampled: Nanos,
     /// The time that the run has lost to a busy machine.
     lost: Nanos,
+    /// The share of the latest sample that was lost.
+    lost_share: f64,
     journal: Arc<Journal>,
     deployment: Option<Deployment>,
     /// When the next sample is due. `None` once the nodes have stopped.
@@ -52,6 +54,7 @@ impl Sampler {
             resources,
             sampled,
             lost: Nanos(0),
+            lost_share: 0.0,
             journal,
             deployment: None,
             due,
@@ -78,6 +81,12 @@ impl Sampler {
     /// Records the delays since the last sample.
     pub(in crate::engine) fn sample(&self) {
         self.0.lock().sample();
+    }
+
+    /// Returns the share of the latest sample that the run lost to a busy machine. The waits of several threads can add up
+    /// to more than 1.
+    pub(in crate::engine) fn lost_share(&self) -> f64 {
+        self.0.lock().lost_share
     }
 
     /// Takes a sample, and from then on only those that are asked for. Returns the resources that only grew.
@@ -115,6 +124,7 @@ impl SamplerState {
         self.sampled = to;
         let lost = Nanos(waits.lost.max(lost_on_hosts).as_nanos() as u64);
         self.lost.0 += lost.0;
+        self.lost_share = lost.0 as f64 / to.0.saturating_sub(from.0).max(1) as f64;
         self.journal.note_wait(WaitRecord::Machine(Loss { from, to, lost }));
         if let Some(due) = &mut self.due {
             *due = Instant::now() + INTERVAL;

@@ -5,6 +5,7 @@
 //! before. Each step may take the file's `start_limit`, shows what it is waiting for, and ends when a node dies.
 
 use crate::engine::context::RunContext;
+use crate::engine::monitors::leadership::{LeadershipWatch, election_hint};
 use crate::engine::observer::ClusterView;
 use crate::engine::promises::Programs;
 use crate::engine::waiting::{log_lines, wait};
@@ -228,11 +229,20 @@ async fn elect(run: &RunContext<'_>, view: &ClusterView, limit: Duration) -> Res
     let what = || {
         format!("for a leader{}", view.last_error().map_or(String::new(), |why| format!(": {why}")))
     };
-    let Some(leader) = wait(run, limit, what, elected).await? else {
-        return Err(Failure::environment(format!("no node led within {} s", limit.as_secs()))
+    let elected = tokio::select! {
+        biased;
+        elected = wait(run, limit, what, elected) => elected?,
+        () = LeadershipWatch::await_restart(run) => {
+            return Err(Failure::environment("the machine is too busy for the cluster to elect a leader"));
+        }
+    };
+    let Some(leader) = elected else {
+        let mut failure = Failure::environment(format!("no node led within {} s", limit.as_secs()))
             .details(view.last_error())
             .details(log_lines(run))
-            .hint(format!("the logs of all nodes are in {}", run.folder.root().display())));
+            .hint(format!("the logs of all nodes are in {}", run.folder.root().display()));
+        failure.hints.extend(election_hint(run));
+        return Err(failure);
     };
     if let Some(leader) = leader
         && view.tells_leaders()

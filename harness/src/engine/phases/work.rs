@@ -6,6 +6,7 @@ use crate::engine::context::{PROGRESS_INTERVAL, RunContext};
 use crate::engine::crash_states;
 use crate::engine::live_view;
 use crate::engine::monitors::fail_fast::{self, WatchResult};
+use crate::engine::monitors::leadership::LeadershipWatch;
 use crate::engine::monitors::standstill::DeadClusterWatch;
 use crate::engine::nemesis::Activity;
 use crate::engine::nemesis::moments::RunMoments;
@@ -36,6 +37,12 @@ const INQUIRY_HEAL_LIMIT: Duration = Duration::from_secs(15);
 /// less, because each of its steps has a limit.
 const HEAL_LIMIT: Duration = Nemesis::LONGEST_STOP.saturating_add(Duration::from_secs(5));
 
+const LOST_LEADER: &str = "the work ended early, because the machine is too busy for the cluster to \
+    keep a leader without faults";
+/// The verdict of a run with slower timers has this warning.
+const SLOWER_TIMERS: &str = "this run has the default timers, because the cluster kept no leader with those of fast \
+    rounds while the machine was busy; `--election` sets a fixed timeout";
+
 /// Runs the clients and the nemesis for the planned time, or until something ends the run early. Then heals all
 /// faults. The time counts from when the rate is settled. Returns why the work ended, and what the nemesis did if it
 /// ended in time.
@@ -55,6 +62,9 @@ pub(in crate::engine) async fn work(
     run.enter(Phase::Work);
     if run.deployment.tested_system().profile().clients.detects_repeats {
         run.notes.begin_repeats(never_repeated(run));
+    }
+    if run.plan.pacing.has_slower_timers {
+        run.warn(SLOWER_TIMERS.to_owned());
     }
     run.emit(Event::Working { faults: run.plan.faults.clone() });
     let (stop, stopped) = watch::channel(false);
@@ -281,6 +291,7 @@ async fn await_end(
     let mut checks = tokio::time::interval(CHECK_INTERVAL);
     // Without this, the first tick would come at once.
     checks.reset();
+    let mut leadership = LeadershipWatch::default();
     let mut standstill = DeadClusterWatch::default();
     loop {
         tokio::select! {
@@ -308,6 +319,10 @@ async fn await_end(
                 if let Some(why) = standstill.check(run) {
                     run.warn(format!("the work ended early, because {why}"));
                     return Ok(EndReason::Complete);
+                }
+                if leadership.asks_for_restart(run, start.elapsed()) {
+                    run.warn(LOST_LEADER.to_owned());
+                    return Ok(EndReason::Stuck);
                 }
                 run.check_files()?;
             }
