@@ -2,7 +2,7 @@
 //! history.
 
 use crate::budget::{Budget, Halt};
-use stateright::semantics::SequentialSpec;
+use crate::sequential::SequentialSpec;
 use std::fmt::Debug;
 use std::hash::Hash;
 

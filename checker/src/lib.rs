@@ -1,5 +1,42 @@
 //! Checks whether a history is linearizable, and proves each violation with a few operations.
 //!
+//! Write a [`StateMachine`] that says what is correct, record the calls of your threads, and
+//! [`check`] them:
+//!
+//! ```
+//! use checker::{Recorder, StateMachine, check};
+//! use std::sync::atomic::{AtomicU32, Ordering};
+//!
+//! /// A ticket machine: each number once, in order.
+//! #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+//! struct Tickets(u32);
+//!
+//! impl StateMachine for Tickets {
+//!     type Op = &'static str;
+//!     type Ret = u32;
+//!     fn step(&mut self, _: &Self::Op) -> u32 {
+//!         self.0 += 1;
+//!         self.0
+//!     }
+//! }
+//!
+//! let (next, recorder) = (AtomicU32::new(1), Recorder::new());
+//! std::thread::scope(|scope| {
+//!     for _ in 0..4 {
+//!         scope.spawn(|| {
+//!             let call = recorder.invoke("draw");
+//!             call.complete(next.fetch_add(1, Ordering::SeqCst));
+//!         });
+//!     }
+//! });
+//! check(&Tickets(0), recorder.history()).assert_valid(); // a failure panics with a drawing
+//! ```
+//!
+//! The [built-in specs](specs) work with [`check`] too. The rest of this page describes the layer
+//! below it, which has limits, certificates and a counterexample for every key.
+//!
+//! # Histories
+//!
 //! A history records when each operation started and ended, and what it returned. A history is
 //! *linearizable* if its operations can be put in one order that respects real time (an operation
 //! that ended before another started comes first) and in which a sequential object would have
@@ -134,14 +171,16 @@
 //! - If the operations of a [`Violation`] are checked again as a history of their own, that history
 //!   is invalid too.
 //! - The check is deterministic, with one exception: if several threads check an invalid history,
-//!   the progress on the hard keys depends on the timing of the threads.
+//!   the progress on the hard keys depends on the timing of the threads. So does the key at which
+//!   [`check`] stops.
 //!
 //! # What this crate does not do
 //!
 //! No I/O, no clock, no randomness, no async: the caller enforces time limits through `stop`. The
 //! crate knows nothing about files or workloads. It does not verify a spec, and trusts what
 //! [`Spec::shape`] returns. However, a second search that ignores the shapes confirms each
-//! counterexample before it is reported.
+//! counterexample before it is reported. [`check`] builds and confirms its counterexample only when
+//! the [`Report`] is printed.
 
 mod budget;
 mod contract;
@@ -150,6 +189,7 @@ mod fast;
 mod hash;
 mod judgement;
 mod key;
+mod library;
 mod linearizable;
 pub mod online;
 mod options;
@@ -159,11 +199,14 @@ pub mod registers;
 mod released;
 mod route;
 mod search;
+mod sequential;
 mod shrink;
 mod sort;
 pub mod specs;
 #[cfg(test)]
 mod tests;
+#[doc(hidden)]
+pub mod timeline;
 pub mod transactions;
 
 pub use budget::{Budget, Halt, Limits};
@@ -172,8 +215,9 @@ pub use judgement::{
     Blocked, CheckResult, Configuration, Earlier, Order, Step, UnknownKey, Verdict, Violation,
 };
 pub use key::coarse::{Span, refine_times, touching_successors};
+pub use library::{OpenCall, Operation, Recorder, Report, StateMachine, check};
 pub use linearizable::{KeyCalls, Part, linearizable, linearizable_keys, linearizable_parts};
 pub use options::{Coordinates, Options};
-pub use stateright::semantics::SequentialSpec;
+pub use sequential::SequentialSpec;
 
 pub use released::*;

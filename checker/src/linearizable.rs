@@ -162,8 +162,13 @@ fn decide_keys(mut parts: Vec<Part<Load<'_>>>, options: &Options<'_>) -> CheckRe
     )
 }
 
+/// Returns the step limit for the first attempt at a key of this size.
+pub(crate) fn first_steps(size: usize) -> u64 {
+    FIRST_STEPS + STEPS_PER_CALL * size as u64
+}
+
 /// Runs `work` on `workers` threads.
-fn on_threads(workers: usize, work: &(dyn Fn() + Sync)) {
+pub(crate) fn on_threads(workers: usize, work: &(dyn Fn() + Sync)) {
     if workers == 1 {
         return work();
     }
@@ -176,12 +181,12 @@ fn on_threads(workers: usize, work: &(dyn Fn() + Sync)) {
 
 /// Locks a mutex, ignoring poisoning. No code can panic in the middle of an update while it holds
 /// one of these locks.
-fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Splits the calls by key. If any call has no key, all calls stay together.
-fn split_by_key<S: Spec>(calls: Vec<Call<S>>) -> Keys<S> {
+pub(crate) fn split_by_key<S: Spec>(calls: Vec<Call<S>>) -> Keys<S> {
     let Some(Grouping { keys: sizes, numbers }) =
         Grouping::new(calls.len(), &|place| S::key(&calls[place].op))
     else {
@@ -229,7 +234,7 @@ impl Grouping {
 }
 
 /// The calls of each key.
-type Keys<S> = Vec<(Option<String>, Vec<Call<S>>)>;
+pub(crate) type Keys<S> = Vec<(Option<String>, Vec<Call<S>>)>;
 
 /// A key that the first attempt did not decide, with the memory reservation for its calls.
 type HardKey<'k> = (Option<String>, Box<dyn DynCalls + 'k>, Reservation);
@@ -250,10 +255,7 @@ impl<'k> SharedState<'_, 'k> {
         let limits = self.options.limits;
         match key_count {
             1 => limits,
-            _ => {
-                let steps = FIRST_STEPS + STEPS_PER_CALL * size as u64;
-                Limits { steps: limits.steps.min(steps), ..limits }
-            }
+            _ => Limits { steps: limits.steps.min(first_steps(size)), ..limits },
         }
     }
 
@@ -289,7 +291,7 @@ impl<'k> SharedState<'_, 'k> {
     }
 }
 
-fn panicked(key: Option<String>, panic: &(dyn Any + Send)) -> Decision {
+pub(crate) fn panicked(key: Option<String>, panic: &(dyn Any + Send)) -> Decision {
     let message = panic
         .downcast_ref::<String>()
         .map(String::as_str)
@@ -319,6 +321,7 @@ impl CheckResult {
                     *judgement.algorithms.entry(by).or_default() += 1;
                     judgement.violations.push(*violation);
                 }
+                Decision::Unproven => unreachable!("every key of this check wants a proof"),
                 Decision::Unknown(unknown) => judgement.unknown.push(unknown),
             }
         }

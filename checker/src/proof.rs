@@ -30,6 +30,8 @@ pub(crate) enum Decision {
         by: &'static str,
         violation: Box<Violation>,
     },
+    /// The key is illegal, and [`KeyHistory::wants_proof`] is false.
+    Unproven,
     Unknown(UnknownKey),
 }
 
@@ -92,6 +94,9 @@ pub(crate) fn from_specialised(
     options: &Options<'_>,
     budget: &mut Budget<'_>,
 ) -> Decision {
+    if !history.wants_proof {
+        return Decision::Unproven;
+    }
     let mut exact = find_earliest_conflict(history, &mut conflict, |horizon| {
         let started: Vec<u32> = (0..history.calls.started_by(horizon) as u32).collect();
         let certify = false;
@@ -195,6 +200,9 @@ pub(crate) fn from_search(
     options: &Options<'_>,
     budget: &mut Budget<'_>,
 ) -> Decision {
+    if !history.wants_proof {
+        return Decision::Unproven;
+    }
     let counterexample = found.unwrap_or_else(|| {
         let start = match history.compute_open_effects(budget) {
             Ok(()) => Start::Searched(stuck),

@@ -170,6 +170,9 @@ fn prove_conflict(
     options: &Options<'_>,
     budget: &mut Budget<'_>,
 ) -> Decision {
+    if !history.wants_proof {
+        return Decision::Unproven;
+    }
     let short_limit = short_search_steps(history);
     let (by, _) = conflict;
     let near = stuck.and_then(|stuck| {

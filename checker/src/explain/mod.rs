@@ -112,7 +112,7 @@ fn blocked(
 /// Explains why an operation cannot extend a longest legal order that ends in `state`. An operation
 /// of unknown outcome is always possible, so its text says why it does not help. Returns `None` for
 /// an answered operation that is possible in this state.
-fn why(
+pub(crate) fn why(
     history: &KeyHistory<'_>,
     space: &mut dyn StateSpace,
     place: u32,

@@ -250,7 +250,7 @@ fn shrink_end(
 
 /// Finds the earliest timestamp up to which the history is illegal. Returns it, and whether it is
 /// certainly the earliest.
-fn earliest_horizon(
+pub(crate) fn earliest_horizon(
     history: &KeyHistory<'_>,
     stuck: Option<u32>,
     budget: &mut Budget<'_>,

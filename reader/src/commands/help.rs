@@ -67,6 +67,7 @@ const FOLDERS: &[Folder] = folders! {
         "raft-rules": "Raft's rules, checked on the messages between nodes";
         "ci": "GitHub, GitLab and cron; nights of many runs; known failures";
         "cargo-test" or "testing": "start a run from `cargo test`";
+        "library": "check a concurrent data structure in a Rust test, without a cluster";
         "hosts": "nodes on several hosts, through ssh";
         "built-in": "test PostgreSQL, etcd, or programs written for Maelstrom";
     }

@@ -5,6 +5,7 @@
 
 use crate::verdicts::explanation::{ORIGIN, fault_bars, needed_rows, suspects};
 use crate::verdicts::{Check, CheckName, Explanation, OperationRow, OutcomeKind};
+use checker::timeline::gaps;
 use history::{History, Operation, Outcome};
 use records::values::text::{duration, label};
 use serde::Serialize;
@@ -186,36 +187,6 @@ fn bar(row: &OperationRow, origin: u64, explanation: &Explanation, marked: &[u64
     }
 }
 
-/// Returns up to three gaps between the sorted spans. A gap counts only if it is much longer than the rest of the
-/// axis.
-fn gaps(spans: &[(u64, u64)]) -> Vec<(u64, u64)> {
-    const GAPS_LIMIT: usize = 3;
-    /// How many times longer than the rest of the axis a gap must be.
-    const LEAST_RATIO: u64 = 4;
-    let mut gaps: Vec<(u64, u64)> = Vec::new();
-    let mut length = 0;
-    for &(start, end) in spans {
-        if start > length {
-            gaps.push((length, start));
-        }
-        length = length.max(end);
-    }
-    gaps.sort_by_key(|(from, to)| std::cmp::Reverse(to - from));
-    // Take out the longest gaps one by one, until the last one taken dwarfs what is left of the axis.
-    let mut longest = Vec::new();
-    let mut remaining = length;
-    for (from, to) in gaps.into_iter().take(GAPS_LIMIT) {
-        longest.push((from, to));
-        let gap_length = to - from;
-        remaining -= gap_length;
-        if remaining > 0 && gap_length / LEAST_RATIO > remaining {
-            longest.sort_unstable();
-            return longest;
-        }
-    }
-    Vec::new()
-}
-
 /// Describes an operation with its answer.
 pub(crate) fn describe(history: &History, operation: &Operation) -> String {
     let text = match workloads::by_name(&history.header.workload) {
@@ -226,17 +197,4 @@ pub(crate) fn describe(history: &History, operation: &Operation) -> String {
         },
     };
     label(&text, DESCRIPTION_LIMIT)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::gaps;
-
-    #[test]
-    fn only_long_gaps_between_operations_are_compressed() {
-        assert_eq!(gaps(&[(0, 10), (30, 40)]), []);
-        assert_eq!(gaps(&[(0, 900), (5, 10), (905, 910)]), []);
-        assert_eq!(gaps(&[(0, 10), (900, 910)]), [(10, 900)]);
-        assert_eq!(gaps(&[(0, 10), (900, 910), (2000, 2010)]), [(10, 900), (910, 2000)]);
-    }
 }
