@@ -91,6 +91,18 @@ fn a_name_that_may_mean_something_else_is_a_guess() {
         ("Reply {", "Reply { int64 upto = 9;", Success, "guessed: `upto` in `Reply` may change"),
         ("Reply {", "Reply { int64 last_received = 9; int64 XTerm = 8;", Success, "recognized"),
         ("Item { int64 term", "Item { int64 log_term", EntryTerm, "recognized: log_term"),
+        (
+            "Item {",
+            "Item { enum T { DATA = 0; SEAL = 1; } T type = 9;",
+            RaftField::LastLogIndex,
+            "guessed: elections may",
+        ),
+        (
+            "Item {",
+            "Item { enum T { DATA = 0; NO_OP = 1; CONFIG = 2; } T type = 9;",
+            RaftField::LastLogIndex,
+            "recognized",
+        ),
         ("Ask {", "Ask { bool trial = 9;", PreVote, "guessed: `trial` in `Ask`"),
         ("Ask {", "Ask { enum E { A = 0; } E round = 9;", PreVote, "guessed: `round`"),
         ("Ask {", "Ask { string voteType = 9;", PreVote, "guessed: `voteType`"),

@@ -23,6 +23,9 @@ const BYSTANDERS: &str = "id from to node peer voter follower sender server resp
     request time timestamp nanos seconds ms duration version";
 /// In the answer to an append, these words mark a hint for a retry, or the progress of the state machine.
 const HINTS: &str = "conflict conflicting next retry hint x xterm xindex xlen first length len commit committed applied";
+/// The usual types of entries, apart from those of membership. Raft treats them all alike.
+const USUAL_ENTRIES: &str = "command cmd normal data user client app application op operation noop nop blank empty barrier \
+    unknown unspecified invalid none default put get set delete del remove append cas read write session snapshot";
 
 /// Reads the messages of the two methods, and notes how each field was found.
 pub(super) struct Messages<'a> {
@@ -203,6 +206,16 @@ impl<'a> Messages<'a> {
         };
         self.sources.insert(RaftField::Command, source);
 
+        if let Some(FieldSource::Recognized { name }) = self.sources.get(&RaftField::LastLogIndex)
+            && let Some(kind) = entry.fields.iter().find_map(unusual_type)
+        {
+            let guess = format!(
+                "elections may compare only some entries, such as those of the type `{kind}`; if `{name}` is the end of the whole log, \
+                write `raft.lastLogIndex = \"{name}\"`"
+            );
+            self.sources.insert(RaftField::LastLogIndex, FieldSource::Guessed { guess });
+        }
+
         Ok(EntryFields {
             term: integer(&term),
             index: integer(&index),
@@ -308,6 +321,17 @@ fn may_name_request(field: &Field) -> bool {
     let words = field.words();
     let is_id = field.is_text() && field.around.is_empty() && has_any(&words, "id seq sequence");
     (field.is_integer() || is_id) && !has_any(&words, NO_REFERENCES)
+}
+
+/// Returns a type of entry that is not understood. It may mark the only entries that can be committed, as signatures do in CCF.
+fn unusual_type(field: &Field) -> Option<String> {
+    let Kind::Enum(kind) = field.own.kind() else { return None };
+    if !field.around.is_empty() || !has_any(&field.words(), "type kind") {
+        return None;
+    }
+    let is_usual =
+        |name: &str| has_any(&words(name), USUAL_ENTRIES) || suggests_membership(&words(name));
+    kind.values().map(|value| value.name().to_owned()).find(|name| !is_usual(name))
 }
 
 /// Returns how a field of an entry may show a change of the voters.
