@@ -8,6 +8,7 @@
 //!
 //! `record` knows the names of the fields, and fills records from JSON. `table` fills them from CSV. `clock` converts
 //! their times, `call` works out what each operation did, and `clients` gives each one a sequential process.
+//! `doubts` refuses reads that only look wrong.
 //!
 //! [`Format`] is released and cannot grow. So these files count as [`Format::Elle`] if they are JSON and as
 //! [`Format::Txt`] if they are tables, and their first record or their titles tell them from files of events.
@@ -15,6 +16,7 @@
 mod call;
 mod clients;
 mod clock;
+mod doubts;
 mod record;
 mod table;
 
@@ -22,7 +24,7 @@ use super::text::Text;
 use super::{ForeignOptions, Format, assemble, elle};
 use crate::{Event, Header, History, HistoryError, Kind, Nanos, Order, Process};
 use call::Call;
-use record::Record;
+use record::{Field, Record};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -97,8 +99,16 @@ fn calls(
         ));
     }
 
+    let lacks_outputs = records.iter().all(|record| record.get(Field::Output).is_none());
     let times = clock::convert(&records)?;
     let mut calls = call::interpret(records, &times, options, warnings)?;
+    if lacks_outputs && !ignored.is_empty() {
+        doubts::refuse_empty_reads(&calls)?;
+    }
+    if options.format == Format::Txt {
+        doubts::refuse_reformatted_numbers(&calls)?;
+    }
+
     calls.sort_by(|a, b| a.sort_key().cmp(&b.sort_key()));
     clients::assign(&mut calls, warnings)?;
     Ok(calls)

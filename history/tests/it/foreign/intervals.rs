@@ -159,6 +159,8 @@ fn what_could_be_misread_is_refused_with_its_line() {
     }
     for (text, problem) in [
         ("op,value,start,latency\nwrite,1,1,2\n", "no operation has an end"),
+        ("op,value,reply,start,end\nwrite,1,,1,2\nread,,1,3,4\n", "no read has an answer"),
+        ("op;value;result;start;end\nwrite;1,500;;1;2\nread;;1500;3;4\n", "the same format"),
         ("op,value,start,call,end\nwrite,1,1,1,2\n", "`call` means the same"),
         ("write,1,1,2\nop,value,start,end\nwrite,2,3,4\n", "above the titles"),
         (r#"{"op":"read","reply":1,"start":1,"end":2}"#, "needs its answer"),
