@@ -30,6 +30,6 @@ Examples:
 /// Examples for `harness simulate --help`.
 pub(super) const SIMULATE_EXAMPLES: &str = "\
 Examples:
-  harness simulate --seed 1                             ten simulated minutes
+  harness simulate --seed 1                             ten minutes of faults
   harness simulate --seed 1 --nodes 3 --seconds 3600    an hour of three nodes
   harness simulate --seed 1 --bug double-vote           see a bug caught";

@@ -58,7 +58,7 @@ fn arguments() {
         ("simulate", "`--seed` is missing", "usage: harness simulate --seed <SEED>"),
         ("check x --memory 2GB", "`2GB` is not a size", ""),
         ("check x --initial nul", "`nul` is not JSON", "did you mean"),
-        ("check x --format csv", "`csv` is not a format", ""),
+        ("check x --format csv", "CSV is detected without `--format`", ""),
     ] {
         let hint = if words.contains("nul") { "" } else { hint };
         refused(&place.harness(words), 254, says, hint);

@@ -42,6 +42,8 @@ pub struct CheckArgs {
     ///
     /// With several, each gets a few lines, followed by a summary. An unreadable one does not stop the others.
     /// The exit code is the worst of all.
+    ///
+    /// A history may also have one record for each operation, with a start and an end, as JSON or CSV; `harness help histories`.
     #[arg(value_name = "FILE|RUN", default_value = LATEST)]
     pub paths: Vec<PathBuf>,
     /// Check as a history of this workload, whatever its header says; `harness list workloads`
@@ -51,7 +53,7 @@ pub struct CheckArgs {
     ///
     /// auto (look at it), jsonl (ours), edn (Jepsen's history.edn), txt (its history.txt), log (old `INFO jepsen.util`
     /// lines), porcupine (its key-value logs), elle (elle-cli's JSON), awdit, isovista (their text of
-    /// registers)
+    /// registers). Records with a start and an end need no flag: CSV counts as txt, and JSON as elle
     #[arg(long, value_name = "FORMAT", default_value = "auto", value_parser = format)]
     pub format: FormatArg,
     /// Read each value as a pair of a key and a value, as Jepsen's `independent` writes them
