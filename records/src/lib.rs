@@ -27,6 +27,8 @@
 pub mod event;
 mod files;
 mod folder;
+#[doc(hidden)]
+pub mod live;
 pub mod logs;
 pub mod plan;
 pub mod recovery;

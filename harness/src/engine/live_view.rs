@@ -5,7 +5,8 @@ use super::context::RunContext;
 use super::observer::Observer;
 use history::NodeId;
 use records::Role;
-use records::event::{Completions, Event, LiveCluster, LiveNode, NodeCondition};
+use records::event::Event;
+use records::live::{Completions, LiveCluster, LiveNode, NodeCondition};
 use runner::deployment::Deployment;
 use std::collections::BTreeSet;
 

@@ -10,7 +10,7 @@ use nix::fcntl::OFlag;
 use nix::sys::stat::Mode;
 use parking_lot::Mutex;
 use records::RunFolder;
-use records::event::{Completions, LiveCluster, NodeCondition};
+use records::live::{Completions, LiveCluster, NodeCondition};
 use records::values::exit::Failure;
 use records::values::seed::Seed;
 use runner::deployment::Deployment;

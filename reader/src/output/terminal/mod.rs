@@ -29,7 +29,8 @@ mod wrap;
 mod tests;
 
 use parking_lot::Mutex;
-use records::event::{Event, LiveCluster, Sink};
+use records::event::{Event, Sink};
+use records::live::LiveCluster;
 use records::plan::PlanRecord;
 use records::values::characters::Lookalike;
 use records::values::exit::{Exit, Failure};

@@ -6,7 +6,8 @@
 use super::style::{self, DEFAULT_COLUMNS, Style, escaped};
 use super::{output, status, wrap};
 use records::Role;
-use records::event::{Completions, Event, LiveCluster, LiveNode, NodeCondition};
+use records::event::Event;
+use records::live::{Completions, LiveCluster, LiveNode, NodeCondition};
 use records::values::duration::short;
 use std::collections::{BTreeMap, VecDeque};
 use std::io::IsTerminal;
