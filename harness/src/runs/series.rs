@@ -177,7 +177,7 @@ impl Series<'_> {
         } else {
             let mut label = self.label(run.number);
             if run.faults.is_some() || !run.settings.is_empty() {
-                label += " · steered";
+                label += " · adjusted";
             }
             // The warnings about a lowered rate and slower timers are not shown beside a failure.
             if let Ok(played) = judging::read_plan(folder) {

@@ -4,7 +4,7 @@ use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
 use history::Nanos;
 use records::event::Phase;
-use records::plan::PlanRecord;
+use records::plan::{PlanRecord, built_in};
 use records::recovery::Wait;
 use records::values::duration::text;
 use std::time::Duration;
@@ -23,8 +23,8 @@ pub(in crate::verdicts) fn advise(
     facts: &Facts<'_>,
     plan: &PlanRecord,
 ) {
-    // The harness sets the election timeout of these systems only.
-    let election = ["reference", "etcd"].contains(&plan.system.as_str()).then_some(plan.election);
+    let takes_election = built_in::find(&plan.system).is_some_and(|system| system.takes_election);
+    let election = takes_election.then_some(plan.election);
     if document.verdict == Verdict::Unknown {
         replace_advice(&mut document.checks, facts, election);
     }

@@ -15,6 +15,8 @@ pub struct BuiltIn {
     pub has_protocol_check: bool,
     /// Whether a replica stops for good if it misses more of the WAL than the harness lets its primary keep.
     pub has_limited_wal: bool,
+    /// Whether the nodes have the election timeout of the plan.
+    pub takes_election: bool,
     /// Whether `--bin` is a path even if it has no folder. If not, such a name is looked up on the PATH.
     pub is_program_a_path: bool,
     /// How the nodes are named in the system's own messages, if the names differ from those in the report.
@@ -37,6 +39,7 @@ const PLAIN: BuiltIn = BuiltIn {
     has_revisions: false,
     has_protocol_check: false,
     has_limited_wal: false,
+    takes_election: false,
     is_program_a_path: false,
     names: None,
     logged_id: None,
@@ -45,8 +48,14 @@ const PLAIN: BuiltIn = BuiltIn {
 };
 
 const ALL: &[BuiltIn] = &[
-    BuiltIn { name: "reference", logged_id: Some(encode_id), ..PLAIN },
-    BuiltIn { name: "etcd", has_revisions: true, known_bugs: etcd::known_bugs, ..PLAIN },
+    BuiltIn { name: "reference", takes_election: true, logged_id: Some(encode_id), ..PLAIN },
+    BuiltIn {
+        name: "etcd",
+        has_revisions: true,
+        takes_election: true,
+        known_bugs: etcd::known_bugs,
+        ..PLAIN
+    },
     BuiltIn {
         name: "postgres",
         has_limited_wal: true,
